@@ -1,4 +1,4 @@
-/// A code path that only faults lead to. A build with the trait `Simulation` records it at `meets(name)`.
+/// A code path that only faults lead to. A build with the trait `Simulation` records it at `markCoverage(name)`.
 package struct CoverageMark: Sendable {
     package let name: String
     package let meaning: StaticString

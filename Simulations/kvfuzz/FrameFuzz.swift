@@ -75,7 +75,7 @@ struct FrameFuzz: FuzzTarget {
             return reencoded.view.equals(frame.payload) ? nil : "a state file request re-encodes to different bytes"
         case .stateFilePiece:
             var reader = ByteReader(frame.payload)
-            guard let chunk = StateFilePiece(&reader) else { return nil }
+            guard let chunk = StateFileChunk(&reader) else { return nil }
             chunk.encode(into: reencoded)
             let head = frame.payload.slice(0, reencoded.count)
             return reencoded.view.equals(head) ? nil : "a state file chunk re-encodes to different bytes"
@@ -94,7 +94,7 @@ struct FrameFuzz: FuzzTarget {
             let execution: Execution = StateMachine(seed: 1).execution
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
             return nil
-        case .refusal, .presence, .message, .removal, .pulse, .challenge, .proof:
+        case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof:
             return nil
         }
     }
@@ -143,7 +143,7 @@ struct FrameFuzz: FuzzTarget {
         let small = { (random: inout RandomGenerator) in random.next(below: 100) }
         let body: Message.Body
         switch random.index(below: 10) {
-        case 8: body = .standing(isReturning: random.chance(1, in: 2))
+        case 8: body = .resyncStatus(isResyncing: random.chance(1, in: 2))
         case 9: body = .readmission(index: LogIndex(small(&random)))
         case 0:
             body = .voteRequest(

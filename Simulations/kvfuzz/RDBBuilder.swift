@@ -158,7 +158,7 @@ struct RDBBuilder {
     }
 
     /// A hash in one of Redis's four encodings with field expiry times.
-    static func hashWithDeadlines(_ random: inout RandomGenerator, _ count: Int, isForged: Bool) -> [UInt8] {
+    static func hashWithExpiries(_ random: inout RandomGenerator, _ count: Int, isForged: Bool) -> [UInt8] {
         let elements = elements(&random, 2 * count, distinct: !isForged)
         let soonest = 1 + random.next(below: 1 << 42)
         let first = random.index(below: count)

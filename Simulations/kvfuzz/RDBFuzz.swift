@@ -83,14 +83,14 @@ struct RDBFuzz: FuzzTarget {
 
     /// Reads a file with a few keys, usually damaged. Reading must terminate and stay within the file.
     private func runFile(_ random: inout RandomGenerator) -> FuzzVerdict {
-        var writer = RDBFileWriter(facts: [("redis-ver", "7.0.15"), ("redis-bits", "64")])
+        var writer = RDBFileWriter(auxiliaryFields: [("redis-ver", "7.0.15"), ("redis-bits", "64")])
         let count = random.index(below: 5)
         for index in 0..<count {
             let body = value(&random)
             Array("key\(index)".utf8).withView { name in
                 body.withView {
                     writer.append(
-                        name, value: $0, deadline: random.chance(1, in: 3) ? 1_700_000_000_000 : nil,
+                        name, value: $0, expiryTime: random.chance(1, in: 3) ? 1_700_000_000_000 : nil,
                         database: random.index(below: 3))
                 }
             }
@@ -120,7 +120,7 @@ struct RDBFuzz: FuzzTarget {
     private func value(_ random: inout RandomGenerator) -> [UInt8] {
         let count = 1 + random.index(below: random.chance(1, in: 20) ? 200 : 8)
         switch random.index(below: 19) {
-        case 17, 18: return RDBBuilder.hashWithDeadlines(&random, count, isForged: isForged)
+        case 17, 18: return RDBBuilder.hashWithExpiries(&random, count, isForged: isForged)
         case 15, 16: return RDBBuilder.stream(&random, nodes: random.index(below: 4), isForged: isForged)
         case 0:
             let text = RDBBuilder.elements(&random, 1, distinct: false)[0]

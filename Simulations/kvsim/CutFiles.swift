@@ -29,7 +29,7 @@ struct CutFiles {
             }
             parts.append(part)
         }
-        self.parts = parts.sorted { $0.part.run.node < $1.part.run.node }
+        self.parts = parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
     }
 
     private static func reading<Result>(

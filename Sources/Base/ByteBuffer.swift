@@ -89,7 +89,7 @@ package final class ByteBuffer {
     ///
     /// - Parameters:
     ///   - capacity: bytes to allocate at once.
-    ///   - alignment: of the first byte, in bytes; 4096 where the buffer is handed to direct disk I/O.
+    ///   - alignment: of the first byte, in bytes; 4096 if the buffer is handed to direct disk I/O.
     package init(capacity: Int = 256, alignment: Int = 16) {
         check(capacity > 0 && alignment > 0, "a buffer's capacity is positive")
         state = .allocate(capacity: 1)

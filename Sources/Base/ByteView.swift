@@ -108,7 +108,7 @@ package struct ByteView {
         firstIndex(of: byte, followedBy: rest, wide: ByteView.hasAVX2)
     }
 
-    /// As above; `wide` where the processor has AVX2.
+    /// As above; `wide` if the processor has AVX2.
     @inline(__always)
     func firstIndex(of byte: UInt8, followedBy rest: ByteView, wide: Bool) -> Int? {
         check(!rest.isEmpty, "the search pattern is longer than one byte")

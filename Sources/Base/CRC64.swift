@@ -12,7 +12,7 @@ package enum CRC64 {
     /// The checksum of `view`, or of everything so far when `continuing` is the checksum of what came before.
     package static func checksum(_ view: ByteView, continuing: UInt64 = 0) -> UInt64 {
         let whole = view.count & ~(blockBytes - 1)
-        if whole == 0 || !hasProducts { return checksumByTables(view, continuing: continuing) }
+        if whole == 0 || !hasCarrylessMultiply { return checksumByTables(view, continuing: continuing) }
         let folded = withUnsafeTemporaryAllocation(byteCount: 16, alignment: 16) { result in
             guard let bytes = result.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return UInt64(0) }
             coracle_crc64_fold(continuing, view.start.assumingMemoryBound(to: UInt8.self), whole, bytes)
@@ -24,7 +24,7 @@ package enum CRC64 {
     /// The bytes per step of carry-less multiplication.
     private static let blockBytes = 64
 
-    private static let hasProducts = coracle_has_crc64_fold()
+    private static let hasCarrylessMultiply = coracle_has_crc64_fold()
 
     /// As `checksum`, on any processor.
     static func checksumByTables(_ view: ByteView, continuing: UInt64 = 0) -> UInt64 {

@@ -8,7 +8,7 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
-/// A Raft group (one consensus instance, one database). Today there is only `GroupID.first`.
+/// A Raft group (one consensus instance, one database). Only `GroupID.first` is in use.
 @frozen @usableFromInline
 package struct GroupID: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt32
@@ -59,7 +59,7 @@ package struct Incarnation: Hashable, Comparable, Sendable, CustomStringConverti
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
-/// The cluster's identity, 128 bits drawn when it is made. Nodes of different clusters refuse to talk.
+/// The cluster's identity, 128 random bits chosen at its creation. Nodes of different clusters reject each other.
 package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     package let high: UInt64
     package let low: UInt64
@@ -122,7 +122,7 @@ package struct WallTime: Hashable, Comparable, Sendable {
     @inlinable package static func == (a: WallTime, b: WallTime) -> Bool { a.microseconds == b.microseconds }
 }
 
-/// Both clocks at one moment, as a driver reads them.
+/// The monotonic time and the wall-clock time, read together by the server or the simulator.
 @frozen @usableFromInline
 package struct Now: Sendable {
     @usableFromInline package var instant: Instant

@@ -22,8 +22,8 @@ package struct NumberMap<Value> {
     @inlinable
     package subscript(key: UInt64) -> Value? {
         get {
-            let place = slots[slot(of: key)]
-            return place < 0 ? nil : values[Int(place)]
+            let position = slots[slot(of: key)]
+            return position < 0 ? nil : values[Int(position)]
         }
         set {
             if let newValue { update(newValue, forKey: key) } else { removeValue(forKey: key) }
@@ -34,8 +34,8 @@ package struct NumberMap<Value> {
     @inlinable @inline(never) @discardableResult
     package mutating func removeValue(forKey key: UInt64) -> Value? {
         var hole = slot(of: key)
-        let place = Int(slots[hole])
-        if place < 0 { return nil }
+        let position = Int(slots[hole])
+        if position < 0 { return nil }
         // Shift later keys back into the hole, unless that would move them before their home slot.
         let mask = slots.count - 1
         var next = (hole + 1) & mask
@@ -47,9 +47,9 @@ package struct NumberMap<Value> {
         }
         slots[hole] = -1
         let last = keys.count - 1
-        if place != last { slots[slot(of: keys[last])] = Int32(place) }
-        keys.swapAt(place, last)
-        values.swapAt(place, last)
+        if position != last { slots[slot(of: keys[last])] = Int32(position) }
+        keys.swapAt(position, last)
+        values.swapAt(position, last)
         keys.removeLast()
         return values.removeLast()
     }
@@ -66,7 +66,7 @@ package struct NumberMap<Value> {
         values.append(value)
         if keys.count * 2 <= slots.count { return }
         slots = [Int32](repeating: -1, count: slots.count * 2)
-        for place in keys.indices { slots[slot(of: keys[place])] = Int32(place) }
+        for position in keys.indices { slots[slot(of: keys[position])] = Int32(position) }
     }
 
     @inlinable

@@ -13,6 +13,6 @@ extension Sequence {
     package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
 }
 
-/// The numbers below `count`, in the order that `precedes` says.
+/// The numbers below `count`, sorted by `precedes`.
 @inline(never) @usableFromInline
 func places(_ count: Int, _ precedes: (Int, Int) -> Bool) -> [Int] { (0..<count).sorted(by: precedes) }

@@ -64,8 +64,8 @@ package struct XXH3 {
         return XXH3.avalanche(sum &+ mix(at: input.count - 16, keyAt: 119))
     }
 
-    private func mix(at offset: Int, keyAt place: Int) -> UInt64 {
-        XXH3.fold(word(offset) ^ key(place), word(offset + 8) ^ key(place + 8))
+    private func mix(at offset: Int, keyAt position: Int) -> UInt64 {
+        XXH3.fold(word(offset) ^ key(position), word(offset + 8) ^ key(position + 8))
     }
 
     // MARK: large inputs
@@ -79,9 +79,9 @@ package struct XXH3 {
             XXH3.smallPrime3, XXH3.prime1, XXH3.prime2, XXH3.prime3, XXH3.prime4, XXH3.smallPrime2, XXH3.prime5, XXH3.smallPrime1)
         // The last stripe is left out here even if it is complete.
         for stripe in 0..<(input.count - 1) / XXH3.stripeBytes {
-            let place: Int = stripe % XXH3.stripesPerBlock
-            accumulate(&sums, at: stripe * XXH3.stripeBytes, keyAt: 8 * place)
-            if place == XXH3.stripesPerBlock - 1 {
+            let position: Int = stripe % XXH3.stripesPerBlock
+            accumulate(&sums, at: stripe * XXH3.stripeBytes, keyAt: 8 * position)
+            if position == XXH3.stripesPerBlock - 1 {
                 let scrambled: Lanes = sums ^ (sums &>> 47) ^ XXH3.lanes(secret, at: secret.count - XXH3.stripeBytes)
                 sums = scrambled &* XXH3.smallPrime1
             }
@@ -94,9 +94,9 @@ package struct XXH3 {
     }
 
     @inline(__always)
-    private func accumulate(_ sums: inout Lanes, at offset: Int, keyAt place: Int) {
+    private func accumulate(_ sums: inout Lanes, at offset: Int, keyAt position: Int) {
         let stripe: Lanes = XXH3.lanes(input, at: offset)
-        let keyed: Lanes = stripe ^ XXH3.lanes(secret, at: place)
+        let keyed: Lanes = stripe ^ XXH3.lanes(secret, at: position)
         let low: Lanes = keyed & 0xFFFF_FFFF
         sums &+= low &* (keyed &>> 32)
         sums &+= Lanes(stripe[1], stripe[0], stripe[3], stripe[2], stripe[5], stripe[4], stripe[7], stripe[6])

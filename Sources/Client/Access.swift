@@ -55,8 +55,8 @@ package struct Access: Sendable {
         if (files.certificate == nil) != (files.key == nil) {
             throw .usage("--tls-cert-file and --tls-key-file must be used together")
         }
-        let isAsked = values[tlsFlag] || (environment("KVCTL_TLS") ?? "0") != "0"
-        guard isAsked || files.certificate != nil || files.authorities != nil || name.value(values) != nil else { return nil }
+        let isRequested = values[tlsFlag] || (environment("KVCTL_TLS") ?? "0") != "0"
+        guard isRequested || files.certificate != nil || files.authorities != nil || name.value(values) != nil else { return nil }
         do throws(SecurityError) { return try files.load(trustsSystem: true) } catch { throw Failure(error.description) }
     }
 

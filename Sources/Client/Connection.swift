@@ -51,14 +51,14 @@ package final class Connection {
     }
 
     /// Sends a command and waits for its reply until `deadline`.
-    package func ask(_ words: [String], deadline: Instant = .never) throws(Failure) -> Reply {
-        try send(words, deadline: deadline)
+    package func ask(_ arguments: [String], deadline: Instant = .never) throws(Failure) -> Reply {
+        try send(arguments, deadline: deadline)
         return try reply(deadline: deadline)
     }
 
     /// Sends a command.
-    package func send(_ words: [String], deadline: Instant = .never) throws(Failure) {
-        CommandWriter(output).command(words)
+    package func send(_ arguments: [String], deadline: Instant = .never) throws(Failure) {
+        CommandWriter(output).command(arguments)
         try send(output, deadline: deadline)
     }
 
@@ -67,7 +67,7 @@ package final class Connection {
         while true {
             switch stream.send(commands) {
             case .done: return
-            case .wouldBlock: try wait(forRoom: true, deadline)
+            case .wouldBlock: try wait(forWriting: true, deadline)
             case .closed(_): throw Failure("\(address) closed the connection\(portAdvice)", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
             case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
@@ -95,7 +95,7 @@ package final class Connection {
         while true {
             switch stream.receive(max(16 << 10, min(count, 1 << 20)), into: input) {
             case .done: return
-            case .wouldBlock: try wait(forRoom: false, deadline)
+            case .wouldBlock: try wait(forWriting: false, deadline)
             case .closed(let hadUnread):
                 throw Failure(
                     "\(address) closed the connection\(hadUnread ? " before reading the whole request" : "")\(portAdvice)",
@@ -106,11 +106,11 @@ package final class Connection {
         }
     }
 
-    private func wait(forRoom: Bool, _ deadline: Instant) throws(Failure) {
+    private func wait(forWriting: Bool, _ deadline: Instant) throws(Failure) {
         while true {
             // Blocked signals don't interrupt a wait, so poll for them.
             let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))
-            if stream.wait(forRoom: forRoom, until: until) { return }
+            if stream.wait(forWriting: forWriting, until: until) { return }
             try stop?.check()
             if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time\(portAdvice)", isTimeout: true) }
         }

@@ -32,8 +32,8 @@ package struct ProgressBar {
     }
 
     /// Shows a status text.
-    package mutating func show(words: String) {
-        if isDue() { draw("\(title) \(words)") }
+    package mutating func show(status: String) {
+        if isDue() { draw("\(title) \(status)") }
     }
 
     private mutating func isDue() -> Bool {

@@ -37,7 +37,7 @@ extension Configuration {
     }
 
     /// The number of nodes that are voters in only one of the two configurations.
-    package func votersApart(from other: Configuration) -> Int {
+    package func voterDifferenceCount(from other: Configuration) -> Int {
         voters.filter { !other.voters.contains($0) }.count + other.voters.filter { !voters.contains($0) }.count
     }
 

@@ -37,18 +37,18 @@ struct ConfigurationHistory: Sendable {
     }
 
     /// Drops the configurations from `index` on, after a log truncation. Returns whether any was dropped.
-    mutating func cut(from index: LogIndex) -> Bool {
+    mutating func truncate(from index: LogIndex) -> Bool {
         var isChanged = false
         while items.count > 1, newest.index >= index {
             items.removeLast()
-            meets("changeUndone")
+            markCoverage("changeUndone")
             isChanged = true
         }
         return isChanged
     }
 
     /// Drops the configurations that are superseded once `index` is applied. Returns whether any was dropped.
-    mutating func settle(through index: LogIndex) -> Bool {
+    mutating func dropSuperseded(through index: LogIndex) -> Bool {
         guard items.count > 1, items[1].index <= index else { return false }
         while items.count > 1, items[1].index <= index { items.removeFirst() }
         return true

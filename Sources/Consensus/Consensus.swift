@@ -14,7 +14,7 @@
 //
 // Start with `RaftEffects` (what the caller must do, and in which order) and `Raft` (the state and the entry points). Then read
 // by topic: `Raft+Election`, `Raft+Append` (the follower's side), `Raft+Replication` (the leader's side, with the commit rule in
-// `advanceCommit`), `Raft+Thrift` (which peers get each append immediately), `Raft+Read`, `Raft+Install`, `Raft+Returning`
+// `advanceCommit`), `Raft+Thrift` (which peers get each append immediately), `Raft+Read`, `Raft+Install`, `Raft+Resync`
 // (resyncing after data loss), `Raft+Transfer`, `Raft+Membership` and `Raft+Persistence`. `RaftInvariants` checks one member
 // between calls, and `ClusterInvariants` checks the members against each other.
 //

@@ -2,7 +2,7 @@ import Base
 
 /// One entry of a group's log.
 package struct Entry: Equatable, Sendable {
-    /// What an entry is for.
+    /// The kind of a log entry.
     package enum Kind: UInt8, Sendable {
         /// A batch of commands for the state machine.
         case command = 0

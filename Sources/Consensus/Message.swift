@@ -37,14 +37,14 @@ package struct Message: Equatable, Sendable {
         case installStateFile(index: LogIndex, term: Term)
         /// Follower to leader: a state file made everything through `index` durable, or the installation failed.
         case installStateFileResponse(index: LogIndex, succeeded: Bool)
-        /// To all peers: whether the sender lost data and is resyncing (`Raft+Returning`). Valid regardless of the term.
-        case standing(isReturning: Bool)
+        /// To all peers: whether the sender lost data and is resyncing (`Raft+Resync`). Valid regardless of the term.
+        case resyncStatus(isResyncing: Bool)
         /// Leader to a resyncing member: the entry at `index`, appended after the data loss was reported, is committed and is
         /// durable on that member.
         case readmission(index: LogIndex)
 
         /// Whether this is a response or a request to the leader. Only members may send these.
-        var isAnswer: Bool {
+        var isResponse: Bool {
             switch self {
             case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .installStateFileResponse,
                 .readIndexRequest:

@@ -25,9 +25,9 @@ package struct Progress: Sendable {
     /// As last reported by `peerReset`. True until the first report.
     var isConnected = true
     /// The peer's response to this member's current campaign, if any.
-    var answer: Bool?
-    /// The peer lost data and is resyncing, so it counts toward no quorum (`Raft+Returning`).
-    package internal(set) var isReturning = false
+    var voteResponse: Bool?
+    /// The peer lost data and is resyncing, so it counts toward no quorum (`Raft+Resync`).
+    package internal(set) var isResyncing = false
 
     // MARK: On the leader
     package internal(set) var state = State.probe
@@ -35,7 +35,7 @@ package struct Progress: Sendable {
     package internal(set) var matchIndex = LogIndex.zero
     /// The peer has acknowledged something on the current link. Until then `matchIndex` may be too high, because the peer may
     /// have lost data.
-    var isProven = false
+    var isMatchConfirmed = false
     /// The next entry to send; above `matchIndex` always.
     package internal(set) var nextIndex: LogIndex
     /// Oldest first, at most `RaftOptions.inFlightMax`. Empty unless replicating.
@@ -49,7 +49,7 @@ package struct Progress: Sendable {
     /// When the leader last sent the peer a message that resets its election timer.
     var lastSent = Instant(nanoseconds: 0)
     /// Smoothed time from an append to its acknowledgement, the peer's sync included.
-    var usualDelay = Progress.usualDelayAtFirst
+    var smoothedLatency = Progress.initialLatency
     /// Entries for this peer are being read from disk.
     var isLoading = false
     /// The peer waits for a state file that covers this index.
@@ -58,7 +58,7 @@ package struct Progress: Sendable {
     var commitSent = LogIndex.zero
     /// The highest commit index that this leader ever sent to the peer, whether or not it arrived. The peer cannot know that
     /// later entries are committed.
-    var commitTold = LogIndex.zero
+    var highestCommitSent = LogIndex.zero
     /// The next drain must send the commit index to the peer.
     var wantsCommit = false
     /// The newest read round that the peer was asked to confirm, and the newest that it confirmed.
@@ -74,9 +74,9 @@ package struct Progress: Sendable {
     /// The peer's removal is in the log but not applied yet. It gets no more entries.
     var isLeaving = false
     /// A learner's current catch-up round: the last log index when the round began, and when that was.
-    var learningRound: (goal: LogIndex, began: Instant)?
+    var catchUpRound: (goal: LogIndex, began: Instant)?
 
-    static let usualDelayAtFirst = Nanoseconds.milliseconds(5)
+    static let initialLatency = Nanoseconds.milliseconds(5)
 
     init(peer: NodeID, nextIndex: LogIndex) {
         self.peer = peer
@@ -88,8 +88,8 @@ package struct Progress: Sendable {
         let old = self
         self = Progress(peer: old.peer, nextIndex: nextIndex)
         isConnected = old.isConnected
-        answer = old.answer
-        isReturning = old.isReturning
+        voteResponse = old.voteResponse
+        isResyncing = old.isResyncing
         isLeaving = old.isLeaving
         inFlight = old.inFlight
         inFlight.removeAll(keepingCapacity: true)
@@ -117,7 +117,7 @@ package struct Progress: Sendable {
 
     /// The peer has acknowledged everything through `index`.
     mutating func acknowledge(through index: LogIndex, now: Instant) {
-        isProven = true
+        isMatchConfirmed = true
         matchIndex = max(matchIndex, index)
         switch state {
         case .probe:
@@ -134,25 +134,26 @@ package struct Progress: Sendable {
         while answered < inFlight.count, inFlight[answered].lastIndex <= index { answered += 1 }
         if answered > 0 {
             let delay = now - inFlight[answered - 1].sentAt
-            usualDelay = Nanoseconds((usualDelay.rawValue * 7 + delay.rawValue) / 8)
+            smoothedLatency = Nanoseconds((smoothedLatency.rawValue * 7 + delay.rawValue) / 8)
             inFlight.removeFirst(answered)
         }
         check(nextIndex > matchIndex, "nextIndex is greater than matchIndex")
     }
 
     /// When the oldest append in flight becomes overdue: after a few times the peer's usual latency.
-    var lateAt: Instant {
+    var overdueAt: Instant {
         guard let oldest = inFlight.first else { return .never }
-        return oldest.sentAt + Nanoseconds(min(max(usualDelay.rawValue * 4, Self.lateMin.rawValue), Self.lateMax.rawValue) + 1)
+        return oldest.sentAt
+            + Nanoseconds(min(max(smoothedLatency.rawValue * 4, Self.overdueMin.rawValue), Self.overdueMax.rawValue) + 1)
     }
 
     /// Whether the peer can be expected to acknowledge the next append with its usual latency.
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
-        isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax && now < lateAt
+        isConnected && !isResyncing && state == .replicate && now - lastHeard < silenceMax && now < overdueAt
     }
 
-    private static let lateMin = Nanoseconds.milliseconds(4)
-    private static let lateMax = Nanoseconds.milliseconds(20)
+    private static let overdueMin = Nanoseconds.milliseconds(4)
+    private static let overdueMax = Nanoseconds.milliseconds(20)
 }
 
 extension [Progress] {

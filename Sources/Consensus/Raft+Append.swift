@@ -8,11 +8,11 @@ extension Raft {
         check(append.entries.last.map { $0.index == last } ?? true, "an append's entries follow its previous index")
         // Committed entries, including compacted ones, match every leader's log (Leader Completeness) and need no check.
         if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm {
-            if append.previousIndex <= log.lastIndex { meets("appendRefusedForTerm") }
+            if append.previousIndex <= log.lastIndex { markCoverage("appendRefusedForTerm") }
             let limit = min(log.lastIndex, LogIndex(max(append.previousIndex.rawValue, 1) - 1))
             let hint = log.lastIndex(notAfter: limit, termAtMost: append.previousTerm)
             if hint < commitIndex {
-                pending.contradiction = commitIndex
+                pending.conflictingCommit = commitIndex
                 return
             }
             send(reject(append, hintIndex: hint, hintTerm: log.term(at: hint) ?? .zero), to: leader)
@@ -37,17 +37,17 @@ extension Raft {
             let entry = entries[position]
             if entry.index > log.lastIndex { break }
             if entry.index > commitIndex, log.term(at: entry.index) != entry.term {
-                cutLog(from: entry.index)
-                isGroupChanged = configurations.cut(from: entry.index)
+                truncateLog(from: entry.index)
+                isGroupChanged = configurations.truncate(from: entry.index)
                 break
             }
             if entry.index > log.baseIndex, log.term(at: entry.index) != entry.term {
-                pending.contradiction = entry.index
+                pending.conflictingCommit = entry.index
                 return false
             }
             position += 1
         }
-        if let last = entries.last, position == entries.count, last.index < log.lastIndex { meets("appendWithinLog") }
+        if let last = entries.last, position == entries.count, last.index < log.lastIndex { markCoverage("appendWithinLog") }
         while position < entries.count {
             check(entries[position].term <= term, "an entry is not newer than its leader")
             log.append(entries[position])
@@ -65,8 +65,8 @@ extension Raft {
     /// it only says that this member still follows the leader.
     private mutating func acknowledge(through last: LogIndex, round: UInt64, to leader: NodeID) {
         if !mayAcknowledge {
-            meets("acknowledgementWithheld")
-            withheld = max(last, withheld ?? .zero)
+            markCoverage("acknowledgementWithheld")
+            withheldIndex = max(last, withheldIndex ?? .zero)
             return send(.heartbeatResponse(readRound: 0), to: leader)
         }
         var echo = round
@@ -74,7 +74,7 @@ extension Raft {
             send(.heartbeatResponse(readRound: round), to: leader)
             echo = 0
         }
-        promise(
+        sendWhenDurable(
             .appendResponse(.init(outcome: .accepted(matchIndex: last), readRound: echo)), to: leader, through: last)
     }
 

@@ -6,7 +6,7 @@ extension Raft {
 
     /// A random delay before the next campaign.
     func electionDelay() -> Nanoseconds {
-        switch urgency {
+        switch shortDelaysLeft {
         case 2: draw(options.lostLeaderDelayMin.rawValue, options.lostLeaderDelayMax.rawValue)
         case 1: draw(options.lostLeaderDelayMin.rawValue * 5, options.lostLeaderDelayMax.rawValue * 5)
         default: draw(options.electionTimeoutMin.rawValue, options.electionTimeoutMax.rawValue)
@@ -21,7 +21,7 @@ extension Raft {
     mutating func electionTimedOut() {
         check(role != .leader, "a leader has no election timeout")
         if isWritingVote || leader == nil && mustWait(through: .zero) {
-            meets("timeoutUnderVote")
+            markCoverage("timeoutUnderVote")
             // The disk is slower than the timeout, and another term would only add more writes. A member that is only writing a
             // term that it learned from a peer also waits: that term's candidate may still be writing its own vote.
             electionDeadline = clock + electionDelay()
@@ -40,7 +40,7 @@ extension Raft {
 
     /// Extends the election timeout after term and vote took `writeTime` to become durable. Other disks may need twice as long:
     /// once for a write in progress and once for the vote.
-    mutating func allowForDisks(_ writeTime: Nanoseconds) {
+    mutating func extendTimeoutForDiskLatency(_ writeTime: Nanoseconds) {
         guard leader == nil else { return }
         electionDeadline = max(electionDeadline, clock) + Nanoseconds(2 * min(writeTime, options.electionTimeoutMax).rawValue)
     }
@@ -67,7 +67,7 @@ extension Raft {
         if self.leader != leader {
             failForwardedReads()
             leaderChannelLost = false
-            withheld = nil
+            withheldIndex = nil
         }
         if self.role != role || self.leader != leader { pending.statusChanged = true }
         if role != .preCandidate { votesSoFar = nil }
@@ -84,7 +84,7 @@ extension Raft {
             failForwardedReads()
             self.term = term
             vote = nil
-            withheld = nil
+            withheldIndex = nil
             pending.statusChanged = true
         }
         // A follower's timer keeps running. Only hearing from a leader or granting a vote resets it (paper, section 5.2).
@@ -93,13 +93,15 @@ extension Raft {
 
     /// Asks whether this member would be elected, without disrupting the group with a new term.
     private mutating func becomePreCandidate() {
-        if role == .candidate, selfAnswer { votesSoFar = [options.id] + progress.filter { $0.answer == true }.map(\.peer) }
+        if role == .candidate, isSelfVoteCounted {
+            votesSoFar = [options.id] + progress.filter { $0.voteResponse == true }.map(\.peer)
+        }
         become(.preCandidate, leader: nil)
         isTransferCampaign = false
         beginCampaign()
-        selfAnswer = true
+        isSelfVoteCounted = true
         for position in progress.indices where configuration.isVoter(progress[position].peer) {
-            ask(position)
+            sendVoteRequest(position)
         }
         if isElected { becomeCandidate(isTransfer: false) }
     }
@@ -115,21 +117,21 @@ extension Raft {
         pending.statusChanged = true
         isTransferCampaign = isTransfer
         beginCampaign()
-        selfAnswer = false
-        promise(.voteResponse(granted: true), to: options.id, through: log.lastIndex)
+        isSelfVoteCounted = false
+        sendWhenDurable(.voteResponse(granted: true), to: options.id, through: log.lastIndex)
         for position in progress.indices where configuration.isVoter(progress[position].peer) {
-            ask(position)
+            sendVoteRequest(position)
         }
     }
 
     private mutating func beginCampaign() {
-        for position in progress.indices { progress[position].answer = nil }
-        if urgency > 0 { urgency -= 1 }
+        for position in progress.indices { progress[position].voteResponse = nil }
+        if shortDelaysLeft > 0 { shortDelaysLeft -= 1 }
         electionDeadline = clock + electionDelay()
     }
 
     /// Sends the request of this campaign to one voter.
-    private mutating func ask(_ position: Int) {
+    private mutating func sendVoteRequest(_ position: Int) {
         let request = Message.VoteRequest(
             lastIndex: log.lastIndex, lastTerm: log.lastTerm, isTransfer: isTransferCampaign)
         let peer = progress[position].peer
@@ -138,22 +140,22 @@ extension Raft {
                 Message(from: options.id, to: peer, term: term.next, body: .preVoteRequest(request)))
         } else {
             check(role == .candidate && vote == options.id, "a candidate voted for itself")
-            promise(.voteRequest(request), to: peer, through: log.lastIndex)
+            sendWhenDurable(.voteRequest(request), to: peer, through: log.lastIndex)
         }
     }
 
     /// Repeats the vote request on a link that opened during the campaign. The first request may have been lost.
-    mutating func askAgain(_ position: Int) {
-        guard configuration.isVoter(progress[position].peer), progress[position].answer == nil else { return }
-        ask(position)
+    mutating func repeatVoteRequest(_ position: Int) {
+        guard configuration.isVoter(progress[position].peer), progress[position].voteResponse == nil else { return }
+        sendVoteRequest(position)
     }
 
     private var isElected: Bool {
-        let (id, own, peers) = (options.id, selfAnswer, progress)
+        let (id, own, peers) = (options.id, isSelfVoteCounted, progress)
         return configuration.isQuorum { node in
             if node == id { return own }
             guard let position = peers.position(of: node) else { return false }
-            return peers[position].answer == true
+            return peers[position].voteResponse == true
         }
     }
 
@@ -178,10 +180,10 @@ extension Raft {
         let isFree = vote == peer || (vote == nil && leader == nil)
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
-                if request.lastTerm == log.lastTerm { meets("voteRefusedForLength") }
-                if request.lastIndex > log.lastIndex { meets("voteRefusedForTerm") }
+                if request.lastTerm == log.lastTerm { markCoverage("voteRefusedForLength") }
+                if request.lastIndex > log.lastIndex { markCoverage("voteRefusedForTerm") }
             }
-            if vote != nil, vote != peer { meets("voteAlreadyGiven") }
+            if vote != nil, vote != peer { markCoverage("voteAlreadyGiven") }
             send(.voteResponse(granted: false), to: peer)
             return
         }
@@ -189,9 +191,9 @@ extension Raft {
         check(role == .follower || role == .preCandidate, "a candidate or leader never votes for another member")
         become(.follower, leader: leader)
         vote = peer
-        urgency = 0
+        shortDelaysLeft = 0
         electionDeadline = clock + electionDelay()
-        promise(.voteResponse(granted: true), to: peer, through: .zero)
+        sendWhenDurable(.voteResponse(granted: true), to: peer, through: .zero)
     }
 
     // MARK: Responses
@@ -217,22 +219,22 @@ extension Raft {
             "late votes count only for a former candidate that is now a pre-candidate")
         votesSoFar = Configuration.sortedOnce(votes)
         guard configuration.isQuorum({ votes.contains($0) }) else { return }
-        meets("electedByLateVotes")
+        markCoverage("electedByLateVotes")
         become(.candidate, leader: nil)
-        for position in progress.indices { progress[position].answer = votes.contains(progress[position].peer) }
+        for position in progress.indices { progress[position].voteResponse = votes.contains(progress[position].peer) }
         becomeLeader()
     }
 
     private mutating func record(_ granted: Bool, from peer: NodeID) {
-        guard let position = position(of: peer), progress[position].answer != true else { return }
-        progress[position].answer = granted
+        guard let position = position(of: peer), progress[position].voteResponse != true else { return }
+        progress[position].voteResponse = granted
     }
 
     /// This member's vote for itself is durable, so it now counts.
     mutating func selfVoteIsDurable() {
         guard role == .candidate else { return }
         check(vote == options.id, "a candidate votes for itself")
-        selfAnswer = true
+        isSelfVoteCounted = true
         if isElected { becomeLeader() }
     }
 
@@ -242,7 +244,7 @@ extension Raft {
         check(role == .candidate && isElected, "a leader is elected by a quorum")
         check(vote == options.id, "a leader voted for itself")
         become(.leader, leader: options.id)
-        urgency = 0
+        shortDelaysLeft = 0
         termStart = log.lastIndex.next
         canServe = false
         for position in progress.indices { progress[position].reset(nextIndex: termStart, now: clock) }
@@ -258,7 +260,7 @@ extension Raft {
         leaderCheckAt = clock + options.heartbeatInterval
         pending.becameLeader = true
         // Commits the entries left by older terms (paper, sections 5.4.2 and 8).
-        _ = appendOwn(.empty, [])
+        _ = appendAsLeader(.empty, [])
         beginReadmissions()
     }
 
@@ -278,11 +280,11 @@ extension Raft {
         let (id, now, limit, peers) = (options.id, clock, options.electionTimeoutMax, progress)
         let active = configuration.isQuorum { node in
             if node == id { return true }
-            guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
+            guard let position = peers.position(of: node), !peers[position].isResyncing else { return false }
             return now - max(peers[position].lastHeard, peers[position].lastBusy) < limit
         }
         if !active {
-            meets("leaderWithoutQuorum")
+            markCoverage("leaderWithoutQuorum")
             becomeFollower(term: term, leader: nil)
         }
     }
@@ -294,11 +296,11 @@ extension Raft {
         failForwardedReads()
         leaderChannelLost = !isConnected
         if isConnected {
-            urgency = 0
+            shortDelaysLeft = 0
             // Measured from when the leader was last heard, so that a flapping link cannot delay the election forever.
             electionDeadline = max(electionDeadline, leaderHeard + electionDelay())
         } else {
-            urgency = 2
+            shortDelaysLeft = 2
             electionDeadline = min(electionDeadline, clock + electionDelay())
         }
     }

@@ -20,7 +20,7 @@ extension Raft {
         check(index <= durableIndex, "only durable entries are compacted")
         guard index > log.baseIndex else { return }
         log.compact(through: index)
-        check(commitIndex >= log.baseIndex && handedIndex >= log.baseIndex, "compacted entries were committed")
+        check(commitIndex >= log.baseIndex && emittedIndex >= log.baseIndex, "compacted entries were committed")
     }
 
     /// The caller has made a state file from the leader durable and loaded it. It holds the state after entry `index` of term
@@ -36,7 +36,7 @@ extension Raft {
             acknowledgeInstall(through: min(index, commitIndex))
             return .notNeeded
         }
-        if !writes.isEmpty { meets("installUnderWrites") }
+        if !writes.isEmpty { markCoverage("installUnderWrites") }
         let isKept = log.term(at: index) == entryTerm
         if isKept {
             log.compact(through: index)
@@ -44,18 +44,18 @@ extension Raft {
             durableIndex = max(durableIndex, index)
             writtenIndex = max(writtenIndex, index)
         } else {
-            if log.lastIndex >= index { meets("installOverLongerLog") }
-            log.restart(behind: index, term: entryTerm)
+            if log.lastIndex >= index { markCoverage("installOverLongerLog") }
+            log.restart(after: index, term: entryTerm)
             // The entries of pending writes are no longer in the log, and the state file is durable.
             for position in writes.indices { writes[position].lastIndex = index }
             durableIndex = index
             writtenIndex = index
         }
         commitIndex = index
-        handedIndex = index
+        emittedIndex = index
         appliedIndex = index
         if isKept {
-            if configurations.settle(through: index) { followConfigurations() }
+            if configurations.dropSuperseded(through: index) { followConfigurations() }
         } else {
             configurations = ConfigurationHistory(
                 .init(
@@ -93,9 +93,9 @@ extension Raft {
     private mutating func acknowledgeInstall(through index: LogIndex) {
         guard role == .follower, let leader else { return }
         if !mayAcknowledge {
-            withheld = max(index, withheld ?? .zero)
+            withheldIndex = max(index, withheldIndex ?? .zero)
             return
         }
-        promise(.installStateFileResponse(index: index, succeeded: true), to: leader, through: index)
+        sendWhenDurable(.installStateFileResponse(index: index, succeeded: true), to: leader, through: index)
     }
 }

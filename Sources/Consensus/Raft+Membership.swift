@@ -28,15 +28,15 @@ extension Raft {
         /// There is no such member.
         case unknown
         /// This member already has the address.
-        case taken(NodeID)
+        case addressInUse(NodeID)
         /// The group has the maximum number of members.
         case full
         /// The member is the leader. Transfer the leadership first, and ask the new leader.
-        case leads
+        case targetIsLeader
         /// The change would leave no voter.
         case lastVoter
         /// These voters are unreachable or resyncing, and the new configuration would have no quorum without them.
-        case standstill([NodeID])
+        case wouldLoseQuorum([NodeID])
     }
 
     /// Starts a change on the leader. The leader promotes learners by itself.
@@ -52,21 +52,21 @@ extension Raft {
             let owner = zip(configuration.members, configuration.addresses).first { member, own in
                 !address.isEmpty && (own.isEmpty ? known[member] : own) == address
             }
-            if let owner { return .taken(owner.0) }
+            if let owner { return .addressInUse(owner.0) }
             if configuration.members.count >= Configuration.membersMax { return .full }
         case .promote(let node):
             guard configuration.learners.contains(node) else { return .unknown }
         case .remove(let node):
             guard configuration.members.contains(node) else { return .unknown }
             if configuration.voters == [node] { return .lastVoter }
-            if node == options.id { return .leads }
+            if node == options.id { return .targetIsLeader }
         }
         guard mayChangeMembers else { return .busy }
         let next = configuration.changed(by: change, known: known)
         let silent = next.voters.filter { !isCounted($0) }
-        guard next.isQuorum({ !silent.contains($0) }) else { return .standstill(silent) }
+        guard next.isQuorum({ !silent.contains($0) }) else { return .wouldLoseQuorum(silent) }
         guard next.isQuorum({ hasAnswered($0) }) else { return .busy }
-        return .appended(index: appendOwn(.configuration, next.payload), term: term)
+        return .appended(index: appendAsLeader(.configuration, next.payload), term: term)
     }
 
     /// Whether all earlier changes are final and no leadership transfer is in progress.
@@ -78,13 +78,13 @@ extension Raft {
     private func isCounted(_ node: NodeID) -> Bool {
         if node == options.id { return true }
         guard let position = position(of: node) else { return false }
-        return isActive(progress[position]) && !progress[position].isReturning
+        return isActive(progress[position]) && !progress[position].isResyncing
     }
 
     /// Whether the member has also acknowledged something. A new leader assumes that all members are alive, including one that
     /// lost its data and cannot vote.
     private func hasAnswered(_ node: NodeID) -> Bool {
-        isCounted(node) && (node == options.id || position(of: node).map { progress[$0].isProven } ?? false)
+        isCounted(node) && (node == options.id || position(of: node).map { progress[$0].isMatchConfirmed } ?? false)
     }
 
     /// Promotes learners one at a time, each once it lags by less than an election timeout (thesis, section 4.2.1).
@@ -93,15 +93,15 @@ extension Raft {
         if configuration.learners.isEmpty { return }
         var caughtUp: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
-            if let round = progress[position].learningRound, clock - round.began <= options.electionTimeoutMax {
+            if let round = progress[position].catchUpRound, clock - round.began <= options.electionTimeoutMax {
                 if progress[position].matchIndex < round.goal { continue }
                 caughtUp = caughtUp ?? progress[position].peer
             }
-            progress[position].learningRound = (log.lastIndex, clock)
+            progress[position].catchUpRound = (log.lastIndex, clock)
         }
         guard let caughtUp, isCounted(caughtUp), mayChangeMembers else { return }
         let next = configuration.changed(by: .promote(caughtUp))
-        if next.isQuorum({ hasAnswered($0) }) { _ = appendOwn(.configuration, next.payload) }
+        if next.isQuorum({ hasAnswered($0) }) { _ = appendAsLeader(.configuration, next.payload) }
     }
 
     // MARK: Configurations in the log
@@ -125,7 +125,7 @@ extension Raft {
         markLeaving()
         rankVoters(first: ranked)
         pending.membersChanged = true
-        if reads.isFlying { meets("changeUnderReadRound") }
+        if reads.isRoundInFlight { markCoverage("changeUnderReadRound") }
         // The new quorum may already have confirmed the read round.
         if role == .leader { endRoundIfConfirmed() }
     }

@@ -21,7 +21,7 @@ extension Raft {
     }
 
     /// A message that waits for a write.
-    struct Promise: Sendable {
+    struct DeferredMessage: Sendable {
         var sequence: UInt64
         var message: Message
     }
@@ -52,15 +52,15 @@ extension Raft {
 
     /// Sends a message once term, vote and the log through `index` are durable, or immediately if they already are. A message to
     /// this member itself is delivered at that point.
-    mutating func promise(_ body: Message.Body, to peer: NodeID, through index: LogIndex) {
+    mutating func sendWhenDurable(_ body: Message.Body, to peer: NodeID, through index: LogIndex) {
         let message = Message(from: options.id, to: peer, term: term, body: body)
         let sequence = sequenceNeeded(through: index)
         if sequence == 0 {
             release(message)
         } else {
             // Promises are released in order, so none waits for an earlier write than its predecessor.
-            let latest = promises.last?.sequence ?? 0
-            promises.append(Promise(sequence: max(sequence, latest), message: message))
+            let latest = deferredMessages.last?.sequence ?? 0
+            deferredMessages.append(DeferredMessage(sequence: max(sequence, latest), message: message))
         }
     }
 
@@ -116,7 +116,9 @@ extension Raft {
     /// will ask again.
     private mutating func completeWrites(through sequence: UInt64) {
         guard sequence > durableSequence else { return }
-        if durableSequence < hardStateSequence, hardStateSequence <= sequence { allowForDisks(clock - hardStateWrittenAt) }
+        if durableSequence < hardStateSequence, hardStateSequence <= sequence {
+            extendTimeoutForDiskLatency(clock - hardStateWrittenAt)
+        }
         durableSequence = sequence
         var completed = 0
         while completed < writes.count, writes[completed].sequence <= sequence { completed += 1 }
@@ -127,21 +129,21 @@ extension Raft {
         writes.removeFirst(completed)
 
         var kept = 0
-        while kept < promises.count, promises[kept].sequence <= sequence { kept += 1 }
+        while kept < deferredMessages.count, deferredMessages[kept].sequence <= sequence { kept += 1 }
         if kept > 0 {
-            if promises[0].message.term != term { meets("promiseOutdated") }
-            let due = promises[..<kept]
-            promises.removeFirst(kept)
-            for promise in due where promise.message.term == term { release(promise.message) }
+            if deferredMessages[0].message.term != term { markCoverage("promiseOutdated") }
+            let due = deferredMessages[..<kept]
+            deferredMessages.removeFirst(kept)
+            for deferred in due where deferred.message.term == term { release(deferred.message) }
         }
         if role == .leader, durableIndex > before { advanceCommit() }
     }
 
     /// Truncates the log and clamps the pending writes (see the example at the top of this file).
-    mutating func cutLog(from index: LogIndex) {
+    mutating func truncateLog(from index: LogIndex) {
         checkSafety(index > commitIndex, "a committed entry is never removed")
         check(role == .follower, "only a follower's log is truncated")
-        if durableIndex < writtenIndex, index <= writtenIndex { meets("logCutUnderWrites") }
+        if durableIndex < writtenIndex, index <= writtenIndex { markCoverage("logCutUnderWrites") }
         log.truncate(from: index)
         let last = log.lastIndex
         writtenIndex = min(writtenIndex, last)

@@ -12,11 +12,11 @@ extension Raft {
     package mutating func requestRead(id: UInt64, now: Now) {
         advance(now)
         if role == .leader {
-            guard reads.gathering.count < options.readsMax else {
+            guard reads.waiting.count < options.readsMax else {
                 pending.failedReads.append(id)
                 return
             }
-            reads.gathering.append(.init(id: id, origin: options.id))
+            reads.waiting.append(.init(id: id, origin: options.id))
         } else if let leader, !leaderChannelLost, reads.forwarded.count < options.readsMax {
             reads.forwarded.append(id)
             send(.readIndexRequest(id: id), to: leader)
@@ -27,7 +27,7 @@ extension Raft {
 
     mutating func receiveReadIndexRequest(_ id: UInt64, from peer: NodeID) {
         guard role == .leader, position(of: peer) != nil else { return }
-        reads.gathering.append(.init(id: id, origin: peer))
+        reads.waiting.append(.init(id: id, origin: peer))
     }
 
     mutating func receiveReadGrant(_ id: UInt64, index: LogIndex, wall: WallTime) {
@@ -44,31 +44,31 @@ extension Raft {
     /// of its own term is committed (docs/design.md, 4.4), so requests wait until then.
     mutating func beginReadRound() {
         check(role == .leader, "only a leader confirms reads")
-        if reads.isFlying {
-            if !reads.gathering.isEmpty { meets("readBehindRound") }
+        if reads.isRoundInFlight {
+            if !reads.waiting.isEmpty { markCoverage("readBehindRound") }
             if !reads.askedAll, clock >= reads.askAllAt { reads.askedAll = true }
             return
         }
-        if !canServe, !reads.gathering.isEmpty { meets("readBeforeFirstCommit") }
-        guard canServe, !reads.gathering.isEmpty else { return }
-        check(reads.flying.isEmpty, "a finished read round has no requests left")
-        swap(&reads.flying, &reads.gathering)
+        if !canServe, !reads.waiting.isEmpty { markCoverage("readBeforeFirstCommit") }
+        guard canServe, !reads.waiting.isEmpty else { return }
+        check(reads.inFlight.isEmpty, "a finished read round has no requests left")
+        swap(&reads.inFlight, &reads.waiting)
         reads.round += 1
-        reads.isFlying = true
+        reads.isRoundInFlight = true
         reads.index = commitIndex
         reads.askedAll = !options.thrifty
-        reads.askAllAt = clock + options.readPatience
+        reads.askAllAt = clock + options.readRoundTimeout
         endRoundIfConfirmed()
     }
 
     /// Whether the current round sends this peer an extra heartbeat. Every append carries the round anyway.
-    func isAsked(_ position: Int) -> Bool {
+    func needsReadHeartbeat(_ position: Int) -> Bool {
         configuration.isVoter(progress[position].peer) && (reads.askedAll || progress[position].isNeeded)
     }
 
     /// The round that a message to this peer should carry; 0 for none.
     mutating func roundFor(_ position: Int) -> UInt64 {
-        guard reads.isFlying, progress[position].roundConfirmed < reads.round else { return 0 }
+        guard reads.isRoundInFlight, progress[position].roundConfirmed < reads.round else { return 0 }
         progress[position].roundSent = reads.round
         return reads.round
     }
@@ -81,18 +81,18 @@ extension Raft {
     }
 
     mutating func endRoundIfConfirmed() {
-        guard reads.isFlying else { return }
+        guard reads.isRoundInFlight else { return }
         let (id, round, peers) = (options.id, reads.round, progress)
         let confirmed = configuration.isQuorum { node in
             if node == id { return true }
-            guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
+            guard let position = peers.position(of: node), !peers[position].isResyncing else { return false }
             return peers[position].roundConfirmed >= round
         }
         guard confirmed else { return }
         check(reads.index <= commitIndex, "a read index is committed")
-        reads.isFlying = false
-        for request in reads.flying { grant(request) }
-        reads.flying.removeAll(keepingCapacity: true)
+        reads.isRoundInFlight = false
+        for request in reads.inFlight { grant(request) }
+        reads.inFlight.removeAll(keepingCapacity: true)
     }
 
     private mutating func grant(_ request: ReadQueue.Request) {
@@ -116,19 +116,19 @@ extension Raft {
 
     /// Fails this member's requests when its leadership ends. Other members fail theirs when they see the next term or leader.
     mutating func failOwnReads() {
-        if reads.isFlying { meets("readsOfDeposedLeader") }
-        for request in reads.flying where request.origin == options.id { pending.failedReads.append(request.id) }
-        for request in reads.gathering where request.origin == options.id { pending.failedReads.append(request.id) }
-        reads.flying.removeAll(keepingCapacity: true)
-        reads.gathering.removeAll(keepingCapacity: true)
-        reads.isFlying = false
+        if reads.isRoundInFlight { markCoverage("readsOfDeposedLeader") }
+        for request in reads.inFlight where request.origin == options.id { pending.failedReads.append(request.id) }
+        for request in reads.waiting where request.origin == options.id { pending.failedReads.append(request.id) }
+        reads.inFlight.removeAll(keepingCapacity: true)
+        reads.waiting.removeAll(keepingCapacity: true)
+        reads.isRoundInFlight = false
     }
 
     /// A link was lost. The peer will repeat its requests, and the leader asks again for the pending confirmation.
     mutating func forgetReads(of peer: NodeID, _ position: Int) {
-        reads.flying.removeAll { $0.origin == peer }
-        reads.gathering.removeAll { $0.origin == peer }
-        guard reads.isFlying, progress[position].roundConfirmed < reads.round else { return }
+        reads.inFlight.removeAll { $0.origin == peer }
+        reads.waiting.removeAll { $0.origin == peer }
+        guard reads.isRoundInFlight, progress[position].roundConfirmed < reads.round else { return }
         progress[position].roundSent = 0
         reads.askedAll = true
     }

@@ -8,17 +8,17 @@ extension Raft {
         advance(now, random: random)
         check(message.to == options.id, "a message is addressed to this member")
         guard message.from != options.id, Self.isWellFormed(message) else { return }
-        if case .standing(let isReturning) = message.body {
-            if let position = position(of: message.from) { receiveStanding(isReturning: isReturning, from: position) }
+        if case .resyncStatus(let isResyncing) = message.body {
+            if let position = position(of: message.from) { receiveResyncStatus(isResyncing: isResyncing, from: position) }
             return
         }
         if message.term > term {
             // A removed member must not depose the leader. If the term is real, a current member will report it too.
-            if message.body.isAnswer, position(of: message.from) == nil { return }
-            guard enter(message) else { return }
+            if message.body.isResponse, position(of: message.from) == nil { return }
+            guard adoptTerm(message) else { return }
         } else if message.term < term {
-            if message.body.isAnswer { meets("answerOfOlderTerm") }
-            answerStale(message)
+            if message.body.isResponse { markCoverage("answerOfOlderTerm") }
+            respondToStaleTerm(message)
             return
         }
         if role == .leader, message.term == term, let position = position(of: message.from) {
@@ -30,7 +30,7 @@ extension Raft {
         case .appendResponse, .heartbeatResponse, .installStateFileResponse: receiveAsLeader(message)
         case .readIndexRequest(let id): receiveReadIndexRequest(id, from: message.from)
         case .readIndexResponse(let id, let index, let wall): receiveReadGrant(id, index: index, wall: wall)
-        case .standing: unreachable("resync messages are handled before the term check")
+        case .resyncStatus: unreachable("resync messages are handled before the term check")
         }
     }
 
@@ -63,14 +63,14 @@ extension Raft {
     }
 
     /// Adopts a message's newer term, if its kind allows that. Returns false if the message is to be ignored.
-    private mutating func enter(_ message: Message) -> Bool {
+    private mutating func adoptTerm(_ message: Message) -> Bool {
         check(message.term > term, "the message has a newer term")
         switch message.body {
         case .preVoteRequest, .preVoteResponse(granted: true):
             // A pre-vote's term is only hypothetical.
             return true
         case .voteRequest(let request) where ignores(request, from: message.from):
-            meets("voteRequestIgnored")
+            markCoverage("voteRequestIgnored")
             return false
         case .append, .heartbeat, .installStateFile, .readmission:
             becomeFollower(term: message.term, leader: message.from)
@@ -83,7 +83,7 @@ extension Raft {
 
     /// Responds to a message of an older term, so that its sender learns the current term. A stale leader then steps down.
     /// Without this, a member whose term ran ahead could never rejoin under PreVote and CheckQuorum.
-    private mutating func answerStale(_ message: Message) {
+    private mutating func respondToStaleTerm(_ message: Message) {
         switch message.body {
         case .preVoteRequest:
             send(.preVoteResponse(granted: false), to: message.from)
@@ -157,7 +157,7 @@ extension Raft {
         become(.follower, leader: peer)
         leaderHeard = clock
         leaderChannelLost = false
-        urgency = 0
+        shortDelaysLeft = 0
         electionDeadline = clock + electionDelay()
         return true
     }

@@ -3,7 +3,7 @@ import Base
 /// The leader's side of replication (paper, section 5.3; thesis, section 10.2).
 extension Raft {
     /// Appends an entry of this leader to its own log.
-    mutating func appendOwn(_ kind: Entry.Kind, _ payload: [UInt8]) -> LogIndex {
+    mutating func appendAsLeader(_ kind: Entry.Kind, _ payload: [UInt8]) -> LogIndex {
         check(role == .leader, "only a leader appends new entries")
         let index = log.lastIndex.next
         let entry = Entry(term: term, index: index, kind: kind, payload: payload)
@@ -25,14 +25,14 @@ extension Raft {
         let index = configuration.quorumIndex { node in
             if node == id { return durable }
             guard let position = peers.position(of: node) else { return .zero }
-            return peers[position].isReturning ? .zero : peers[position].matchIndex
+            return peers[position].isResyncing ? .zero : peers[position].matchIndex
         }
         guard index > commitIndex else { return }
         if log.term(at: index) == term {
-            if index > durableIndex { meets("committedBeforeOwnDisk") }
+            if index > durableIndex { markCoverage("committedBeforeOwnDisk") }
             commit(through: index)
         } else {
-            meets("olderTermNotCounted")
+            markCoverage("olderTermNotCounted")
         }
     }
 
@@ -87,14 +87,16 @@ extension Raft {
         if progress[position].wantsCommit {
             if progress[position].commitSent >= commitIndex {
                 progress[position].wantsCommit = false
-            } else if progress[position].isProven, progress[position].matchIndex >= commitIndex {
+            } else if progress[position].isMatchConfirmed, progress[position].matchIndex >= commitIndex {
                 sendHeartbeat(to: position)
             } else if progress[position].state == .replicate, progress[position].nextIndex > commitIndex {
                 // The entries are in flight. The link is ordered, so the commit index arrives after them.
                 sendAppend(to: position, [])
             }
         }
-        if reads.isFlying, progress[position].roundSent < reads.round, isAsked(position) { sendHeartbeat(to: position) }
+        if reads.isRoundInFlight, progress[position].roundSent < reads.round, needsReadHeartbeat(position) {
+            sendHeartbeat(to: position)
+        }
     }
 
     /// Probes for the match index. The probe includes the next entries if they are small and cached.
@@ -140,7 +142,7 @@ extension Raft {
     mutating func sendHeartbeat(to position: Int) {
         // A peer that restarted from an older copy may have different entries at the match index. Its first response reports
         // that, but may not have arrived yet.
-        let known = progress[position].isProven ? min(commitIndex, progress[position].matchIndex) : .zero
+        let known = progress[position].isMatchConfirmed ? min(commitIndex, progress[position].matchIndex) : .zero
         send(.heartbeat(.init(commitIndex: known, readRound: roundFor(position))), to: progress[position].peer)
         progress[position].lastSent = clock
         noteCommitSent(known, to: position)
@@ -157,7 +159,7 @@ extension Raft {
 
     private mutating func noteCommitSent(_ index: LogIndex, to position: Int) {
         progress[position].commitSent = max(progress[position].commitSent, index)
-        progress[position].commitTold = max(progress[position].commitTold, index)
+        progress[position].highestCommitSent = max(progress[position].highestCommitSent, index)
         if progress[position].commitSent >= commitIndex { progress[position].wantsCommit = false }
     }
 
@@ -190,7 +192,7 @@ extension Raft {
     ) {
         let peer = progress[position]
         // Ignore a stale rejection: the match index never decreases. A peer that lost acknowledged entries reports that first
-        // (`Raft+Returning`).
+        // (`Raft+Resync`).
         guard previousIndex > peer.matchIndex else { return }
         if previousIndex <= log.baseIndex {
             sendInstall(to: position)
@@ -239,13 +241,13 @@ extension Raft {
             first.index > log.baseIndex,
             last.index.rawValue - first.index.rawValue == UInt64(entries.count - 1),
             log.term(at: first.index) == first.term, log.term(at: last.index) == last.term
-        else { return meets("loadOutdated") }
+        else { return markCoverage("loadOutdated") }
         sendAppend(to: position, entries)
     }
 
     /// The entries that `effects.loads` asked for cannot be read now. The load is retried later.
     package mutating func loadFailed(for peer: NodeID) {
-        meets("loadFailed")
+        markCoverage("loadFailed")
         guard let position = position(of: peer) else { return }
         progress[position].isLoading = false
         guard role == .leader, progress[position].state == .replicate else { return }
@@ -277,7 +279,7 @@ extension Raft {
             }
         case .replicate:
             if let oldest = peer.inFlight.first, clock - oldest.sentAt >= options.resendAfter {
-                meets("appendTimedOut")
+                markCoverage("appendTimedOut")
                 progress[position].becomeProbe()
                 sendProbe(to: position, bytesMax: 0)
                 return
@@ -295,7 +297,7 @@ extension Raft {
     mutating func leaderLostChannel(to position: Int) {
         check(role == .leader, "only a leader has replication state")
         let peer = progress[position].peer
-        progress[position].isProven = false
+        progress[position].isMatchConfirmed = false
         if progress[position].state == .replicate { progress[position].becomeProbe() }
         progress[position].probeSentAt = nil
         if progress[position].state == .stateFile { progress[position].becomeProbe() }

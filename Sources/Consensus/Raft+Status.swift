@@ -21,20 +21,22 @@ extension Raft {
         return progress.map {
             PeerStatus(
                 peer: $0.peer, state: $0.state, matchIndex: $0.matchIndex, nextIndex: $0.nextIndex,
-                recentActive: isActive($0), isReturning: $0.isReturning, commitTold: $0.commitTold)
+                recentActive: isActive($0), isResyncing: $0.isResyncing, highestCommitSent: $0.highestCommitSent)
         }
     }
 
     /// When the caller must next call `tick` and `drain`. One such pair handles everything that is due.
     package var nextDeadline: Instant {
-        guard role == .leader else { return withheld == nil ? electionDeadline : min(electionDeadline, silentUntil) }
+        guard role == .leader else {
+            return withheldIndex == nil ? electionDeadline : min(electionDeadline, acknowledgementsWithheldUntil)
+        }
         var deadline = leaderCheckAt
         if let transfer { deadline = min(deadline, transfer.deadline) }
-        if reads.isFlying, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
+        if reads.isRoundInFlight, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
         for peer in progress {
-            if let due = gatherDeadline(of: peer) { deadline = min(deadline, due) }
+            if let due = batchDeadline(of: peer) { deadline = min(deadline, due) }
             // When the peer becomes late, another voter replaces it. Until then the caller may hold entries back for its window.
-            if options.thrifty, peer.isNeeded, peer.lateAt > clock { deadline = min(deadline, peer.lateAt) }
+            if options.thrifty, peer.isNeeded, peer.overdueAt > clock { deadline = min(deadline, peer.overdueAt) }
         }
         return deadline
     }

@@ -4,7 +4,7 @@ import Base
 ///
 /// A commit needs only a quorum. The other replicas matter only when a member fails, but in a healthy group each costs as much as
 /// a needed one: a frame, a wake-up and an fsync per batch. So the leader prefers just enough voters for a quorum, and batches
-/// entries for the others, for up to `thriftyGather` frames or `thriftyDelay`. When a preferred voter is slower than usual,
+/// entries for the others, for up to `thriftyBatchFrames` frames or `thriftyDelay`. When a preferred voter is slower than usual,
 /// silent or disconnected, it moves to the end of the list. The next voter takes its place and gets its batched entries in the
 /// same turn. A commit still requires a quorum of disks; this only chooses which quorum responds first.
 extension Raft {
@@ -22,7 +22,7 @@ extension Raft {
     /// Ranks the voters when a leadership starts. Those that voted for this leader come first, because they are known to be
     /// alive.
     mutating func rankVoters() {
-        rankVoters(first: progress.filter { $0.answer == true }.map(\.peer))
+        rankVoters(first: progress.filter { $0.voteResponse == true }.map(\.peer))
         framesToNeeded = 0
     }
 
@@ -93,11 +93,11 @@ extension Raft {
         guard let since = progress[position].unsentSince else { return true }
         let frames = framesToNeeded - progress[position].framesBefore
         return clock - since >= options.thriftyDelay
-            || frames >= UInt64(options.thriftyGather * max(configuration.voters.count / 2, 1))
+            || frames >= UInt64(options.thriftyBatchFrames * max(configuration.voters.count / 2, 1))
     }
 
     /// When a peer's batched entries must be sent at the latest. Nil if they do not wait for a timer.
-    func gatherDeadline(of peer: Progress) -> Instant? {
+    func batchDeadline(of peer: Progress) -> Instant? {
         guard let since = peer.unsentSince, !peer.isNeeded, peer.state == .replicate, !peer.isLoading,
             peer.inFlight.count < options.inFlightMax
         else { return nil }

@@ -7,7 +7,7 @@ extension Raft {
         /// When the transfer is abandoned and proposals are accepted again.
         var deadline: Instant
         /// The target was told to campaign.
-        var isTold = false
+        var hasSentTimeoutNow = false
     }
 
     /// Transfers the leadership to `target`, or to the most up-to-date voter (thesis, section 3.10). Until the transfer completes
@@ -26,7 +26,7 @@ extension Raft {
     private func transferCandidate(_ target: NodeID?) -> NodeID? {
         var best: Progress?
         for peer in progress where configuration.voters.contains(peer.peer) && isActive(peer) {
-            guard peer.state == .replicate, !peer.isReturning, target == nil || target == peer.peer else { continue }
+            guard peer.state == .replicate, !peer.isResyncing, target == nil || target == peer.peer else { continue }
             if best.map({ peer.matchIndex > $0.matchIndex }) ?? true { best = peer }
         }
         return best?.peer
@@ -34,17 +34,17 @@ extension Raft {
 
     /// Tells the target to campaign once it has the whole log.
     mutating func advanceTransfer() {
-        guard let transfer, !transfer.isTold, let position = position(of: transfer.target) else { return }
+        guard let transfer, !transfer.hasSentTimeoutNow, let position = position(of: transfer.target) else { return }
         check(role == .leader, "only a leader transfers leadership")
         guard progress[position].matchIndex == log.lastIndex else { return }
-        self.transfer?.isTold = true
+        self.transfer?.hasSentTimeoutNow = true
         send(.timeoutNow, to: transfer.target)
     }
 
     /// Gives up after an election timeout: the target may be dead.
     mutating func expireTransfer() {
         guard let transfer, clock >= transfer.deadline else { return }
-        meets("transferGivenUp")
+        markCoverage("transferGivenUp")
         self.transfer = nil
     }
 

@@ -26,7 +26,7 @@ package struct Raft: Sendable {
     /// The last entry that the caller reported as applied.
     package internal(set) var appliedIndex: LogIndex
     /// The last entry that was returned in `effects.committed`. Lies between `appliedIndex` and `commitIndex`.
-    var handedIndex: LogIndex
+    var emittedIndex: LogIndex
     /// The other members, by id, and those whose removal is not applied yet.
     var progress: [Progress]
 
@@ -42,19 +42,19 @@ package struct Raft: Sendable {
     /// The link to the known leader was lost, and the leader has not been heard since.
     var leaderChannelLost = false
     /// How many shortened election delays remain after the leader's link was lost: 2, 1, then 0 for the normal timeout.
-    var urgency = 0
+    var shortDelaysLeft = 0
     /// This member's vote for itself is durable and counts.
-    var selfAnswer = false
+    var isSelfVoteCounted = false
     /// The members that voted for this one in `term`, kept while it already asks for pre-votes for the next term. Otherwise nil.
     var votesSoFar: [NodeID]?
     /// The leader asked for this campaign.
     var isTransferCampaign = false
-    /// This member lost data and is resyncing (`Raft+Returning`).
-    package internal(set) var isReturning: Bool
-    var voteReservedUntil = Instant(nanoseconds: 0)
-    /// Until this time, acknowledgements are not sent. `withheld` keeps the highest index that would have been acknowledged.
-    var silentUntil = Instant(nanoseconds: 0)
-    var withheld: LogIndex?
+    /// This member lost data and is resyncing (`Raft+Resync`).
+    package internal(set) var isResyncing: Bool
+    var votesWithheldUntil = Instant(nanoseconds: 0)
+    /// Until this time, acknowledgements are not sent. `withheldIndex` keeps the highest index that would have been acknowledged.
+    var acknowledgementsWithheldUntil = Instant(nanoseconds: 0)
+    var withheldIndex: LogIndex?
     /// How many terms this member's first campaign skips. If the disk may have lost a term that this member led, the caller picks
     /// a random number. Otherwise the member could lead that term again with different entries, which would break Log Matching.
     package var termsToSkip: UInt64 = 0
@@ -74,7 +74,7 @@ package struct Raft: Sendable {
     var writes: [Write] = []
     package internal(set) var durableIndex: LogIndex
     /// Messages that wait for a write, in order.
-    var promises: [Promise] = []
+    var deferredMessages: [DeferredMessage] = []
 
     // MARK: Leadership
     /// The first entry of this leadership.
@@ -111,7 +111,7 @@ package struct Raft: Sendable {
         self.options = options
         configurations = ConfigurationHistory(.init(index: .zero, configuration: configuration))
         for later in recovered.configurations { configurations.append(later.configuration, at: later.index) }
-        _ = configurations.settle(through: recovered.appliedIndex)
+        _ = configurations.dropSuperseded(through: recovered.appliedIndex)
         self.configuration = configurations.newest.configuration
         term = recovered.hardState.term
         vote = recovered.hardState.vote
@@ -123,10 +123,10 @@ package struct Raft: Sendable {
         check(log.firstCachedIndex <= recovered.appliedIndex.next, "the recovered tail holds every unapplied entry")
         check(term >= log.lastTerm, "the term on disk is not older than an entry on disk")
         appliedIndex = recovered.appliedIndex
-        handedIndex = recovered.appliedIndex
+        emittedIndex = recovered.appliedIndex
         commitIndex = max(recovered.appliedIndex, min(recovered.commitHint, log.lastIndex))
         savedHardState = recovered.hardState
-        isReturning = recovered.isReturning
+        isResyncing = recovered.isResyncing
         writtenIndex = log.lastIndex
         durableIndex = log.lastIndex
         clock = now.instant
@@ -159,15 +159,15 @@ package struct Raft: Sendable {
         guard role == .leader else { return .notLeader(hint: leader) }
         if transfer != nil { return .transferring }
         if uncommittedBytes > 0, uncommittedBytes + payload.count > options.uncommittedBytesMax { return .overloaded }
-        return .appended(index: appendOwn(.command, payload), term: term)
+        return .appended(index: appendAsLeader(.command, payload), term: term)
     }
 
     /// The state machine has applied everything through `index`.
     package mutating func applied(through index: LogIndex) {
         check(index >= appliedIndex, "the applied index never decreases")
-        check(index <= handedIndex, "only entries that were emitted as committed are applied")
+        check(index <= emittedIndex, "only entries that were emitted as committed are applied")
         appliedIndex = index
-        if configurations.settle(through: index) { followConfigurations() }
+        if configurations.dropSuperseded(through: index) { followConfigurations() }
     }
 
     /// Reports that the link to `peer` was lost (`isConnected` is false) or reopened. Messages in flight on the old link count as
@@ -178,17 +178,17 @@ package struct Raft: Sendable {
     package mutating func peerReset(_ peer: NodeID, isConnected: Bool, now: Now, random: UInt64) {
         advance(now, random: random)
         // A leader that is not in this member's configuration yet must be told too.
-        if isConnected { sayStanding(to: peer) }
+        if isConnected { sendResyncStatus(to: peer) }
         guard let position = position(of: peer) else { return }
         progress[position].isConnected = isConnected
-        if isConnected { forgetStanding(of: position) }
+        if isConnected { resetResyncStatus(of: position) }
         switch role {
         case .leader:
             leaderLostChannel(to: position)
         case .follower where peer == leader:
             followerLostChannel(isConnected: isConnected)
         case .preCandidate, .candidate:
-            if isConnected { askAgain(position) }
+            if isConnected { repeatVoteRequest(position) }
         case .follower:
             break
         }
@@ -197,7 +197,7 @@ package struct Raft: Sendable {
     /// Moves the pending effects into `effects`, which is emptied first but keeps its capacity. This closes the batches: one
     /// append per peer, one read round and one write.
     package mutating func drain(into effects: inout RaftEffects) {
-        if withheld != nil { acknowledgeWithheld() }
+        if withheldIndex != nil { acknowledgeWithheld() }
         if role == .leader {
             readmit()
             beginReadRound()
@@ -263,14 +263,14 @@ package struct Raft: Sendable {
 
     /// Hands out the newly committed entries. Those above `durableIndex` are durable on a quorum of other members.
     private mutating func emitCommitted() {
-        guard handedIndex < commitIndex else { return }
-        guard let entries = log.entries(from: handedIndex.next, through: commitIndex) else {
+        guard emittedIndex < commitIndex else { return }
+        guard let entries = log.entries(from: emittedIndex.next, through: commitIndex) else {
             unreachable("unapplied entries stay in memory")
         }
         check(
-            entries.first?.index == handedIndex.next && entries.last?.index == commitIndex,
+            entries.first?.index == emittedIndex.next && entries.last?.index == commitIndex,
             "committed entries are emitted once, in order")
         pending.committed.append(contentsOf: entries)
-        handedIndex = commitIndex
+        emittedIndex = commitIndex
     }
 }

@@ -35,7 +35,7 @@ package struct RaftEffects: Sendable {
     /// This member has finished resyncing after data loss. The caller writes that fact after `persist`.
     package var isResyncComplete = false
     /// An entry that is committed here but that the leader lacks. The caller must exit, because continuing would lose data.
-    package var contradiction: LogIndex?
+    package var conflictingCommit: LogIndex?
 
     package init() {}
 
@@ -52,7 +52,7 @@ package struct RaftEffects: Sendable {
         becameLeader = false
         membersChanged = false
         isResyncComplete = false
-        contradiction = nil
+        conflictingCommit = nil
     }
 
     /// One ordered write. In the stream: the hard state first, then the entries.

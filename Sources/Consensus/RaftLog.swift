@@ -135,12 +135,12 @@ package struct RaftLog: Sendable {
         baseTerm = term
         shared.removeAll()
         while head < storage.count, storage[head].index <= index { dropFirstCached() }
-        cutFront()
+        releaseDroppedEntries()
         check(lastIndex > baseIndex || lastTerm == baseTerm, "an empty log ends with its base")
     }
 
     /// Discards the whole log and continues after `index`, which a state file covers (paper, Figure 13, step 7).
-    mutating func restart(behind index: LogIndex, term: Term) {
+    mutating func restart(after index: LogIndex, term: Term) {
         check(index > baseIndex, "a log is reset to an index after its base")
         runs.removeAll()
         storage.removeAll()
@@ -159,7 +159,7 @@ package struct RaftLog: Sendable {
         head += 1
     }
 
-    private mutating func cutFront() {
+    private mutating func releaseDroppedEntries() {
         if head * 2 > storage.count {
             storage.removeFirst(head)
             head = 0
@@ -174,7 +174,7 @@ package struct RaftLog: Sendable {
             dropFirstCached()
             first = first.next
         }
-        cutFront()
+        releaseDroppedEntries()
     }
 
     /// The entries from `first` on whose payloads fit in `bytesMax`, but at least one. `first` must be cached.

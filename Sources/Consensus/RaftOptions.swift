@@ -24,11 +24,11 @@ package struct RaftOptions: Sendable {
     /// Whether voters that a quorum does not need get their entries in larger batches (`Raft+Thrift`).
     package var thrifty = true
     /// Such a batch is sent once this many frames have gone to the needed voters.
-    package var thriftyGather = 4
+    package var thriftyBatchFrames = 4
     /// Such a batch is sent at most this long after its oldest entry was appended.
     package var thriftyDelay: Nanoseconds = .microseconds(1500)
     /// If a read round is not confirmed within this time, the leader also asks the peers that it skipped.
-    package var readPatience: Nanoseconds = .milliseconds(4)
+    package var readRoundTimeout: Nanoseconds = .milliseconds(4)
     /// The most read requests that this member may have pending. Further ones fail immediately.
     package var readsMax = 65_536
     /// Bytes of entries cached for lagging peers. Entries that are not yet committed, durable and applied stay cached beyond this
@@ -55,7 +55,7 @@ package struct RaftOptions: Sendable {
             "the election timeout is at least two heartbeat intervals")
         check(electionTimeoutMin < electionTimeoutMax, "the range of election timeouts is not empty")
         check(lostLeaderDelayMin < lostLeaderDelayMax, "the range of delays after a lost leader is not empty")
-        check(inFlightMax > 0 && appendBytesMax > 0 && thriftyGather > 0, "window and batch sizes are positive")
+        check(inFlightMax > 0 && appendBytesMax > 0 && thriftyBatchFrames > 0, "window and batch sizes are positive")
         check(cacheBytesMax >= 0 && uncommittedBytesMax >= 0 && readsMax > 0, "limits are not negative")
     }
 }

@@ -61,7 +61,7 @@ package struct RecoveredState: Sendable {
     /// The configurations in the log and in the state file before it, ascending.
     package var configurations: [LoggedConfiguration] = []
     /// The member lost data, in this or an earlier incarnation, and has not finished resyncing.
-    package var isReturning = false
+    package var isResyncing = false
     package init() {}
 }
 
@@ -76,8 +76,8 @@ package struct PeerStatus: Equatable, Sendable {
     /// The peer is connected and was heard within the last election timeout.
     package var recentActive: Bool
     /// The peer lost data, and counts toward no quorum until it has resynced.
-    package var isReturning = false
+    package var isResyncing = false
     /// The highest commit index that this leader ever sent to the peer, whether or not it arrived. The peer cannot have applied
     /// later entries of this leader's term.
-    package var commitTold = LogIndex.zero
+    package var highestCommitSent = LogIndex.zero
 }

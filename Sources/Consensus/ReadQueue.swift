@@ -10,14 +10,14 @@ struct ReadQueue: Sendable {
 
     // MARK: On the leader
     /// Requests that wait for the next round.
-    var gathering: [Request] = []
+    var waiting: [Request] = []
     /// Requests that wait for the confirmation of `round`.
-    var flying: [Request] = []
+    var inFlight: [Request] = []
     /// The number of the latest round. It keeps counting across the leaderships of one incarnation. A term is led by only one
     /// incarnation, so the number is unique within a term.
     var round: UInt64 = 0
     /// `round` is not yet confirmed.
-    var isFlying = false
+    var isRoundInFlight = false
     /// The commit index when `round` began.
     var index = LogIndex.zero
     /// When the leader also asks the peers that thrifty replication skipped.

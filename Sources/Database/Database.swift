@@ -14,12 +14,12 @@
 // - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers. Its state is grouped by job
 //   (`CommandOrigin`, `DatabaseSet`, `ReplicatedConfiguration`, `SystemIndexes`, `ScriptingState` and others).
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in.
-// - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands (`Notice`) and
-//   fragments of large commands.
+// - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands
+//   (`InternalCommand`) and fragments of large commands.
 // - `StateView` and `StateLoader` (`State/`): serialize a point-in-time view of the state incrementally while commands
 //   continue, and load it again. A *state file* (a Raft snapshot) holds these bytes.
 // - `SystemKeyKind` and `Deliveries` (`System/`): *system keys*, which hold replicated state other than user data, and
 //   messages that a command sends to other clients.
-// - `FormBorders` and `StoredForm` (`Forms/`): the sizes at which values change their encoding, for test generators.
+// - `FormBoundaries` and `StoredForm` (`Forms/`): the sizes at which values change their encoding, for test generators.
 //
 // Sources: docs/design.md, sections 4, 5 and 9, and the behaviour of Redis 7.2.

@@ -19,7 +19,7 @@ struct OpenSnapshot: Sendable {
     struct Collection: Sendable {
         let allowsPartial: Bool
         /// Ascending by participant. The report is nil until it arrives.
-        var answers: [(run: NodeRun, report: SnapshotReport?)]
+        var answers: [(nodeIncarnation: NodeIncarnation, report: SnapshotReport?)]
     }
 
     /// When participants stop waiting for markers, so that their reports arrive before the initiator's deadline.
@@ -46,7 +46,7 @@ struct LocalPart: Sendable {
 
     /// The channels from one participant. There is usually one, and more if the link was reset meanwhile.
     struct Source: Sendable {
-        let run: NodeRun
+        let nodeIncarnation: NodeIncarnation
         var channels: [IncomingChannel] = []
         /// The recorded frames of each of `channels`.
         var contents: [[UInt8]] = []

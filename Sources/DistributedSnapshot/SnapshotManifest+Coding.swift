@@ -31,7 +31,7 @@ extension SnapshotManifest {
         buffer.append(byte: outcome.rawValue)
         buffer.append(flag: isStrict)
         buffer.append(list: parts) {
-            $0.run.encode(into: $1)
+            $0.nodeIncarnation.encode(into: $1)
             $0.summary.encode(into: $1)
         }
         buffer.append(list: missing) {
@@ -54,8 +54,8 @@ extension SnapshotManifest {
             let parts = reader.list(
                 max: SnapshotOptions.membersMax,
                 { reader -> Part? in
-                    guard let run = NodeRun(&reader), let summary = PartSummary(&reader) else { return nil }
-                    return Part(run: run, summary: summary)
+                    guard let nodeIncarnation = NodeIncarnation(&reader), let summary = PartSummary(&reader) else { return nil }
+                    return Part(nodeIncarnation: nodeIncarnation, summary: summary)
                 }),
             let missing = reader.list(
                 max: SnapshotOptions.membersMax,
@@ -104,7 +104,7 @@ extension SnapshotManifest.Channel {
     }
 
     fileprivate init?(_ reader: inout ByteReader) {
-        guard let from = NodeRun(&reader), let to = reader.nodeID(), let number = reader.integer(UInt64.self),
+        guard let from = NodeIncarnation(&reader), let to = reader.nodeID(), let number = reader.integer(UInt64.self),
             let delivered = reader.integer(UInt64.self), let inFlight = reader.integer(UInt64.self),
             let bytes = reader.integer(UInt64.self), let isKnown = reader.flag(), let lost = reader.integer(UInt64.self),
             let isExact = reader.flag(), isKnown || lost == 0
@@ -132,7 +132,7 @@ extension SnapshotPart {
         buffer.append(integer: SnapshotPart.magic)
         buffer.append(integer: SnapshotPart.version)
         buffer.append(integer: id.rawValue)
-        run.encode(into: buffer)
+        nodeIncarnation.encode(into: buffer)
         summary.encode(into: buffer)
         let times = endedAfter ?? summary.sources.map { _ in Nanoseconds(0) }
         check(times.count == summary.sources.count, "every source has an end time")
@@ -143,7 +143,8 @@ extension SnapshotPart {
     package init?(decoding bytes: ByteView) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt32.self) == SnapshotPart.magic, let version = reader.integer(UInt32.self),
-            version == 1 || version == SnapshotPart.version, let id = reader.snapshotID(), let run = NodeRun(&reader),
+            version == 1 || version == SnapshotPart.version, let id = reader.snapshotID(),
+            let nodeIncarnation = NodeIncarnation(&reader),
             let summary = PartSummary(&reader)
         else { return nil }
         var times: [Nanoseconds] = []
@@ -159,6 +160,7 @@ extension SnapshotPart {
             contents.append(content.array)
         }
         if reader.remaining != 0 { return nil }
-        self.init(id: id, run: run, summary: summary, endedAfter: version > 1 ? times : nil, contents: contents)
+        self.init(
+            id: id, nodeIncarnation: nodeIncarnation, summary: summary, endedAfter: version > 1 ? times : nil, contents: contents)
     }
 }

@@ -19,7 +19,7 @@ package struct SnapshotManifest: Equatable, Sendable {
     package var contradictions: [String]
 
     package struct Part: Equatable, Sendable {
-        package var run: NodeRun
+        package var nodeIncarnation: NodeIncarnation
         package var summary: PartSummary
     }
 
@@ -30,7 +30,7 @@ package struct SnapshotManifest: Equatable, Sendable {
 
     /// The state of one channel in the cut.
     package struct Channel: Equatable, Sendable {
-        package var from: NodeRun
+        package var from: NodeIncarnation
         package var to: NodeID
         package var number: UInt64
         /// Frames delivered before the receiver recorded its state.
@@ -60,8 +60,8 @@ package struct SnapshotManifest: Equatable, Sendable {
         for report in reports {
             check(report.id == marker.id, "a report belongs to its snapshot")
             switch report.body {
-            case .part(let summary): parts.append(Part(run: report.run, summary: summary))
-            case .missing(let reason): missing.append(Missing(node: report.run.node, reason: reason))
+            case .part(let summary): parts.append(Part(nodeIncarnation: report.nodeIncarnation, summary: summary))
+            case .missing(let reason): missing.append(Missing(node: report.nodeIncarnation.node, reason: reason))
             }
         }
         var isExact = true
@@ -69,13 +69,13 @@ package struct SnapshotManifest: Equatable, Sendable {
             for source in part.summary.sources where !source.end.isExact { isExact = false }
             for incoming in part.summary.incoming {
                 if incoming.isTruncated { isExact = false }
-                let sender = parts.first { $0.run.node == incoming.from.node }
+                let sender = parts.first { $0.nodeIncarnation.node == incoming.from.node }
                 guard let sender else { continue }
-                if SnapshotManifest.isLater(incoming, than: sender, to: part.run.node) {
+                if SnapshotManifest.isLater(incoming, than: sender, to: part.nodeIncarnation.node) {
                     // The channel was opened after the sender recorded its state, so neither it nor its frames may be in the cut.
                     if incoming.delivered > 0 || incoming.inFlight > 0 {
                         contradictions.append(
-                            "channel \(incoming.from.node) -> \(part.run.node), number \(incoming.number): opened after its sender's record, "
+                            "channel \(incoming.from.node) -> \(part.nodeIncarnation.node), number \(incoming.number): opened after its sender's record, "
                                 + "and \(incoming.delivered) frames are delivered, \(incoming.inFlight) in flight")
                     }
                     continue
@@ -100,24 +100,24 @@ package struct SnapshotManifest: Equatable, Sendable {
 
     /// Whether a channel was opened after its sender recorded its state.
     private static func isLater(_ incoming: IncomingChannel, than sender: Part, to node: NodeID) -> Bool {
-        if incoming.from.incarnation != sender.run.incarnation { return false }
+        if incoming.from.incarnation != sender.nodeIncarnation.incarnation { return false }
         let newest = sender.summary.outgoing.reduce(0) { $1.to == node ? max($0, $1.number) : $0 }
         return incoming.number > newest
     }
 
     private static func sent(on incoming: IncomingChannel, to node: NodeID, by sender: Part) -> UInt64? {
-        if incoming.from.incarnation != sender.run.incarnation { return nil }
+        if incoming.from.incarnation != sender.nodeIncarnation.incarnation { return nil }
         return sender.summary.outgoing.first { $0.to == node && $0.number == incoming.number }?.sent
     }
 
     private static func channel(_ incoming: IncomingChannel, of part: Part, sender: Part) -> Channel {
         let end = part.summary.sources.first { $0.from == incoming.from.node }?.end
         let (received, overflow) = incoming.delivered.addingReportingOverflow(incoming.inFlight)
-        let sent = sent(on: incoming, to: part.run.node, by: sender)
+        let sent = sent(on: incoming, to: part.nodeIncarnation.node, by: sender)
         var lost: UInt64?
         if let sent, !overflow, sent >= received { lost = sent - received }
         return Channel(
-            from: incoming.from, to: part.run.node, number: incoming.number, delivered: incoming.delivered,
+            from: incoming.from, to: part.nodeIncarnation.node, number: incoming.number, delivered: incoming.delivered,
             inFlight: incoming.inFlight, inFlightBytes: incoming.inFlightBytes, lost: lost,
             isExact: end?.isExact == true && !incoming.isTruncated)
     }

@@ -7,7 +7,7 @@ extension SnapshotMessage {
 
     private enum Kind: UInt8 {
         case opening = 1
-        case marker, runs, report, end, floor
+        case marker, incarnations, report, end, floor
     }
 
     /// The payload of a frame.
@@ -22,9 +22,9 @@ extension SnapshotMessage {
             buffer.append(byte: Kind.marker.rawValue)
             marker.encode(into: buffer)
             buffer.append(integer: previous.rawValue)
-        case .runs(let runs):
-            buffer.append(byte: Kind.runs.rawValue)
-            buffer.append(list: runs) { $0.encode(into: $1) }
+        case .incarnations(let incarnations):
+            buffer.append(byte: Kind.incarnations.rawValue)
+            buffer.append(list: incarnations) { $0.encode(into: $1) }
         case .floor(let id):
             buffer.append(byte: Kind.floor.rawValue)
             buffer.append(integer: id.rawValue)
@@ -54,9 +54,10 @@ extension SnapshotMessage {
         case .marker:
             guard let marker = SnapshotMarker(&reader), let previous = reader.integer(UInt64.self) else { return nil }
             return .marker(marker, previous: SnapshotID(previous))
-        case .runs:
-            guard let runs = reader.list(max: SnapshotOptions.membersMax, { NodeRun(&$0) }), ascend(runs) else { return nil }
-            return .runs(runs)
+        case .incarnations:
+            guard let incarnations = reader.list(max: SnapshotOptions.membersMax, { NodeIncarnation(&$0) }), ascend(incarnations)
+            else { return nil }
+            return .incarnations(incarnations)
         case .floor: return reader.snapshotID().map { .floor($0) }
         case .report: return SnapshotReport(&reader).map { .report($0) }
         case .end:
@@ -68,7 +69,9 @@ extension SnapshotMessage {
     }
 
     /// Whether the node ids strictly ascend, which makes the encoding canonical.
-    static func ascend(_ runs: [NodeRun]) -> Bool { zip(runs, runs.dropFirst()).allSatisfy { $0.node < $1.node } }
+    static func ascend(_ incarnations: [NodeIncarnation]) -> Bool {
+        zip(incarnations, incarnations.dropFirst()).allSatisfy { $0.node < $1.node }
+    }
 }
 
 extension ByteBuffer {
@@ -106,7 +109,7 @@ extension ByteReader {
     }
 }
 
-extension NodeRun {
+extension NodeIncarnation {
     func encode(into buffer: ByteBuffer) {
         buffer.append(integer: node.rawValue)
         buffer.append(integer: incarnation.rawValue)
@@ -127,7 +130,7 @@ extension SnapshotMarker {
         buffer.append(integer: timeLimit.rawValue)
         buffer.append(integer: channelBytesMax)
         buffer.append(list: members) {
-            $0.run.encode(into: $1)
+            $0.nodeIncarnation.encode(into: $1)
             $1.append(flag: $0.isParticipant)
         }
     }
@@ -142,9 +145,10 @@ extension SnapshotMarker {
             let members = reader.list(
                 max: SnapshotOptions.membersMax,
                 { reader -> Member? in
-                    guard let run = NodeRun(&reader), let isParticipant = reader.flag() else { return nil }
-                    return Member(run: run, isParticipant: isParticipant)
-                }), SnapshotMessage.ascend(members.map(\.run)), members.contains(where: { $0.run.node == initiator })
+                    guard let nodeIncarnation = NodeIncarnation(&reader), let isParticipant = reader.flag() else { return nil }
+                    return Member(nodeIncarnation: nodeIncarnation, isParticipant: isParticipant)
+                }), SnapshotMessage.ascend(members.map(\.nodeIncarnation)),
+            members.contains(where: { $0.nodeIncarnation.node == initiator })
         else { return nil }
         self.init(
             id: id, initiator: initiator, isStrict: isStrict, isEnded: false, timeLimit: Nanoseconds(timeLimit),
@@ -159,23 +163,25 @@ extension SnapshotOpening {
         buffer.append(integer: floor.rawValue)
         buffer.append(list: open) { $0.encode(into: $1) }
         buffer.append(list: ended) { $1.append(integer: $0.rawValue) }
-        buffer.append(list: runs) { $0.encode(into: $1) }
+        buffer.append(list: incarnations) { $0.encode(into: $1) }
     }
     init?(_ reader: inout ByteReader) {
         guard let channel = reader.integer(UInt64.self), channel > 0, let colour = reader.integer(UInt64.self),
             let floor = reader.integer(UInt64.self), let open = reader.list(max: 64, { SnapshotMarker(&$0) }),
             let ended = reader.list(max: 64, { $0.snapshotID() }),
-            let runs = reader.list(max: SnapshotOptions.membersMax, { NodeRun(&$0) }), SnapshotMessage.ascend(runs)
+            let incarnations = reader.list(max: SnapshotOptions.membersMax, { NodeIncarnation(&$0) }),
+            SnapshotMessage.ascend(incarnations)
         else { return nil }
         self.init(
-            channel: channel, colour: SnapshotID(colour), floor: SnapshotID(floor), open: open, ended: ended, runs: runs)
+            channel: channel, colour: SnapshotID(colour), floor: SnapshotID(floor), open: open, ended: ended,
+            incarnations: incarnations)
     }
 }
 
 extension SnapshotReport {
     func encode(into buffer: ByteBuffer) {
         buffer.append(integer: id.rawValue)
-        run.encode(into: buffer)
+        nodeIncarnation.encode(into: buffer)
         switch body {
         case .part(let summary):
             buffer.append(byte: 0)
@@ -184,13 +190,14 @@ extension SnapshotReport {
         }
     }
     init?(_ reader: inout ByteReader) {
-        guard let id = reader.snapshotID(), let run = NodeRun(&reader), let tag = reader.integer(UInt8.self) else { return nil }
+        guard let id = reader.snapshotID(), let nodeIncarnation = NodeIncarnation(&reader), let tag = reader.integer(UInt8.self)
+        else { return nil }
         if tag == 0 {
             guard let summary = PartSummary(&reader) else { return nil }
-            self.init(id: id, run: run, body: .part(summary))
+            self.init(id: id, nodeIncarnation: nodeIncarnation, body: .part(summary))
         } else {
             guard let reason = MissingReason(rawValue: tag) else { return nil }
-            self.init(id: id, run: run, body: .missing(reason))
+            self.init(id: id, nodeIncarnation: nodeIncarnation, body: .missing(reason))
         }
     }
 }
@@ -250,7 +257,8 @@ extension IncomingChannel {
         buffer.append(flag: isTruncated)
     }
     init?(_ reader: inout ByteReader) {
-        guard let from = NodeRun(&reader), let number = reader.integer(UInt64.self), let delivered = reader.integer(UInt64.self),
+        guard let from = NodeIncarnation(&reader), let number = reader.integer(UInt64.self),
+            let delivered = reader.integer(UInt64.self),
             let inFlight = reader.integer(UInt64.self), let bytes = reader.integer(UInt64.self),
             let checksum = reader.integer(UInt32.self), let isEndedByMarker = reader.flag(), let isTruncated = reader.flag()
         else { return nil }

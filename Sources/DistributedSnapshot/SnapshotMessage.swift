@@ -1,7 +1,7 @@
 import Base
 
 /// One incarnation of a node.
-package struct NodeRun: Equatable, Sendable {
+package struct NodeIncarnation: Equatable, Sendable {
     package var node: NodeID
     /// 0 if the node has never been seen.
     package var incarnation: Incarnation
@@ -24,7 +24,7 @@ package struct SnapshotMarker: Equatable, Sendable {
     package var members: [Member]
 
     package struct Member: Equatable, Sendable {
-        package var run: NodeRun
+        package var nodeIncarnation: NodeIncarnation
         package var isParticipant: Bool
     }
 
@@ -35,7 +35,7 @@ package struct SnapshotMarker: Equatable, Sendable {
             members: [])
     }
 
-    func member(_ node: NodeID) -> Member? { members.first { $0.run.node == node } }
+    func member(_ node: NodeID) -> Member? { members.first { $0.nodeIncarnation.node == node } }
 }
 
 /// The first message on every channel. The receiver needs it before it may process any frame (docs/design.md, 7.4).
@@ -52,7 +52,7 @@ package struct SnapshotOpening: Equatable, Sendable {
     /// Snapshots that the sender knows to be over.
     package var ended: [SnapshotID]
     /// The newest incarnation of each node that the sender knows, including its own.
-    package var runs: [NodeRun]
+    package var incarnations: [NodeIncarnation]
 }
 
 /// A message between participants. It travels on the channels, in order with the other frames.
@@ -61,7 +61,7 @@ package enum SnapshotMessage: Equatable, Sendable {
     /// `previous` is the sender's previous colour. This chains the markers, so the next one reveals a lost one.
     case marker(SnapshotMarker, previous: SnapshotID)
     /// Incarnations that are new to the sender. They are sent before any frame that may depend on them.
-    case runs([NodeRun])
+    case incarnations([NodeIncarnation])
     /// A higher floor that the sender has learned. It is sent before any frame that may depend on it.
     case floor(SnapshotID)
     case report(SnapshotReport)
@@ -70,7 +70,7 @@ package enum SnapshotMessage: Equatable, Sendable {
 
 /// How a snapshot ended.
 package enum SnapshotOutcome: UInt8, Sendable {
-    /// Every participant's part is there and every channel's state is exact.
+    /// Every participant's part exists and every channel's state is exact.
     case complete = 1
     /// Parts are missing, or a channel's state is not known exactly. The parts that exist are consistent.
     case partial = 2

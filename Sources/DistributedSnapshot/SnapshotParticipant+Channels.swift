@@ -7,7 +7,7 @@ extension SnapshotParticipant {
     package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, now: Instant) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
-        learn([NodeRun(peer, incarnation)], except: peer)
+        learn([NodeIncarnation(peer, incarnation)], except: peer)
         guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
@@ -15,13 +15,13 @@ extension SnapshotParticipant {
         peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened)
         let opening = SnapshotOpening(
             channel: peers[index].channelsOpened, colour: colour, floor: floor,
-            open: open.map(\.marker), ended: ended, runs: runs)
+            open: open.map(\.marker), ended: ended, incarnations: incarnations)
         send(.opening(opening), to: peer)
         for snapshot in open {
             guard snapshot.marker.initiator == peer, let report = snapshot.report else { continue }
             send(.report(report), to: peer)
         }
-        settle()
+        finishStep()
     }
 
     /// The link to `peer` has closed. Recordings keep their frames and wait for the markers on the next channel.
@@ -29,7 +29,7 @@ extension SnapshotParticipant {
         advance(now)
         guard let index = position(peer), peers[index].outgoing != nil else { return }
         peers[index].close()
-        settle()
+        finishStep()
     }
 
     /// Counts a frame that is being encoded for `peer`, and returns the colour for its header.
@@ -75,13 +75,13 @@ extension SnapshotParticipant {
             switch message {
             case .opening: break
             case .marker(let marker, let previous): take(marker, previous: previous, from: index)
-            case .runs(let runs): learn(runs, except: peer)
+            case .incarnations(let incarnations): learn(incarnations, except: peer)
             case .floor(let id): raiseFloor(to: id, except: peer)
             case .report(let report): take(report, from: peer)
             case .end(let id, let outcome): take(end: id, outcome, from: peer)
             }
         }
-        settle()
+        finishStep()
     }
 
     /// Stops trusting the link and asks for a reset.
@@ -98,7 +98,7 @@ extension SnapshotParticipant {
         guard let incoming = peers[peerIndex].incoming else { return }
         for index in open.indices {
             guard let part = open[index].part,
-                let source = part.sources.firstIndex(where: { $0.run.node == peer && $0.end == nil }),
+                let source = part.sources.firstIndex(where: { $0.nodeIncarnation.node == peer && $0.end == nil }),
                 let channel = part.sources[source].channels.last, channel.number == incoming.number,
                 channel.from.incarnation == incoming.incarnation
             else { continue }
@@ -106,7 +106,7 @@ extension SnapshotParticipant {
             let dropped = open[index].part?.sources[source].append(
                 bytes, limit: limit, total: &recordedBytes, totalLimit: options.recordedBytesMax)
             if dropped == true {
-                meets("recordingOverLimit")
+                markCoverage("recordingOverLimit")
                 effects.append(
                     .log(
                         "snapshot \(open[index].id): the state of the channel from node \(peer) is over the limit and is dropped")

@@ -10,7 +10,7 @@ extension SnapshotParticipant {
         peers[index].incoming?.number = opening.channel
         peers[index].incoming?.colour = opening.colour
         // Learn the incarnations first, so that a snapshot that names an older one is declined.
-        learn(opening.runs, except: peer)
+        learn(opening.incarnations, except: peer)
         for marker in opening.open { take(marker, from: peer, isOpening: true) }
         for id in opening.ended { take(.ended(id), from: peer, isOpening: true) }
         guard let index = position(peer), let channel = peers[index].incomingChannel else { return }
@@ -18,15 +18,15 @@ extension SnapshotParticipant {
         for position in open.indices {
             guard let part = open[position].part,
                 let source = part.sources.firstIndex(where: {
-                    $0.run.node == peer && $0.end == nil && channel.from.incarnation <= $0.run.incarnation
+                    $0.nodeIncarnation.node == peer && $0.end == nil && channel.from.incarnation <= $0.nodeIncarnation.incarnation
                 })
             else { continue }
-            if open[position].id <= opening.floor && part.sources[source].run == channel.from {
+            if open[position].id <= opening.floor && part.sources[source].nodeIncarnation == channel.from {
                 endSource(source, of: position, .unknown)
             } else if part.sources[source].channels.last.map({ $0.from != channel.from || $0.number != channel.number }) ?? true {
                 // If this opening made the node record its state, the channel is already being recorded and this branch is
                 // skipped.
-                meets("channelOpenedUnderRecord")
+                markCoverage("channelOpenedUnderRecord")
                 open[position].part?.sources[source].begin(channel)
             }
         }
@@ -47,7 +47,7 @@ extension SnapshotParticipant {
     }
 
     private mutating func take(_ marker: SnapshotMarker, from peer: NodeID, isOpening: Bool) {
-        if ended.contains(marker.id) || (marker.isEnded && isOver(marker.id)) { return }
+        if ended.contains(marker.id) || (marker.isEnded && hasEnded(marker.id)) { return }
         if !open.contains(where: { $0.id == marker.id }) {
             // Two kinds of snapshot cannot complete. One that an earlier incarnation of this node started has no initiator left
             // to end it. For one at or below the floor, it is unknown whether this node recorded it. The node takes no part in
@@ -65,7 +65,7 @@ extension SnapshotParticipant {
         endSource(source, of: position, isOpening ? .opening : .marker)
     }
 
-    func isOver(_ id: SnapshotID) -> Bool {
+    func hasEnded(_ id: SnapshotID) -> Bool {
         ended.contains(id) || (id <= floor && !open.contains { $0.id == id })
     }
 
@@ -74,7 +74,8 @@ extension SnapshotParticipant {
     private func awaitedSource(of peer: NodeID, in position: Int) -> Int? {
         guard let part = open[position].part, let index = self.position(peer) else { return nil }
         return part.sources.firstIndex {
-            $0.run.node == peer && $0.end == nil && peers[index].incoming.map(\.incarnation) == $0.run.incarnation
+            $0.nodeIncarnation.node == peer && $0.end == nil
+                && peers[index].incoming.map(\.incarnation) == $0.nodeIncarnation.incarnation
         }
     }
 
@@ -103,11 +104,12 @@ extension SnapshotParticipant {
             snapshot.part = beginPart(marker)
         }
         if isOwn {
-            let awaited = marker.members.filter(\.isParticipant).map { member -> (NodeRun, SnapshotReport?) in
-                let isUnknown = member.run.incarnation == Incarnation(0)
+            let awaited = marker.members.filter(\.isParticipant).map { member -> (NodeIncarnation, SnapshotReport?) in
+                let isUnknown = member.nodeIncarnation.incarnation == Incarnation(0)
                 return (
-                    member.run,
-                    isUnknown ? SnapshotReport(id: marker.id, run: member.run, body: .missing(.neverHeard)) : nil
+                    member.nodeIncarnation,
+                    isUnknown
+                        ? SnapshotReport(id: marker.id, nodeIncarnation: member.nodeIncarnation, body: .missing(.neverSeen)) : nil
                 )
             }
             snapshot.collection = .init(allowsPartial: allowsPartial, answers: awaited)
@@ -115,22 +117,23 @@ extension SnapshotParticipant {
         open.append(snapshot)
         broadcast(.marker(marker, previous: previous))
         if takesPart && marker.isStrict { startHolding(open.count - 1) }
-        if let declineReason { answer(open.count - 1, .missing(declineReason)) }
+        if let declineReason { sendReport(open.count - 1, .missing(declineReason)) }
     }
 
     /// Why this node declines a snapshot that asks it for a part, or nil if it takes part.
     private func declineReason(to marker: SnapshotMarker) -> MissingReason? {
         guard let member = marker.member(node), member.isParticipant else { return nil }
         // An earlier incarnation may have recorded its state and then sent frames that others processed outside the cut.
-        if member.run.incarnation != options.incarnation {
-            meets("markerAfterRestart")
+        if member.nodeIncarnation.incarnation != options.incarnation {
+            markCoverage("markerAfterRestart")
             return .restarted
         }
         // A newer incarnation of a peer has forgotten this snapshot. Its frames, and their consequences, may have arrived here
         // without a marker.
-        for peer in peers where peer.newestRun > (marker.member(peer.node)?.run.incarnation ?? Incarnation(0)) {
-            meets("newerRunMet")
-            return .newerRunMet
+        for peer in peers where peer.newestIncarnation > (marker.member(peer.node)?.nodeIncarnation.incarnation ?? Incarnation(0))
+        {
+            markCoverage("newerRunMet")
+            return .newerIncarnationSeen
         }
         if open.reduce(0, { $0 + ($1.part == nil ? 0 : 1) }) >= options.recordingsMax { return .tooManyRecordings }
         return nil
@@ -144,11 +147,11 @@ extension SnapshotParticipant {
                 part.outgoing.append(OutgoingChannel(to: peer.node, number: outgoing.number, sent: outgoing.sent))
             }
         }
-        for member in marker.members where member.isParticipant && member.run.node != node && member.run.incarnation.rawValue > 0
-        {
-            var source = LocalPart.Source(run: member.run)
-            if let peer = peers.first(where: { $0.node == member.run.node }) {
-                for channel in peer.closedIncoming where channel.from == member.run { source.begin(channel) }
+        for member in marker.members
+        where member.isParticipant && member.nodeIncarnation.node != node && member.nodeIncarnation.incarnation.rawValue > 0 {
+            var source = LocalPart.Source(nodeIncarnation: member.nodeIncarnation)
+            if let peer = peers.first(where: { $0.node == member.nodeIncarnation.node }) {
+                for channel in peer.closedIncoming where channel.from == member.nodeIncarnation { source.begin(channel) }
                 if let channel = peer.incomingChannel { source.begin(channel) }
             }
             part.sources.append(source)
@@ -160,21 +163,21 @@ extension SnapshotParticipant {
     // MARK: Incarnations
 
     /// Notes newer incarnations, and tells the other peers before any frame that may depend on them.
-    mutating func learn(_ runs: [NodeRun], except source: NodeID) {
-        var news: [NodeRun] = []
-        for run in runs where run.node != node {
-            if let index = position(run.node) {
-                if run.incarnation <= peers[index].newestRun { continue }
-                peers[index].newestRun = run.incarnation
+    mutating func learn(_ incarnations: [NodeIncarnation], except source: NodeID) {
+        var newer: [NodeIncarnation] = []
+        for nodeIncarnation in incarnations where nodeIncarnation.node != node {
+            if let index = position(nodeIncarnation.node) {
+                if nodeIncarnation.incarnation <= peers[index].newestIncarnation { continue }
+                peers[index].newestIncarnation = nodeIncarnation.incarnation
             } else {
                 if peers.count >= SnapshotOptions.membersMax - 1 { continue }
-                let place = peers.firstIndex { $0.node > run.node } ?? peers.count
-                peers.insert(SnapshotPeer(node: run.node, newestRun: run.incarnation), at: place)
+                let place = peers.firstIndex { $0.node > nodeIncarnation.node } ?? peers.count
+                peers.insert(SnapshotPeer(node: nodeIncarnation.node, newestIncarnation: nodeIncarnation.incarnation), at: place)
             }
-            news.append(run)
+            newer.append(nodeIncarnation)
         }
-        if news.isEmpty { return }
-        let payload = SnapshotMessage.runs(news).encoded()
+        if newer.isEmpty { return }
+        let payload = SnapshotMessage.incarnations(newer).encoded()
         for peer in peers where peer.outgoing != nil && peer.node != source {
             effects.append(.send(to: peer.node, payload: payload))
         }
@@ -193,9 +196,11 @@ extension SnapshotParticipant {
     }
 
     /// Whether the incarnation has ended and no more of its frames can arrive.
-    func isGone(_ run: NodeRun) -> Bool {
-        guard let index = position(run.node), peers[index].newestRun > run.incarnation else { return false }
+    func isGone(_ nodeIncarnation: NodeIncarnation) -> Bool {
+        guard let index = position(nodeIncarnation.node), peers[index].newestIncarnation > nodeIncarnation.incarnation else {
+            return false
+        }
         guard let incoming = peers[index].incoming else { return true }
-        return incoming.incarnation > run.incarnation
+        return incoming.incarnation > nodeIncarnation.incarnation
     }
 }

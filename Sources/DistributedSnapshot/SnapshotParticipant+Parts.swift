@@ -29,7 +29,7 @@ extension SnapshotParticipant {
         var contents: [[UInt8]] = []
         recordedBytes -= part.recordedBytes
         for source in part.sources {
-            summary.sources.append(IncomingSource(from: source.run.node, end: source.end ?? .unknown))
+            summary.sources.append(IncomingSource(from: source.nodeIncarnation.node, end: source.end ?? .unknown))
             summary.incoming += source.channels
             contents += source.contents
         }
@@ -37,20 +37,20 @@ extension SnapshotParticipant {
         for source in part.sources.indices { part.sources[source].contents = part.sources[source].contents.map { _ in [] } }
         part.completed = summary
         open[index].part = part
-        let run = NodeRun(node, options.incarnation)
+        let nodeIncarnation = NodeIncarnation(node, options.incarnation)
         let since = open[index].since
         effects.append(
             .partComplete(
                 SnapshotPart(
-                    id: open[index].id, run: run, summary: summary,
+                    id: open[index].id, nodeIncarnation: nodeIncarnation, summary: summary,
                     endedAfter: part.sources.map { ($0.endedAt ?? since) - since },
                     contents: contents)))
     }
 
     /// Reports the result of this node's part to the initiator.
-    mutating func answer(_ index: Int, _ body: SnapshotReport.Body) {
+    mutating func sendReport(_ index: Int, _ body: SnapshotReport.Body) {
         if open[index].report != nil { return }
-        let report = SnapshotReport(id: open[index].id, run: NodeRun(node, options.incarnation), body: body)
+        let report = SnapshotReport(id: open[index].id, nodeIncarnation: NodeIncarnation(node, options.incarnation), body: body)
         open[index].report = report
         if case .missing(let reason) = body {
             effects.append(.log("snapshot \(report.id): this node recorded no part: \(reason)"))
@@ -98,17 +98,17 @@ extension SnapshotParticipant {
     /// Handles a participant's report.
     mutating func take(_ report: SnapshotReport, from peer: NodeID) {
         if let end = concluded.first(where: { $0.id == report.id }) { return send(.end(end.id, end.outcome), to: peer) }
-        guard let index = open.firstIndex(where: { $0.id == report.id }), peer == report.run.node,
-            let place = open[index].collection?.answers.firstIndex(where: { $0.run.node == peer }),
+        guard let index = open.firstIndex(where: { $0.id == report.id }), peer == report.nodeIncarnation.node,
+            let place = open[index].collection?.answers.firstIndex(where: { $0.nodeIncarnation.node == peer }),
             open[index].collection?.answers[place].report == nil
         else { return }
-        if case .part = report.body, open[index].collection?.answers[place].run != report.run { return }
+        if case .part = report.body, open[index].collection?.answers[place].nodeIncarnation != report.nodeIncarnation { return }
         open[index].collection?.answers[place].report = report
     }
 
     /// Handles the initiator's message that a snapshot has ended.
     mutating func take(end id: SnapshotID, _ outcome: SnapshotOutcome, from peer: NodeID) {
-        if isOver(id) { return }
+        if hasEnded(id) { return }
         if let index = open.firstIndex(where: { $0.id == id }) {
             if open[index].marker.initiator == peer { close(id, outcome) }
         } else {
@@ -120,8 +120,8 @@ extension SnapshotParticipant {
         guard let index = open.firstIndex(where: { $0.id == id }), let collection = open[index].collection else { return }
         let isLate = open[index].deadline <= clock
         if !isLate && collection.answers.contains(where: { $0.report == nil }) { return }
-        let reports = collection.answers.map { run, report in
-            report ?? SnapshotReport(id: id, run: run, body: .missing(.noAnswer))
+        let reports = collection.answers.map { nodeIncarnation, report in
+            report ?? SnapshotReport(id: id, nodeIncarnation: nodeIncarnation, body: .missing(.noAnswer))
         }
         let manifest = SnapshotManifest(marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial)
         check(
@@ -175,12 +175,12 @@ extension SnapshotParticipant {
     /// Handles the deadlines that have passed.
     package mutating func tick(now: Instant) {
         advance(now)
-        settle()
+        finishStep()
     }
 
     /// Runs after each step. It ends recordings that cannot continue, hands over complete parts, and concludes snapshots whose
     /// reports are all in.
-    mutating func settle() {
+    mutating func finishStep() {
         for index in open.indices {
             stopWaitingForGonePeers(index)
             completePart(index)
@@ -192,7 +192,7 @@ extension SnapshotParticipant {
                 concludeIfAnswered(snapshot.id)
             } else if snapshot.forgottenAt <= clock {
                 close(snapshot.id, .unknown)
-            } else if let initiator = snapshot.marker.member(snapshot.marker.initiator), isGone(initiator.run) {
+            } else if let initiator = snapshot.marker.member(snapshot.marker.initiator), isGone(initiator.nodeIncarnation) {
                 // The initiator restarted and forgot the snapshot, but it may have concluded it first. So the outcome is unknown.
                 close(snapshot.id, .unknown)
             }
@@ -203,8 +203,8 @@ extension SnapshotParticipant {
         let isLate = open[index].channelsDeadline <= clock
         if let part = open[index].part {
             for (number, source) in part.sources.enumerated() where source.end == nil {
-                if isGone(source.run) {
-                    meets("sourceRestarted")
+                if isGone(source.nodeIncarnation) {
+                    markCoverage("sourceRestarted")
                     endSource(number, of: index, .restarted)
                 } else if isLate {
                     endSource(number, of: index, .timeLimit)
@@ -212,8 +212,8 @@ extension SnapshotParticipant {
             }
         }
         guard let collection = open[index].collection else { return }
-        for (place, answer) in collection.answers.enumerated() where answer.report == nil && isGone(answer.run) {
-            let report = SnapshotReport(id: open[index].id, run: answer.run, body: .missing(.restarted))
+        for (place, answer) in collection.answers.enumerated() where answer.report == nil && isGone(answer.nodeIncarnation) {
+            let report = SnapshotReport(id: open[index].id, nodeIncarnation: answer.nodeIncarnation, body: .missing(.restarted))
             open[index].collection?.answers[place].report = report
         }
     }

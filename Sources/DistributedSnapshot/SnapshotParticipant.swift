@@ -60,14 +60,16 @@ package struct SnapshotParticipant: Sendable {
     package var openIDs: [SnapshotID] { open.map(\.id) }
 
     /// The newest known incarnation of a peer; 0 for none.
-    package func newestRun(of peer: NodeID) -> Incarnation { position(peer).map { peers[$0].newestRun } ?? Incarnation(0) }
+    package func newestIncarnation(of peer: NodeID) -> Incarnation {
+        position(peer).map { peers[$0].newestIncarnation } ?? Incarnation(0)
+    }
     /// Whether replies to clients are held.
     package var holdsReplies: Bool { holdingSince != nil }
     /// The newest known incarnation of each node, including this one, ascending by id.
-    package var runs: [NodeRun] {
-        var runs = peers.map { NodeRun($0.node, $0.newestRun) }
-        runs.insert(NodeRun(node, options.incarnation), at: peers.firstIndex { $0.node > node } ?? peers.count)
-        return runs
+    package var incarnations: [NodeIncarnation] {
+        var incarnations = peers.map { NodeIncarnation($0.node, $0.newestIncarnation) }
+        incarnations.insert(NodeIncarnation(node, options.incarnation), at: peers.firstIndex { $0.node > node } ?? peers.count)
+        return incarnations
     }
 
     // MARK: Begin and end
@@ -82,9 +84,9 @@ package struct SnapshotParticipant: Sendable {
             throw .tooManyOpen(limit: options.recordingsMax)
         }
         if open.count >= options.openMax { throw .tooManyOpen(limit: options.openMax) }
-        var members = runs
+        var members = incarnations
         for participant in request.participants where !members.contains(where: { $0.node == participant }) {
-            members.append(NodeRun(participant, Incarnation(0)))
+            members.append(NodeIncarnation(participant, Incarnation(0)))
         }
         if members.count > SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
         members = members.ordered { $0.node < $1.node }
@@ -93,9 +95,9 @@ package struct SnapshotParticipant: Sendable {
         let marker = SnapshotMarker(
             id: id, initiator: node, isStrict: request.isStrict, isEnded: false, timeLimit: request.timeLimit,
             channelBytesMax: request.channelBytesMax,
-            members: members.map { .init(run: $0, isParticipant: request.participants.contains($0.node)) })
+            members: members.map { .init(nodeIncarnation: $0, isParticipant: request.participants.contains($0.node)) })
         adopt(marker, isOwn: true, allowsPartial: request.allowsPartial)
-        settle()
+        finishStep()
         return id
     }
 
@@ -105,7 +107,7 @@ package struct SnapshotParticipant: Sendable {
         guard let index = open.firstIndex(where: { $0.id == id }), open[index].collection != nil else { return false }
         announceEnd(id, .aborted)
         close(id, .aborted)
-        settle()
+        finishStep()
         return true
     }
 
@@ -117,7 +119,7 @@ package struct SnapshotParticipant: Sendable {
         guard let index = open.firstIndex(where: { $0.id == id }), open[index].part != nil else { return }
         check(open[index].part?.written == nil, "a local state is written once")
         open[index].part?.written = (digest, bytes)
-        settle()
+        finishStep()
     }
 
     /// The local state, or the part, could not be written.
@@ -125,16 +127,16 @@ package struct SnapshotParticipant: Sendable {
         advance(now)
         guard let index = open.firstIndex(where: { $0.id == id }), open[index].part != nil else { return }
         dropPart(index)
-        answer(index, .missing(.recordFailed))
-        settle()
+        sendReport(index, .missing(.recordFailed))
+        finishStep()
     }
 
     /// The whole part is stored, so it can be reported to the initiator.
     package mutating func partStored(_ id: SnapshotID, now: Instant) {
         advance(now)
         guard let index = open.firstIndex(where: { $0.id == id }), let summary = open[index].part?.completed else { return }
-        answer(index, .part(summary))
-        settle()
+        sendReport(index, .part(summary))
+        finishStep()
     }
 
     // MARK: Helpers

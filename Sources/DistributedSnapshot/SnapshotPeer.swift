@@ -7,7 +7,7 @@ struct SnapshotPeer: Sendable {
 
     let node: NodeID
     /// The newest incarnation that any node has reported.
-    var newestRun: Incarnation
+    var newestIncarnation: Incarnation
     /// Both are set while the link is open.
     var incoming: Incoming?
     var outgoing: Outgoing?
@@ -39,7 +39,7 @@ struct SnapshotPeer: Sendable {
     /// The current counts of the channel from the peer, once its opening has arrived.
     var incomingChannel: IncomingChannel? {
         guard let incoming, let number = incoming.number else { return nil }
-        return IncomingChannel(from: NodeRun(node, incoming.incarnation), number: number, delivered: incoming.delivered)
+        return IncomingChannel(from: NodeIncarnation(node, incoming.incarnation), number: number, delivered: incoming.delivered)
     }
 
     /// Forgets the link but keeps its counts.

@@ -20,7 +20,7 @@ package enum ChannelEnd: UInt8, Sendable {
 
 /// An incoming channel of one part, without its content.
 package struct IncomingChannel: Equatable, Sendable {
-    package var from: NodeRun
+    package var from: NodeIncarnation
     /// The channel's number in the sender's incarnation.
     package var number: UInt64
     /// Frames delivered before this node recorded its state.
@@ -69,12 +69,12 @@ package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
     /// The incarnation that the initiator named has ended.
     case restarted = 2
     /// The initiator has not seen the node since its own start.
-    case neverHeard = 3
+    case neverSeen = 3
     /// The node has reached its limit of concurrent recordings.
     case tooManyRecordings = 4
     /// The node has seen a newer incarnation of a member than the initiator knew. Its state may depend on something that this
     /// member forgot.
-    case newerRunMet = 5
+    case newerIncarnationSeen = 5
     /// The state could not be recorded or written.
     case recordFailed = 6
 
@@ -82,9 +82,9 @@ package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
         switch self {
         case .noAnswer: "no answer within the time limit"
         case .restarted: "restarted in the middle"
-        case .neverHeard: "never heard of"
+        case .neverSeen: "never heard of"
         case .tooManyRecordings: "records as many snapshots as it may"
-        case .newerRunMet: "had met a newer run of a node than the initiator knew"
+        case .newerIncarnationSeen: "had met a newer run of a node than the initiator knew"
         case .recordFailed: "could not record its state"
         }
     }
@@ -93,7 +93,7 @@ package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
 /// One participant's answer to the initiator.
 package struct SnapshotReport: Equatable, Sendable {
     package var id: SnapshotID
-    package var run: NodeRun
+    package var nodeIncarnation: NodeIncarnation
     package var body: Body
 
     package enum Body: Equatable, Sendable {
@@ -105,7 +105,7 @@ package struct SnapshotReport: Equatable, Sendable {
 /// One node's part of the cut, complete with the content of its channels.
 package struct SnapshotPart: Equatable, Sendable {
     package var id: SnapshotID
-    package var run: NodeRun
+    package var nodeIncarnation: NodeIncarnation
     package var summary: PartSummary
     /// For each of `summary.sources`, how long after recording the state its channels ended, by this node's clock. Used only for
     /// display. Nil in a version 1 file.

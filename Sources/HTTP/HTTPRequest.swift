@@ -1,6 +1,6 @@
 import Base
 
-/// What a client asks for.
+/// A parsed HTTP request.
 package struct HTTPRequest: Equatable, Sendable {
     package enum Method: Sendable {
         case get, head
@@ -16,7 +16,7 @@ package struct HTTPRequest: Equatable, Sendable {
     }
 }
 
-/// Why a request is refused: its status, and what the client is told.
+/// The reason for rejecting a request, with the response's status and message.
 package enum HTTPRefusal: Error, Equatable, Sendable {
     case malformed
     case method
@@ -143,7 +143,7 @@ package struct HTTPRequestParser: Sendable {
         return String(decoding: rest.prefix { $0 != UInt8(ascii: "?") }, as: UTF8.self)
     }
 
-    /// What names of methods and fields are made of (RFC 9110, 5.6.2).
+    /// Whether the byte is allowed in a method or header name (RFC 9110, 5.6.2).
     private static func isTokenByte(_ byte: UInt8) -> Bool {
         switch byte {
         case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true

@@ -28,7 +28,7 @@
 //   (as the iterator that `string.gmatch` returns).
 // - A native function calls Lua by asking for it and returning: `call.run(function, arguments, step: 1)`. It is then called again
 //   with `call.step == 1`, the same arguments, what it had pushed as `call.kept(0)`… and the results as `call.answer(0)`….
-// - Before something is built that is much larger than the arguments: `try call.heap.requireRoom(forString: bytes)`. Work that
+// - Before something is built that is much larger than the arguments: `try call.heap.requireMemory(forString: bytes)`. Work that
 //   grows with what a function is given is counted: `call.heap.charge(bytes:)`, or `try call.charge(steps)`, which throws at the
 //   limit.
 // - `call.random` is the generator of the run, for `math.random`.

@@ -24,7 +24,7 @@ extension Node {
     package var isDiverged: Bool { components.replica.isDiverged }
     package var hasSeenDigestsDiffer: Bool { components.digests.mismatchCount > 0 || components.digests.conflict != nil }
     /// Whether a restart would find no mark of data loss.
-    package var isWholeOnDisk: Bool { !components.disk.log.isReturning && components.disk.log.isIdle }
+    package var isHealthyOnDisk: Bool { !components.disk.log.isResyncing && components.disk.log.isIdle }
 
     /// Nil while the node waits for a state file.
     package var derivedState: DerivedState? {
@@ -35,7 +35,7 @@ extension Node {
     }
 
     /// Something that the node still holds although everything is applied and no client waits; nil if there is nothing.
-    package var leftover: String? {
+    package var leak: String? {
         var first = FirstLeak()
         components.forEach(&first)
         return first.leak
@@ -49,11 +49,12 @@ extension Node {
 
     // MARK: peers
 
-    package func memory(of peer: NodeID) -> PeerMemory { components.disk.log.memory(of: peer) }
+    package func knownState(of peer: NodeID) -> KnownPeerState { components.disk.log.knownState(of: peer) }
 
-    /// Whether this node would notice if a peer came back without its current incarnation, or as it was in an earlier one.
+    /// Whether this node would detect a peer that restarted without its current incarnation, or as it was in an earlier one.
     package func knowsIncarnation(of node: NodeID, after earlier: Incarnation = Incarnation(0)) -> Bool {
-        components.transport[node].map { $0.memory.run == $0.incarnation && $0.memory.run > earlier } ?? false
+        components.transport[node].map { $0.knownState.incarnation == $0.incarnation && $0.knownState.incarnation > earlier }
+            ?? false
     }
 
     /// Sends a frame as part of the channel to a peer, between two events. False if no link to it is open.
@@ -71,10 +72,10 @@ extension Node {
     package func confirmUsers(for connection: ConnectionID) { components.clients[connection]?.login.confirmed = .max }
 
     package var hasSubscribers: Bool { !components.subscribers.all.isEmpty }
-    package var forgottenClient: ConnectionID? { components.blocked.forgottenClient }
+    package var unknownBlockedClient: ConnectionID? { components.blocked.unknownBlockedClient }
     package var trackedKeyCount: Int { components.tracker.keys.keyCount }
     /// Clients that were closed because the outcome of their commands was not known here.
-    package var clientsClosedForUnknown: UInt64 { context.statistics.clientsClosedForUnknown }
+    package var clientsClosedForUnknownOutcome: UInt64 { context.statistics.clientsClosedForUnknownOutcome }
 
     /// While it is not nil: when each batch of reads was taken, and the index that it was served at.
     package var readsServed: [(since: Instant, from: LogIndex)]? {
@@ -87,9 +88,9 @@ extension Node {
     package var stateFilesWritten: UInt64 { components.saver.history.count }
     package var stateFilesInstalled: UInt64 { context.statistics.stateFilesInstalled }
     /// Files that are on the disk as they were written, and can't be loaded.
-    package var filesWrittenWrong: UInt64 { context.statistics.filesWrittenWrong }
+    package var invalidFilesWritten: UInt64 { context.statistics.invalidFilesWritten }
     package var openSnapshots: [SnapshotID] { components.snapshots.openIDs }
-    package func newestRun(of peer: NodeID) -> Incarnation { components.snapshots.newestIncarnation(of: peer) }
+    package func newestIncarnation(of peer: NodeID) -> Incarnation { components.snapshots.newestIncarnation(of: peer) }
 
     /// While it is not nil: what happens on the channels.
     package var channelEvents: [ChannelEvent]? {

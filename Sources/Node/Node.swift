@@ -11,7 +11,7 @@ import Storage
 //
 // It never holds a file descriptor, reads a clock, draws randomness that it was not given, calls back or blocks. The same events in the same order
 // give the same effects, byte for byte, which the simulator depends on. (Long scripts have two exceptions, on which no result depends:
-// `NodeOptions.scriptClock` and `beginPulses`.)
+// `NodeOptions.scriptClock` and `beginBusyKeepalives`.)
 //
 // Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A command then passes through `Dispatcher`,
 // `WriteSubmitter`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier` and `ClientReplies`. docs/ARCHITECTURE.md has the map.
@@ -54,13 +54,13 @@ package final class Node {
     }
 
     /// While a client's transaction is suspended in a script, the state machine refers back to the components.
-    deinit { components.replica.machine.forgetHost() }
+    deinit { components.replica.machine.detachHost() }
 
     private func start(_ recovered: RecoveredNode) {
         let (log, raft) = (recovered.log, components.replica.raft)
         log.append(incarnation: incarnation)
         components.membership.start(after: recovered.lastIncarnation)
-        if let restart = recovered.logRestart { log.restart(group: .first, behind: restart.index, term: restart.term) }
+        if let restart = recovered.logRestart { log.restart(group: .first, after: restart.index, term: restart.term) }
         context.log(
             .notice,
             "node \(id), incarnation \(incarnation): log of \(recovered.report.segments) segments, \(recovered.report.frames) frames read; last entry \(raft.lastIndex), term \(raft.term), applied \(machine.appliedIndex)"
@@ -86,13 +86,14 @@ package final class Node {
         case .clientBytes(let id, let bytes): components.dispatcher.bytesArrived(id, bytes)
         case .clientInputEnded(let id): components.connections.inputEnded(id)
         case .clientAcknowledged(let id, let unacknowledged): components.connections.acknowledged(id, except: unacknowledged)
-        case .clientOutputLeft(let id): components.connections.outputLeft(id)
+        case .clientOutputSent(let id): components.connections.outputSent(id)
         case .clientOutputLost(let id): components.connections.outputLost(id)
         case .clientClosed(let id): components.connections.closed(id)
         case .peerDialled(let link, let peer): components.handshake.dialled(link, to: peer)
         case .peerDialFailed(let peer, let reason): components.transport.dialFailed(to: peer, reason: reason)
         case .peerAccepted(let link, let address): components.transport.accepted(link, address: address)
-        case .peerProven(let link, let node, let proof): components.transport.links[link.rawValue]?.proven = (node, proof)
+        case .peerAuthenticated(let link, let node, let proof):
+            components.transport.links[link.rawValue]?.authenticatedPeer = (node, proof)
         case .peerBytes(let link, let bytes): components.peerRouter.bytesArrived(link, bytes)
         case .peerClosed(let link): components.transport.closed(link)
         case .diskCompleted(let operation): route(operation, .completed)
@@ -102,9 +103,9 @@ package final class Node {
             if components.space.segmentRefused(operation, reason) { return }
             context.isTurnWanted = true
             route(operation, .refused(reason))
-        case .diskRoom(let free, let fileSystem): components.space.measured(free: free, fileSystem: fileSystem)
+        case .diskSpace(let free, let fileSystem): components.space.measured(free: free, fileSystem: fileSystem)
         case .memory(let sample): components.memory.measured(sample)
-        case .asked(let request, let path): components.http.requested(request, path: path)
+        case .httpRequest(let request, let path): components.http.requested(request, path: path)
         case .usersFile(let id, let outcome): components.local.usersFileDone(id, outcome)
         case .turnEnded: endTurn()
         case .shutdownRequested: components.shutdown.begin()
@@ -149,21 +150,21 @@ package final class Node {
     /// Counters that the driver keeps for INFO.
     package var driverStatistics: DriverStatistics { context.driverStatistics }
     /// Whether the node may send anything, and take commands.
-    package var maySpeak: Bool { context.lifecycle.isActive }
+    package var isActive: Bool { context.lifecycle.isActive }
     package var isRefusingCommands: Bool { components.replica.isRefusingCommands }
     /// The node exits because it needs a higher incarnation number.
-    package var endsForNewRun: Bool { components.rejoin.needsNewIncarnation }
+    package var needsNewIncarnation: Bool { components.rejoin.needsNewIncarnation }
     package var wantsDiskMeasurement: Bool { components.parts.wantsDiskMeasurement }
 
     /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`). Called at most once within a `turnEnded`.
-    package var beginPulses: ((Pulse) -> Void)? {
+    package var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? {
         get { components.busyKeepalive.begin }
         set { components.busyKeepalive.begin = newValue }
     }
 
     /// Whether the driver may defer polling clients until a peer or the disk reports. Their recent commands were all writes, and those can't be
     /// sent before an answer arrives (docs/internals/write-path.md).
-    package var clientsCanWait: Bool {
+    package var canDeferClientPolling: Bool {
         components.entries.isHeldBack && context.now.instant - components.recorder.bypassedLogAt > .milliseconds(10)
     }
 

@@ -16,7 +16,7 @@ package struct NodeEffects {
     package var peerOutput: [PeerLinkID] = []
     /// Connections that have new output.
     package var clientOutput: [ConnectionID] = []
-    /// Connections for which the driver must report `clientOutputLeft` once their output is sent up to the offset `through`
+    /// Connections for which the driver must report `clientOutputSent` once their output is sent up to the offset `through`
     /// (`ByteBuffer.passed`), or completely. The driver checks this after sending this turn's output.
     package var awaitOutput: [(connection: ConnectionID, through: Int)] = []
     /// The connections in `awaitOutput` whose output must not be lost. If such a client has closed its sending side (the node may
@@ -38,7 +38,7 @@ package struct NodeEffects {
     /// A new client limit (CONFIG SET maxclients). It never exceeds the limit that the node was started with.
     package var clientsMax: Int?
     /// Responses to HTTP requests.
-    package var answers: [(request: WebRequestID, response: HTTPResponse)] = []
+    package var answers: [(request: HTTPRequestID, response: HTTPResponse)] = []
     /// ACL LOAD and ACL SAVE.
     package var usersFiles: [UsersFileJob] = []
     /// For the operator's log.

@@ -36,7 +36,7 @@ package enum NodeEvent {
     /// Precedes `clientInputEnded`: the client's host had received all output that left the node, except the last `unacknowledged` bytes.
     case clientAcknowledged(ConnectionID, unacknowledged: Int)
     /// The output that the node asked about (`NodeEffects.awaitOutput`) has been sent. Reported once per request.
-    case clientOutputLeft(ConnectionID)
+    case clientOutputSent(ConnectionID)
     /// A client disconnected before its last output arrived (`NodeEffects.awaitArrival`). `clientClosed` follows.
     case clientOutputLost(ConnectionID)
     /// The client's connection ended, for whatever reason. Its id is not used any more.
@@ -48,7 +48,7 @@ package enum NodeEvent {
     /// This node's peer port accepted a connection from `address`.
     case peerAccepted(PeerLinkID, address: String)
     /// The other end of a link has authenticated as `node` (`PeerAdmission`). Reported before the link's first bytes.
-    case peerProven(PeerLinkID, node: NodeID, by: PeerProof)
+    case peerAuthenticated(PeerLinkID, node: NodeID, by: PeerProof)
     /// Bytes on a peer connection, in order.
     case peerBytes(PeerLinkID, ByteView)
     /// The peer connection ended.
@@ -59,13 +59,13 @@ package enum NodeEvent {
     case diskRefused(number: UInt64, reason: String)
     /// The free disk space in bytes, and an id of the file system that is unique across machines. A driver reports it a few times
     /// a second, if there is a turn anyway.
-    case diskRoom(free: UInt64, fileSystem: UInt64)
+    case diskSpace(free: UInt64, fileSystem: UInt64)
     /// How much memory the process has and can get. A driver reports it a few times a second.
     case memory(MemorySample)
     /// The bytes of a `read` operation.
     case diskRead(number: UInt64, ByteView)
     /// An HTTP request for `path`. The response appears in `NodeEffects.answers`, in this turn or a later one.
-    case asked(WebRequestID, path: String)
+    case httpRequest(HTTPRequestID, path: String)
     /// One of `NodeEffects.usersFiles` is done.
     case usersFile(ConnectionID, UsersFileJob.Outcome)
     /// The driver has no more events for this turn. The node seals its batches and completes its effects.

@@ -27,10 +27,10 @@ package struct NodeOptions: Sendable {
     package var noLeaderGrace = Nanoseconds.milliseconds(5_000)
     /// Blocked clients of a node that has had no link to the leader for this long are skipped when data arrives. It leaves time
     /// to redial.
-    package var absentAfter = Nanoseconds.milliseconds(200)
+    package var absenceTimeout = Nanoseconds.milliseconds(200)
     /// After this long without a link, popped elements whose delivery the node has not confirmed are put back. It is longer than
     /// a live node pauses.
-    package var goneAfter = Nanoseconds.milliseconds(30_000)
+    package var deliveryRequeueTimeout = Nanoseconds.milliseconds(30_000)
     /// Normally only one node of a pair dials. After this long without a link, the other one dials too (`PeerTransport`).
     package var reverseDialTimeout = Nanoseconds.milliseconds(5_000)
     /// How often the leader makes the replicas compare their digests (`DigestCheck`); nil for never.
@@ -49,7 +49,7 @@ package struct NodeOptions: Sendable {
     /// their instruction count suggests, so a slice also ends after `scriptTime`. Nil in simulations.
     package var scriptClock: (@Sendable () -> Instant)?
     static let scriptTime = Nanoseconds.milliseconds(20)
-    /// The instruction quota after which a logged script waits for an order to continue or stop (`ScriptOrders`). It must be the
+    /// The instruction quota after which a logged script waits for an order to continue or stop (`ScriptQuota`). It must be the
     /// same on all nodes for the cluster's whole life.
     package var scriptQuota = defaultScriptQuota
     package static let defaultScriptQuota = 5_000_000
@@ -99,9 +99,9 @@ package struct NodeLimits: Sendable {
     /// A command with more argument bytes than this goes through the log in fragments.
     package var unfragmentedBytesMax = 1 << 20
     /// The size of a fragment. Other clients' commands wait for the disks to write one or two fragments.
-    package var pieceBytesMax = 256 << 10
+    package var fragmentBytesMax = 256 << 10
     /// No further fragment is proposed while this many bytes are in flight.
-    package var pieceWindowBytes = 512 << 10
+    package var fragmentWindowBytes = 512 << 10
     /// The number of one client's proposals in flight. Above this, the client waits.
     package var clientProposalsMax = 10_000
     /// All of this node's proposals that are not yet applied. Above this, clients wait.

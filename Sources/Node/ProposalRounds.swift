@@ -48,6 +48,6 @@ final class ProposalRounds {
 
     /// Whether commands could be proposed or requested at once.
     var hasWork: Bool {
-        proposer.queue.hasGathered || reads.hasOpenBatch || entries.canRelease || writes.hasUnstartedLargeCommand
+        proposer.queue.hasOpenBatch || reads.hasOpenBatch || entries.canRelease || writes.hasUnstartedLargeCommand
     }
 }

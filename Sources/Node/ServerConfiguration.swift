@@ -81,13 +81,13 @@ struct ServerConfiguration {
     }
 
     /// Validates a value for the parameter at `position`. Returns the error, or nil and the text to store in `normalized`.
-    func objection(to bytes: ByteView, at position: Int, normalized: inout String) -> String? {
+    func rejectionReason(to bytes: ByteView, at position: Int, normalized: inout String) -> String? {
         let value = bytes.text
         normalized = value
         switch parameters[position].kind {
         case .text: return nil
         case .outputLimits:
-            return OutputLimits.objection(to: value, current: parameters[position].value, normalized: &normalized)
+            return OutputLimits.rejectionReason(to: value, current: parameters[position].value, normalized: &normalized)
         case .immutable: return "can't set immutable config"
         case .boolean:
             normalized = value.lowercased()
@@ -102,7 +102,7 @@ struct ServerConfiguration {
                 ? "this value is the placeholder that CONFIG GET shows instead of the password" : nil
         case .events:
             // Stored as given, because the displayed form omits a letter (`KeyspaceEventKinds.text`).
-            return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.objection : nil
+            return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.rejectionReason : nil
         case .integer(let range):
             guard let number = Int64(value), !value.hasPrefix("+") else { return "argument couldn't be parsed into an integer" }
             if range.contains(number) { return nil }
@@ -116,7 +116,7 @@ struct ServerConfiguration {
         }
     }
 
-    /// Sets a value that `objection` has accepted.
+    /// Sets a value that `rejectionReason` has accepted.
     mutating func set(_ value: String, at position: Int) {
         parameters[position].value = value
         switch parameters[position].name {

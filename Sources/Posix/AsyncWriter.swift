@@ -9,7 +9,7 @@ import Storage
 /// One write is in flight at a time; the log batches what arrives meanwhile into the next.
 final class AsyncWriter {
     /// A write in flight.
-    struct UnderWay {
+    struct InFlightWrite {
         var number: UInt64
         var name: FileName
         var offset: Int
@@ -20,7 +20,7 @@ final class AsyncWriter {
 
     private var context: aio_context_t = 0
     private let notifier: Int32
-    private(set) var underWay: UnderWay?
+    private(set) var inFlight: InFlightWrite?
 
     /// - Parameter notifier: an eventfd that is incremented when a write completes.
     /// - Returns: nil if the kernel lacks AIO or a seccomp filter forbids it.
@@ -35,18 +35,18 @@ final class AsyncWriter {
     }
 
     /// Submits a write. False if the kernel can't accept it now; the caller then writes another way.
-    func begin(_ write: UnderWay, descriptor: Int32) -> Bool {
-        check(underWay == nil, "one write at a time")
+    func begin(_ write: InFlightWrite, descriptor: Int32) -> Bool {
+        check(inFlight == nil, "one write at a time")
         let bytes = write.block.buffer.view
         check(bytes.count > 0 && bytes.count % LogOptions.blockBytes == 0, "a write is a whole number of blocks")
         if coracle_aio_write(context, descriptor, bytes.start, bytes.count, Int64(write.offset), notifier) != 1 { return false }
-        underWay = write
+        inFlight = write
         return true
     }
 
     /// The completed write and its result: the bytes written, or a negative error number.
-    func takeFinished(waits: Bool = false) -> (write: UnderWay, result: Int)? {
-        guard let write = underWay else { return nil }
+    func takeFinished(waits: Bool = false) -> (write: InFlightWrite, result: Int)? {
+        guard let write = inFlight else { return nil }
         if !waits && coracle_aio_has_ended(context) == 0 { return nil }
         var result: Int64 = 0
         while true {
@@ -55,7 +55,7 @@ final class AsyncWriter {
             if count == 0 { return nil }
             check(coracle_errno() == EINTR, "waiting on a valid AIO context fails only with EINTR")
         }
-        underWay = nil
+        inFlight = nil
         return (write, Int(result))
     }
 }

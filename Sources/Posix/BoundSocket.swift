@@ -63,7 +63,7 @@ package final class BoundSocket {
     ///   another process.
     package static func all(
         of name: HostAndPort, lookUp: LookUp = { (name) throws(PosixError) in try SocketAddress.all(of: name) }
-    ) throws(PosixError) -> (sockets: [BoundSocket], passedOver: [PosixError]) {
+    ) throws(PosixError) -> (sockets: [BoundSocket], skipped: [PosixError]) {
         let addresses = try lookUp(name)
         var attempts = 0
         while true {
@@ -78,26 +78,26 @@ package final class BoundSocket {
     }
 
     /// Whether the error means that this machine lacks the address, for example because IPv6 is disabled.
-    package static func isAbsence(_ code: Int32) -> Bool {
+    package static func isAddressUnavailable(_ code: Int32) -> Bool {
         [EADDRNOTAVAIL, EAFNOSUPPORT, EPFNOSUPPORT, EPROTONOSUPPORT, ESOCKTNOSUPPORT].contains(code)
     }
 
     private static func bind(
         _ addresses: [SocketAddress]
-    ) throws(PosixError) -> (sockets: [BoundSocket], passedOver: [PosixError]) {
+    ) throws(PosixError) -> (sockets: [BoundSocket], skipped: [PosixError]) {
         var sockets: [BoundSocket] = []
-        var passedOver: [PosixError] = []
+        var skipped: [PosixError] = []
         for address in addresses {
             do throws(PosixError) {
                 sockets.append(
                     try BoundSocket(address.port == 0 ? address.with(port: sockets.first?.address.port ?? 0) : address))
             } catch {
-                guard case .listen(_, let code) = error, isAbsence(code) else { throw error }
-                passedOver.append(error)
+                guard case .listen(_, let code) = error, isAddressUnavailable(code) else { throw error }
+                skipped.append(error)
             }
         }
-        if sockets.isEmpty, let error = passedOver.first { throw error }
-        return (sockets, passedOver)
+        if sockets.isEmpty, let error = skipped.first { throw error }
+        return (sockets, skipped)
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }

@@ -61,7 +61,7 @@ package final class ClientStream {
         if code == EINPROGRESS || code == EINTR {
             code = ETIMEDOUT
             while deadline == .never || SystemClock.instant() < deadline {
-                if !stream.wait(forRoom: true, until: deadline) { continue }
+                if !stream.wait(forWriting: true, until: deadline) { continue }
                 var size = socklen_t(MemoryLayout<Int32>.size)
                 getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size)
                 break
@@ -83,7 +83,7 @@ package final class ClientStream {
             if SystemClock.instant() >= deadline { throw SecurityError("the handshake timed out") }
             switch output.isEmpty ? receive(tlsRecordBytesMax, into: input) : sendRaw(output) {
             case .done: break
-            case .wouldBlock: _ = wait(forRoom: !output.isEmpty, until: deadline)
+            case .wouldBlock: _ = wait(forWriting: !output.isEmpty, until: deadline)
             case .closed: throw SecurityError("it closed the connection during the handshake")
             case .failed(let code): throw SecurityError(errorText(code).lowercased())
             case .refused(let reason): throw SecurityError(reason)
@@ -132,9 +132,9 @@ package final class ClientStream {
     }
 
     private func receiveRaw(_ count: Int, into input: ByteBuffer) -> Progress {
-        let room = input.reserve(count)
+        let space = input.reserve(count)
         while true {
-            let received = recv(descriptor, room.baseAddress, room.count, 0)
+            let received = recv(descriptor, space.baseAddress, space.count, 0)
             if received > 0 {
                 input.commit(received)
                 return .done
@@ -147,11 +147,11 @@ package final class ClientStream {
         }
     }
 
-    /// Waits until the socket is readable, or writable with `forRoom`.
+    /// Waits until the socket is readable, or writable with `forWriting`.
     ///
     /// - Returns: false on a timeout or a signal.
-    package func wait(forRoom: Bool, until deadline: Instant) -> Bool {
-        var poller = pollfd(fd: descriptor, events: Int16(forRoom ? POLLOUT : POLLIN), revents: 0)
+    package func wait(forWriting: Bool, until deadline: Instant) -> Bool {
+        var poller = pollfd(fd: descriptor, events: Int16(forWriting ? POLLOUT : POLLIN), revents: 0)
         return poll(&poller, 1, SystemClock.milliseconds(until: deadline)) > 0
     }
 }

@@ -42,14 +42,14 @@ package final class DataDirectory: RecoverySource {
     }
 
     /// The free bytes, and an id of the file system that is unique across machines. Nil if the system does not report them.
-    var room: (free: UInt64, fileSystem: UInt64)? {
-        var (figures, status) = (statvfs(), stat())
-        if fstatvfs(descriptor, &figures) != 0 || fstat(descriptor, &status) != 0 { return nil }
+    var freeSpace: (free: UInt64, fileSystem: UInt64)? {
+        var (usage, status) = (statvfs(), stat())
+        if fstatvfs(descriptor, &usage) != 0 || fstat(descriptor, &status) != 0 { return nil }
         let device = status.st_dev
         // The spare state file counts as free, because it is deleted when the log needs the space.
         let isSpared = fstatat(descriptor, GrowingFiles.spare.text, &status, 0) == 0
         let spared = isSpared ? UInt64(max(status.st_size, 0)) : 0
-        return (UInt64(figures.f_bavail) * UInt64(figures.f_frsize) + spared, DataDirectory.machine ^ UInt64(device))
+        return (UInt64(usage.f_bavail) * UInt64(usage.f_frsize) + spared, DataDirectory.machine ^ UInt64(device))
     }
 
     /// Identifies the current boot of this machine.
@@ -96,11 +96,11 @@ package final class DataDirectory: RecoverySource {
         defer { Glibc.close(locks) }
         if fstat(lock, &status) != 0 { return nil }
         var text: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 16 << 10)
+        var chunk = [UInt8](repeating: 0, count: 16 << 10)
         while true {
-            let count = Glibc.read(locks, &piece, piece.count)
+            let count = Glibc.read(locks, &chunk, chunk.count)
             if count <= 0 { break }
-            text += piece[..<count]
+            text += chunk[..<count]
         }
         // "1: FLOCK  ADVISORY  WRITE 4711 fe:01:131142 0 EOF": process, device, file.
         let holders = String(decoding: text, as: UTF8.self).split(separator: "\n").compactMap { line -> (Int32, Substring)? in

@@ -56,7 +56,7 @@ package enum DiskProbe {
         else { return false }
         defer { withExtendedLifetime(notifier) {} }
         for index in 0..<submissions {
-            let write = AsyncWriter.UnderWay(
+            let write = AsyncWriter.InFlightWrite(
                 number: 0, name: name, offset: index * LogOptions.blockBytes, block: block, began: SystemClock.instant())
             let sleepsBefore = coracle_thread_sleeps()
             if !asyncWriter.begin(write, descriptor: descriptor) { return false }

@@ -76,7 +76,7 @@ package final class DiskQueue {
     /// Whether the data directory has been deleted. Open files still accept writes, but those could never be read again.
     package var isDirectoryRemoved: Bool { directory.isRemoved }
     /// The free disk space and the id of the file system.
-    package var room: (free: UInt64, fileSystem: UInt64)? { directory.room }
+    package var freeSpace: (free: UInt64, fileSystem: UInt64)? { directory.freeSpace }
     /// The error to report when the directory has been deleted.
     package var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
 
@@ -133,7 +133,7 @@ package final class DiskQueue {
 
     /// Whether everything submitted is finished and taken.
     package var isIdle: Bool {
-        firstWaiting == waiting.count && writesOutstanding == 0 && asyncWriter?.underWay == nil && filesOutstanding == 0
+        firstWaiting == waiting.count && writesOutstanding == 0 && asyncWriter?.inFlight == nil && filesOutstanding == 0
             && !isChangingNames && finished.isEmpty
     }
 
@@ -159,7 +159,7 @@ package final class DiskQueue {
     private func canBegin(_ action: DiskOperation.Action) -> Bool {
         if isChangingNames { return false }
         // Other kinds of operations may start while an async write is in flight.
-        let isWriting = asyncWriter?.underWay != nil
+        let isWriting = asyncWriter?.inFlight != nil
         switch action {
         case .write(_, _, let block):
             if isWriting { return false }
@@ -182,13 +182,13 @@ package final class DiskQueue {
             noteMode()
             return false
         }
-        let write = AsyncWriter.UnderWay(
+        let write = AsyncWriter.InFlightWrite(
             number: number, name: name, offset: offset, block: block, began: SystemClock.instant())
         return asyncWriter.begin(write, descriptor: descriptor)
     }
 
     /// Handles a completed async write.
-    private func take(_ write: AsyncWriter.UnderWay, _ result: Int) throws(DiskFailure) {
+    private func take(_ write: AsyncWriter.InFlightWrite, _ result: Int) throws(DiskFailure) {
         let bytes = write.block.buffer.view
         check(result <= bytes.count, "a write reports at most the bytes submitted")
         if result < 0 && result != -Int(EINVAL) && result != -Int(EINTR) && result != -Int(EAGAIN) {

@@ -17,7 +17,7 @@ package final class FileSteps: Sendable {
     /// The suffix of a file that is still being written. Such files are removed at start-up.
     static let unfinishedSuffix = ".unfinished"
     /// Zeros are written in chunks of this size, so that log writes can reach the disk in between.
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     /// For tests: called after each step.
     private let observer: (@Sendable (Step) -> Void)?
@@ -80,7 +80,7 @@ package final class FileSteps: Sendable {
         defer { Glibc.close(descriptor) }
         // Allocate all space first, so that it is contiguous and a full disk is found immediately.
         if posixAllocate(descriptor, byteCount) == ENOSPC { throw failure(name, "create", ENOSPC) }
-        let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: min(FileSteps.pieceBytes, byteCount), alignment: 4096)
+        let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: min(FileSteps.chunkBytes, byteCount), alignment: 4096)
         zeros.initializeMemory(as: UInt8.self, repeating: 0)
         defer { zeros.deallocate() }
         var offset = 0
@@ -167,8 +167,8 @@ package final class FileSteps: Sendable {
         check(offset >= 0 && count >= 0, "a read lies inside a file")
         var done = 0
         while done < count {
-            let room = buffer.reserve(count - done)
-            let got = pread(descriptor, room.baseAddress, min(room.count, count - done), off_t(offset + done))
+            let space = buffer.reserve(count - done)
+            let got = pread(descriptor, space.baseAddress, min(space.count, count - done), off_t(offset + done))
             if got == 0 { return }
             if got > 0 {
                 buffer.commit(got)

@@ -73,9 +73,9 @@ final class GrowingFiles: @unchecked Sendable {
             if count > 0 {
                 done += count
                 // The rest of a short write may no longer be aligned.
-                if done % LogOptions.blockBytes != 0 { leaveDirect(position) }
+                if done % LogOptions.blockBytes != 0 { disableDirectIO(position) }
             } else if count < 0 && coracle_errno() == EINVAL && files[position].isDirect {
-                leaveDirect(position)
+                disableDirectIO(position)
             } else if count == 0 || coracle_errno() != EINTR {
                 throw steps.failure(temporary(name), "write", count == 0 ? ENOSPC : coracle_errno())
             }
@@ -88,7 +88,7 @@ final class GrowingFiles: @unchecked Sendable {
         }
     }
 
-    private func leaveDirect(_ position: Int) {
+    private func disableDirectIO(_ position: Int) {
         if !files[position].isDirect { return }
         files[position].isDirect = false
         _ = fcntl(files[position].descriptor, F_SETFL, 0)

@@ -9,7 +9,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
     private struct State {
         var items: [Item] = []
         /// The consumer is asleep or about to sleep, so the next post must wake it.
-        var isTakerAsleep: Bool
+        var isConsumerAsleep: Bool
         var isClosed = false
     }
 
@@ -26,7 +26,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
     package init(capacity: Int, isWatched: Bool) throws(PosixError) {
         check(capacity > 0, "a mailbox's capacity is positive")
         self.capacity = capacity
-        state = Mutex(State(isTakerAsleep: isWatched))
+        state = Mutex(State(isConsumerAsleep: isWatched))
         // A watching loop must not block if it reads the counter; a thread waits by reading it.
         let flags = coracle_eventfd_cloexec() | (isWatched ? coracle_eventfd_nonblock() : 0)
         descriptor = eventfd(0, flags)
@@ -40,7 +40,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
         let (isTaken, wakes) = state.withLock { state in
             if state.items.count >= capacity || state.isClosed { return (false, false) }
             state.items.append(item)
-            return (true, state.isTakerAsleep)
+            return (true, state.isConsumerAsleep)
         }
         if wakes { signal() }
         return isTaken
@@ -61,7 +61,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
     package func waitAndTakeAll() -> [Item]? {
         while true {
             let (items, isClosed) = state.withLock { state -> ([Item], Bool) in
-                state.isTakerAsleep = state.items.isEmpty
+                state.isConsumerAsleep = state.items.isEmpty
                 let items = state.items
                 state.items = []
                 return (items, state.isClosed)

@@ -5,7 +5,7 @@ package typealias LookUp = @Sendable (HostAndPort) throws(PosixError) -> [Socket
 
 /// Resolves host names on its own thread, because DNS can be slow.
 package final class Resolver {
-    struct Question: Sendable {
+    struct Request: Sendable {
         var number: UInt64
         var address: HostAndPort
     }
@@ -16,7 +16,7 @@ package final class Resolver {
         package var result: Result<[SocketAddress], PosixError>
     }
 
-    private let thread: WorkerThread<Question>
+    private let thread: WorkerThread<Request>
     private let answers: Mailbox<Answer>
     /// The most pending requests.
     private static let capacity = 16
@@ -30,21 +30,21 @@ package final class Resolver {
     package init(lookUp: @escaping LookUp) throws(PosixError) {
         let answers = try Mailbox<Answer>(capacity: 64, isWatched: true)
         self.answers = answers
-        thread = try WorkerThread(name: "kvd resolver", capacity: Resolver.capacity) { question in
+        thread = try WorkerThread(name: "kvd resolver", capacity: Resolver.capacity) { request in
             let result: Result<[SocketAddress], PosixError>
             do throws(PosixError) {
-                result = .success(try lookUp(question.address))
+                result = .success(try lookUp(request.address))
             } catch {
                 result = .failure(error)
             }
             // If the mailbox is full, this request timed out long ago.
-            _ = answers.post(Answer(number: question.number, result: result))
+            _ = answers.post(Answer(number: request.number, result: result))
         }
     }
 
     /// Starts a lookup. False if too many are pending.
     package func ask(_ number: UInt64, _ address: HostAndPort) -> Bool {
-        thread.post(Question(number: number, address: address))
+        thread.post(Request(number: number, address: address))
     }
 
     /// Removes and returns the answers received so far.

@@ -18,7 +18,7 @@ package final class Arguments {
     }
 
     /// The capacity that the list shrinks back to after a very large command.
-    static let slotsKept = 1024
+    static let retainedSlotCount = 1024
 
     /// The mutable state, behind a constant pointer for the same reason as `ByteBuffer.State`.
     @frozen @usableFromInline
@@ -104,7 +104,7 @@ package final class Arguments {
     /// Removes all arguments and sets the base for the next ones.
     @inline(__always)
     package func removeAll(over view: ByteView) {
-        if state.pointee.capacity > Arguments.slotsKept && count <= Arguments.slotsKept / 2 { shrink() }
+        if state.pointee.capacity > Arguments.retainedSlotCount && count <= Arguments.retainedSlotCount / 2 { shrink() }
         state.pointee.base = view
         state.pointee.count = 0
     }
@@ -150,7 +150,7 @@ package final class Arguments {
     @inline(never)
     private func shrink() {
         state.pointee.count = 0
-        reallocate(Arguments.slotsKept)
+        reallocate(Arguments.retainedSlotCount)
     }
 
     private func reallocate(_ capacity: Int) {

@@ -11,16 +11,16 @@ package struct CommandWriter {
     /// Begins a command of `count` arguments, its name included; as many calls of `argument` must follow.
     package func begin(_ count: Int) {
         check(count > 0, "a command has a name")
-        let room = buffer.reserve(24)
-        buffer.commit(header(room, 0, UInt8(ascii: "*"), UInt64(count)))
+        let space = buffer.reserve(24)
+        buffer.commit(header(space, 0, UInt8(ascii: "*"), UInt64(count)))
     }
 
     /// The next argument. Its bytes must not point into the output buffer.
     package func argument(_ bytes: ByteView) {
-        let room = buffer.reserve(bytes.count + 26)
-        let start = header(room, 0, UInt8(ascii: "$"), UInt64(bytes.count))
-        copy(bytes, to: room, at: start)
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: start + bytes.count, as: UInt16.self)
+        let space = buffer.reserve(bytes.count + 26)
+        let start = header(space, 0, UInt8(ascii: "$"), UInt64(bytes.count))
+        copy(bytes, to: space, at: start)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: start + bytes.count, as: UInt16.self)
         buffer.commit(start + bytes.count + 2)
     }
 
@@ -34,15 +34,15 @@ package struct CommandWriter {
     }
 
     /// A whole command.
-    package func command(_ words: [String]) {
-        begin(words.count)
-        for word in words { argument(text: word) }
+    package func command(_ arguments: [String]) {
+        begin(arguments.count)
+        for word in arguments { argument(text: word) }
     }
 
     /// A whole command of any bytes.
-    package func command(_ words: [[UInt8]]) {
-        begin(words.count)
-        for word in words { word.withView { argument($0) } }
+    package func command(_ arguments: [[UInt8]]) {
+        begin(arguments.count)
+        for word in arguments { word.withView { argument($0) } }
     }
 
     /// A command that was parsed.

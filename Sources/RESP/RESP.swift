@@ -41,7 +41,7 @@ enum ASCII {
     static let zero: UInt8 = 0x30
     static let backslash: UInt8 = 0x5C
 
-    /// What C's `isspace` says in the "C" locale.
+    /// The result of C's `isspace` in the "C" locale.
     @inline(__always)
     static func isSpace(_ byte: UInt8) -> Bool { byte == space || (byte >= tab && byte <= carriageReturn) }
 

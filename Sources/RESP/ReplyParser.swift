@@ -1,6 +1,6 @@
 import Base
 
-/// What a client accepts from a server.
+/// Limits on the replies that a client accepts.
 package struct ReplyLimits: Sendable, Equatable {
     /// Bytes of one string.
     package var bulkBytesMax = 512 << 20

@@ -34,14 +34,14 @@ package struct ReplyScanner {
                 pending = 1
                 beganAsError = type == UInt8(ascii: "-") || type == UInt8(ascii: "!")
             }
-            var behind = end + 2
+            var nextOffset = end + 2
             switch type {
             case UInt8(ascii: "$"), UInt8(ascii: "="), UInt8(ascii: "!"):
                 guard let count = parseInteger(input.slice(position + 1, end - position - 1)), count <= Int64(Int32.max) else {
                     return .failure(.invalidLength)
                 }
-                if count >= 0 { behind += Int(count) + 2 }
-                if behind > input.count { return .incomplete(consumed: position) }
+                if count >= 0 { nextOffset += Int(count) + 2 }
+                if nextOffset > input.count { return .incomplete(consumed: position) }
             case UInt8(ascii: "*"), UInt8(ascii: "%"), UInt8(ascii: "~"), UInt8(ascii: ">"), UInt8(ascii: "|"):
                 guard let count = parseInteger(input.slice(position + 1, end - position - 1)), count <= Int64(Int32.max) else {
                     return .failure(.invalidLength)
@@ -55,7 +55,7 @@ package struct ReplyScanner {
                 break
             default: return .failure(.unknownType(type))
             }
-            position = behind
+            position = nextOffset
             pending -= 1
             if pending == 0 { return .reply(consumed: position, isError: beganAsError) }
         }

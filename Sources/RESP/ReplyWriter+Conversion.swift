@@ -7,15 +7,15 @@ extension ReplyWriter {
     package func replies(_ bytes: ByteView, from origin: RESPVersion) {
         if discards { return }
         if origin == version { return preformatted(bytes) }
-        convert(bytes, hasShapes: false)
+        convert(bytes, hasTypeMarks: false)
     }
 
-    /// Writes replies that were stored for both RESP versions (`init(shapedIn:)`), in this writer's version.
+    /// Writes replies that were stored for both RESP versions (`init(versionNeutralIn:)`), in this writer's version.
     package func replies(shaped bytes: ByteView) {
-        if !discards { convert(bytes, hasShapes: true) }
+        if !discards { convert(bytes, hasTypeMarks: true) }
     }
 
-    private func convert(_ bytes: ByteView, hasShapes: Bool) {
+    private func convert(_ bytes: ByteView, hasTypeMarks: Bool) {
         var offset = 0
         // The remaining parts of a marked aggregate. Marked aggregates don't nest.
         var parts = 0
@@ -36,7 +36,7 @@ extension ReplyWriter {
                 }
                 let content = bytes.slice(offset, count)
                 offset += count + 2
-                if hasShapes && version == .three {
+                if hasTypeMarks && version == .three {
                     preformatted(line)
                     preformatted(bytes.slice(offset - count - 2, count + 2))
                     continue
@@ -50,7 +50,7 @@ extension ReplyWriter {
             case UInt8(ascii: ">") where parts > 0:
                 parts -= 1
                 pair()
-            case UInt8(ascii: ">") where hasShapes:
+            case UInt8(ascii: ">") where hasTypeMarks:
                 parts = max(0, length(text))
                 if offset < bytes.count && bytes[offset] == UInt8(ascii: "%") { keyed(parts) } else { pairs(parts) }
             case UInt8(ascii: "%"): map(max(0, length(text)))

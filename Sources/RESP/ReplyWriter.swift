@@ -14,7 +14,7 @@ package struct ReplyWriter {
     package let version: RESPVersion
     /// Whether the output is stored to be sent later in either RESP version (`replies(shaped:)`). It is then RESP3, with marks on
     /// the aggregates that the two versions nest differently.
-    let keepsShapes: Bool
+    let isVersionNeutral: Bool
     /// Whether everything is dropped instead (`CLIENT REPLY OFF` and `SKIP`).
     package var discards: Bool {
         didSet { check(discards || !oldValue, "a writer that discards never starts writing again") }
@@ -27,15 +27,15 @@ package struct ReplyWriter {
     package init(_ buffer: ByteBuffer, version: RESPVersion = .two, discards: Bool = false) {
         self.buffer = discards ? ReplyWriter.nowhere.end : buffer.end
         self.version = version
-        keepsShapes = false
+        isVersionNeutral = false
         self.discards = discards
     }
 
     /// A writer for replies that are stored for both RESP versions.
-    package init(shapedIn buffer: ByteBuffer) {
+    package init(versionNeutralIn buffer: ByteBuffer) {
         self.buffer = buffer.end
         version = .three
-        keepsShapes = true
+        isVersionNeutral = true
         discards = false
     }
 
@@ -71,12 +71,12 @@ package struct ReplyWriter {
         if discards { return }
         guard (0..<100).contains(bytes.count) else { return longBulk(bytes) }
         let headerBytes = bytes.count < 10 ? 4 : 5
-        let room = buffer.extend(by: headerBytes + bytes.count + 2)
+        let space = buffer.extend(by: headerBytes + bytes.count + 2)
         let (tens, ones) = UInt8(truncatingIfNeeded: bytes.count).quotientAndRemainder(dividingBy: 10)
-        room.storeBytes(of: UInt8(ascii: "$"), as: UInt8.self)
+        space.storeBytes(of: UInt8(ascii: "$"), as: UInt8.self)
         // For a one-digit length, the ones digit overwrites this byte.
-        room.storeBytes(of: 0x30 | tens, toByteOffset: 1, as: UInt8.self)
-        let content = room + headerBytes
+        space.storeBytes(of: 0x30 | tens, toByteOffset: 1, as: UInt8.self)
+        let content = space + headerBytes
         (content - 3).storeBytes(of: 0x30 | ones, as: UInt8.self)
         (content - 2).storeBytes(of: lineEnd.littleEndian, as: UInt16.self)
         (content + bytes.count).storeBytes(of: lineEnd.littleEndian, as: UInt16.self)
@@ -86,10 +86,10 @@ package struct ReplyWriter {
     @inline(never)
     private func longBulk(_ bytes: ByteView) {
         if !buffer.admits(bytes.count) { return }
-        let room = buffer.reserve(bytes.count + 26)
-        let start = header(room, 0, UInt8(ascii: "$"), UInt64(bytes.count))
-        copy(bytes, to: room, at: start)
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: start + bytes.count, as: UInt16.self)
+        let space = buffer.reserve(bytes.count + 26)
+        let start = header(space, 0, UInt8(ascii: "$"), UInt64(bytes.count))
+        copy(bytes, to: space, at: start)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: start + bytes.count, as: UInt16.self)
         buffer.commit(start + bytes.count + 2)
     }
 
@@ -105,11 +105,11 @@ package struct ReplyWriter {
     /// A bulk string that holds the decimal digits of `value`.
     package func bulk(decimal value: Int64) {
         if discards { return }
-        let room = buffer.reserve(48)
+        let space = buffer.reserve(48)
         let digits = decimalDigitCount(value.magnitude) + (value < 0 ? 1 : 0)
-        let start = header(room, 0, UInt8(ascii: "$"), UInt64(digits))
-        let end = decimal(room, start, value)
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
+        let start = header(space, 0, UInt8(ascii: "$"), UInt64(digits))
+        let end = decimal(space, start, value)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
         buffer.commit(end + 2)
     }
 
@@ -118,13 +118,13 @@ package struct ReplyWriter {
         if version == .two { return bulk(text) }
         check(format.utf8CodeUnitCount == 3, "a verbatim string's format has three letters")
         if discards || !buffer.admits(text.count) { return }
-        let room = buffer.reserve(text.count + 32)
-        let start = header(room, 0, UInt8(ascii: "="), UInt64(text.count + 4))
-        copy(ByteView(format), to: room, at: start)
-        room.storeBytes(of: UInt8(ascii: ":"), toByteOffset: start + 3, as: UInt8.self)
-        copy(text, to: room, at: start + 4)
+        let space = buffer.reserve(text.count + 32)
+        let start = header(space, 0, UInt8(ascii: "="), UInt64(text.count + 4))
+        copy(ByteView(format), to: space, at: start)
+        space.storeBytes(of: UInt8(ascii: ":"), toByteOffset: start + 3, as: UInt8.self)
+        copy(text, to: space, at: start + 4)
         let end = start + 4 + text.count
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
         buffer.commit(end + 2)
     }
 
@@ -135,10 +135,10 @@ package struct ReplyWriter {
         if value == 0 { return preformatted(":0\r\n") }
         if value == 1 { return preformatted(":1\r\n") }
         if discards { return }
-        let room = buffer.reserve(24)
-        room.storeBytes(of: UInt8(ascii: ":"), toByteOffset: 0, as: UInt8.self)
-        let end = decimal(room, 1, value)
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
+        let space = buffer.reserve(24)
+        space.storeBytes(of: UInt8(ascii: ":"), toByteOffset: 0, as: UInt8.self)
+        let end = decimal(space, 1, value)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: end, as: UInt16.self)
         buffer.commit(end + 2)
     }
 
@@ -173,7 +173,7 @@ package struct ReplyWriter {
 
     /// "There is no such list" (a blocking command's timeout, an aborted EXEC): a null array in RESP2.
     package func nullArray() {
-        if version == .two || keepsShapes { preformatted("*-1\r\n") } else { preformatted("_\r\n") }
+        if version == .two || isVersionNeutral { preformatted("*-1\r\n") } else { preformatted("_\r\n") }
     }
 
     // MARK: aggregates: the header; the elements are written next
@@ -195,22 +195,22 @@ package struct ReplyWriter {
     /// The header of `count` pairs, each of which `pair()` begins. Pairs are nested arrays in RESP3 and flattened in RESP2.
     package func pairs(_ count: Int) {
         if version == .two { return array(count * 2) }
-        aggregate(UInt8(ascii: keepsShapes ? ">" : "*"), count)
+        aggregate(UInt8(ascii: isVersionNeutral ? ">" : "*"), count)
     }
 
     /// Begins one of `pairs`; its two elements follow.
     package func pair() {
-        if version == .three { aggregate(UInt8(ascii: keepsShapes ? ">" : "*"), 2) }
+        if version == .three { aggregate(UInt8(ascii: isVersionNeutral ? ">" : "*"), 2) }
     }
 
     /// The header of a map of `count` keys, each of which `keyed()` begins; an array of pairs in RESP2.
     func keyed(_ count: Int) {
-        aggregate(UInt8(ascii: keepsShapes ? ">" : version == .two ? "*" : "%"), count)
+        aggregate(UInt8(ascii: isVersionNeutral ? ">" : version == .two ? "*" : "%"), count)
     }
 
     /// Begins one key of `keyed(_:)`; it and its value follow.
     package func keyed() {
-        if keepsShapes { aggregate(UInt8(ascii: "%"), 1) } else if version == .two { array(2) }
+        if isVersionNeutral { aggregate(UInt8(ascii: "%"), 1) } else if version == .two { array(2) }
     }
 
     /// Bytes that already are a whole reply in the connection's version.
@@ -231,23 +231,23 @@ package struct ReplyWriter {
         check(count >= 0, "an aggregate has no negative length")
         if discards { return }
         if count < 10 { return buffer.extend(by: 4).storeBytes(of: shortHeader(marker, UInt32(count)), as: UInt32.self) }
-        let room = buffer.reserve(24)
-        buffer.commit(header(room, 0, marker, UInt64(count)))
+        let space = buffer.reserve(24)
+        buffer.commit(header(space, 0, marker, UInt64(count)))
     }
 
     /// Writes a marker, the text with line ends replaced by spaces, and a line end.
     private func line(_ marker: UInt8, _ text: ByteView) {
         if discards || !buffer.admits(text.count) { return }
-        let room = buffer.reserve(text.count + 3)
-        room.storeBytes(of: marker, toByteOffset: 0, as: UInt8.self)
-        copy(text, to: room, at: 1)
+        let space = buffer.reserve(text.count + 3)
+        space.storeBytes(of: marker, toByteOffset: 0, as: UInt8.self)
+        copy(text, to: space, at: 1)
         for index in 1..<text.count + 1 {
-            let byte = room.load(fromByteOffset: index, as: UInt8.self)
+            let byte = space.load(fromByteOffset: index, as: UInt8.self)
             if byte == ASCII.carriageReturn || byte == ASCII.lineFeed {
-                room.storeBytes(of: ASCII.space, toByteOffset: index, as: UInt8.self)
+                space.storeBytes(of: ASCII.space, toByteOffset: index, as: UInt8.self)
             }
         }
-        room.storeBytes(of: lineEnd.littleEndian, toByteOffset: text.count + 1, as: UInt16.self)
+        space.storeBytes(of: lineEnd.littleEndian, toByteOffset: text.count + 1, as: UInt16.self)
         buffer.commit(text.count + 3)
     }
 }

@@ -1,4 +1,4 @@
-/// What a client may send. Everything above is refused with a `ProtocolError` before memory is spent on it.
+/// Limits on a client's request. A larger request is refused with a `ProtocolError` before memory is spent on it.
 package struct RequestLimits: Sendable, Equatable {
     /// Bytes of one argument (`proto-max-bulk-len`).
     package var bulkBytesMax = 512 << 20

@@ -68,9 +68,9 @@ package struct RequestParser {
             )
             need = 1
             searchedLine = -1
-        case .incomplete(let least):
-            check(least > input.count, "an incomplete parse reports how many bytes it needs")
-            need = least
+        case .incomplete(let minimum):
+            check(minimum > input.count, "an incomplete parse reports how many bytes it needs")
+            need = minimum
         case .failure(let error):
             failure = error
             kept = nil
@@ -198,7 +198,7 @@ package struct RequestParser {
 
     private enum LengthOutcome {
         case value(Int64)
-        /// The line is there but does not hold a number.
+        /// The line is complete but does not hold a number.
         case none
         case incomplete(need: Int)
         case failure(ProtocolError)

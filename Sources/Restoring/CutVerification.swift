@@ -60,30 +60,30 @@ package struct CutVerification {
         check.problems += damaged
         if !manifest.contradictions.isEmpty { check.problems += manifest.contradictions }
         for listed in manifest.parts {
-            guard let found = parts.first(where: { $0.part.run.node == listed.run.node }) else {
+            guard let found = parts.first(where: { $0.part.nodeIncarnation.node == listed.nodeIncarnation.node }) else {
                 check.problems.append(
-                    "the part of node \(listed.run.node) is missing\(damaged.isEmpty ? "" : ", or can't be read")")
+                    "the part of node \(listed.nodeIncarnation.node) is missing\(damaged.isEmpty ? "" : ", or can't be read")")
                 continue
             }
             check.count += 1
             if found.part.id != manifest.id {
-                check.problems.append("node \(listed.run.node): its part belongs to snapshot \(found.part.id)")
-            } else if found.part.run != listed.run || found.part.summary != listed.summary {
-                check.problems.append("node \(listed.run.node): its part does not match the manifest")
+                check.problems.append("node \(listed.nodeIncarnation.node): its part belongs to snapshot \(found.part.id)")
+            } else if found.part.nodeIncarnation != listed.nodeIncarnation || found.part.summary != listed.summary {
+                check.problems.append("node \(listed.nodeIncarnation.node): its part does not match the manifest")
             }
         }
-        for part in parts where !manifest.parts.contains(where: { $0.run.node == part.part.run.node }) {
-            check.problems.append("node \(part.part.run.node) has a part that is not in the manifest")
+        for part in parts where !manifest.parts.contains(where: { $0.nodeIncarnation.node == part.part.nodeIncarnation.node }) {
+            check.problems.append("node \(part.part.nodeIncarnation.node) has a part that is not in the manifest")
         }
     }
 
     private func checkChannels(_ check: inout Check) {
         for receiver in parts {
             for (channel, content) in zip(receiver.part.summary.incoming, receiver.part.contents) {
-                let name = "channel \(channel.from.node) -> \(receiver.part.run.node), number \(channel.number)"
-                let sender = parts.first { $0.part.run == channel.from }
+                let name = "channel \(channel.from.node) -> \(receiver.part.nodeIncarnation.node), number \(channel.number)"
+                let sender = parts.first { $0.part.nodeIncarnation == channel.from }
                 let sent = sender?.part.summary.outgoing.first {
-                    $0.to == receiver.part.run.node && $0.number == channel.number
+                    $0.to == receiver.part.nodeIncarnation.node && $0.number == channel.number
                 }?.sent
                 check.count += Int(clamping: channel.delivered) + Int(clamping: channel.inFlight)
                 if let sent, channel.delivered + channel.inFlight > sent {
@@ -122,12 +122,14 @@ package struct CutVerification {
             }
             leaders.append((term, node, how))
         }
-        for part in parts where part.state.role == .leader { note(part.state.term, part.state.run.node, "leads") }
+        for part in parts where part.state.role == .leader { note(part.state.term, part.state.nodeIncarnation.node, "leads") }
         for part in parts { if let leader = part.state.leader { note(part.state.term, leader, "is followed") } }
         for receiver in parts {
             for (channel, content) in zip(receiver.part.summary.incoming, receiver.part.contents) {
                 for frame in SnapshotPart.frames(of: content) {
-                    guard let message = CutVerification.message(frame, from: channel.from.node, to: receiver.part.run.node)
+                    guard
+                        let message = CutVerification.message(
+                            frame, from: channel.from.node, to: receiver.part.nodeIncarnation.node)
                     else { continue }
                     switch message.body {
                     case .append, .heartbeat: note(message.term, message.from, "sent a message as leader")
@@ -163,7 +165,7 @@ package struct CutVerification {
         var shared = min(one.lastIndex, other.lastIndex)
         while shared >= first, one.logTerm(at: shared) != other.logTerm(at: shared) { shared = shared.previous }
         if shared < first { return }
-        let names = "nodes \(one.run.node) and \(other.run.node)"
+        let names = "nodes \(one.nodeIncarnation.node) and \(other.nodeIncarnation.node)"
         check.count += Int(shared.rawValue - first.rawValue) + 1
         // Terms change only at the start of a `TermRun`, so it is enough to compare those indexes.
         for run in one.termRuns + other.termRuns where run.first >= first && run.first <= shared {
@@ -183,7 +185,7 @@ package struct CutVerification {
                 check.count += 1
                 if one.part.summary.stateDigest != other.part.summary.stateDigest {
                     check.problems.append(
-                        "nodes \(one.state.run.node) and \(other.state.run.node) have applied \(one.state.appliedIndex) and hold different databases"
+                        "nodes \(one.state.nodeIncarnation.node) and \(other.state.nodeIncarnation.node) have applied \(one.state.appliedIndex) and hold different databases"
                     )
                 }
             }
@@ -197,7 +199,7 @@ package struct CutVerification {
             let voters = part.header.configuration.voters
             guard state.commitIndex > state.baseIndex, let term = state.logTerm(at: state.commitIndex) else { continue }
             check.count += 1
-            let present = parts.filter { voters.contains($0.state.run.node) }
+            let present = parts.filter { voters.contains($0.state.nodeIncarnation.node) }
             let holders = present.count {
                 $0.state.baseIndex >= state.commitIndex || $0.state.logTerm(at: state.commitIndex) == term
             }
@@ -205,7 +207,7 @@ package struct CutVerification {
             let isChanging = state.tail.contains { $0.kind == .configuration && $0.index > state.commitIndex }
             if holders + voters.count - present.count + (isChanging ? 1 : 0) <= voters.count / 2 {
                 check.problems.append(
-                    "node \(state.run.node) has committed entry \(state.commitIndex), which \(holders) of \(voters.count) nodes hold"
+                    "node \(state.nodeIncarnation.node) has committed entry \(state.commitIndex), which \(holders) of \(voters.count) nodes hold"
                 )
             }
         }

@@ -19,7 +19,7 @@ package struct PointInTimeRecovery {
     }
 
     /// What the log holds after the recovered state.
-    package struct LeftOut {
+    package struct ExcludedEntries {
         /// The last entry of the log.
         package let lastIndex: LogIndex
         /// Entries whose commands are not counted below, because they are compacted or can't be decoded.
@@ -44,7 +44,7 @@ package struct PointInTimeRecovery {
     package let voters: [NodeID]
     /// Whether the nodes are a quorum. Otherwise the missing nodes may have acknowledged writes that no given log has.
     package let hasQuorum: Bool
-    package let leftOut: LeftOut
+    package let excluded: ExcludedEntries
 
     /// - Parameters:
     ///   - nodes: at least one.
@@ -69,7 +69,7 @@ package struct PointInTimeRecovery {
             throw .noQuorum(counted: counted.ordered(), voters: voters, committed: committed)
         }
         (machine, source) = try Self.rebuild(through: index, from: nodes, commands: commands, scriptQuota: scriptQuota)
-        do throws(StorageError) { leftOut = try Self.list(after: machine, in: best) } catch {
+        do throws(StorageError) { excluded = try Self.list(after: machine, in: best) } catch {
             throw .unreadable(best.identity.nodeID, error)
         }
         machine.resetSessions()
@@ -127,7 +127,7 @@ package struct PointInTimeRecovery {
             let replay: Replay
             do throws(StorageError) {
                 guard let machine = try node.loadState(atOrBefore: index, commands: commands) else { continue }
-                machine.awaitOrders(afterEach: scriptQuota)
+                machine.requireScriptDecisions(afterEach: scriptQuota)
                 replay = Replay(machine, through: index)
                 try node.forEachEntry(after: machine.appliedIndex) { replay.take($0) }
             } catch {
@@ -139,32 +139,34 @@ package struct PointInTimeRecovery {
         throw failure ?? compacted(nodes)
     }
 
-    private static func list(after machine: StateMachine, in node: StoppedNode) throws(StorageError) -> LeftOut {
-        var leftOut = LeftOut(lastIndex: node.lastIndex)
-        if node.lastIndex <= machine.appliedIndex { return leftOut }
-        leftOut.unlistedEntries = Int(max(node.baseIndex, machine.appliedIndex).rawValue - machine.appliedIndex.rawValue)
+    private static func list(after machine: StateMachine, in node: StoppedNode) throws(StorageError) -> ExcludedEntries {
+        var excluded = ExcludedEntries(lastIndex: node.lastIndex)
+        if node.lastIndex <= machine.appliedIndex { return excluded }
+        excluded.unlistedEntries = Int(max(node.baseIndex, machine.appliedIndex).rawValue - machine.appliedIndex.rawValue)
         var lister = CommandLister(after: machine)
         try node.forEachEntry(after: machine.appliedIndex) { entry in
             guard entry.kind == .command else { return }
             guard let (time, commands) = entry.payload.withView({ lister.list($0) }) else {
-                leftOut.unlistedEntries += 1
+                excluded.unlistedEntries += 1
                 return
             }
             for command in commands where !command.isRepeat && (command.kind == .command || command.kind == .transaction) {
-                leftOut.commandCount += 1
-                leftOut.lastTime = time
-                if leftOut.commands.count < LeftOut.commandsMax { leftOut.commands.append((entry.index, time, command)) }
+                excluded.commandCount += 1
+                excluded.lastTime = time
+                if excluded.commands.count < ExcludedEntries.commandsMax {
+                    excluded.commands.append((entry.index, time, command))
+                }
             }
         }
-        return leftOut
+        return excluded
     }
 
-    /// Applies entries as they are read. Entries after the target still deliver their orders (`ScriptOrders`) to a long script,
+    /// Applies entries as they are read. Entries after the target still deliver their orders (`ScriptQuota`) to a long script,
     /// so that a script that SCRIPT KILL ended also ends here.
     private final class Replay {
         private let machine: StateMachine
         private let last: LogIndex
-        private let nobody: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+        private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         /// The suspended entry, if there is one, and those read since.
         private var pending: [Entry] = []
         private var isMalformed: Bool = false
@@ -185,16 +187,16 @@ package struct PointInTimeRecovery {
 
         private func applyPending() {
             while canContinue, let entry = pending.first {
-                if machine.apply(entry, replies: nobody) {
+                if machine.apply(entry, replies: discardingWriter) {
                     pending.removeFirst()
-                } else if machine.awaitsOrder, !machine.hearOrders(among: pending) {
+                } else if machine.awaitsScriptDecision, !machine.scanForScriptDecisions(among: pending) {
                     return
                 }
             }
         }
 
         func finish() throws(PointInTimeRecoveryError) -> StateMachine {
-            machine.dispenseWithOrders()
+            machine.stopRequiringScriptDecisions()
             applyPending()
             if machine.clusterVersion > .newest { throw .newerVersion(machine.clusterVersion) }
             if machine.appliedIndex < last { throw .malformedEntry(pending.last?.index ?? machine.appliedIndex.next) }

@@ -13,7 +13,7 @@ import Storage
 /// result contains every committed entry, even one that no node knew to be committed at the time of the cut.
 package struct Restoration {
     /// Which writes the restored state is guaranteed to contain.
-    package enum Reach: Equatable, Sendable {
+    package enum Guarantee: Equatable, Sendable {
         /// Every member's part is present: the state has every write acknowledged before the cut.
         case everything
         /// A majority of the parts is present: the state has every write acknowledged before the snapshot began, and every write
@@ -33,7 +33,7 @@ package struct Restoration {
     package let time: WallTime
     /// The number of entries that were applied to the part's database.
     package let entriesApplied: Int
-    package let reach: Reach
+    package let guarantee: Guarantee
     /// Members of the old cluster whose parts are missing.
     package let missing: [NodeID]
     /// The state, without the old cluster's sessions. This is the source part's own state machine, so that part must not be used
@@ -51,58 +51,60 @@ package struct Restoration {
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], allowsMissing: Bool = false,
         scriptQuota: Int = NodeOptions.defaultScriptQuota
     ) throws(RestorationError) {
-        let parts = parts.ordered { $0.part.run.node < $1.part.run.node }
+        let parts = parts.ordered { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
         if parts.isEmpty { throw .noParts }
-        if manifest.outcome == .aborted || manifest.outcome == .unknown { throw .worthless(manifest.id, manifest.outcome) }
+        if manifest.outcome == .aborted || manifest.outcome == .unknown { throw .unusableSnapshot(manifest.id, manifest.outcome) }
         missing = Restoration.missing(manifest, parts)
         if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
         try Restoration.verify(manifest, parts)
-        reach = Restoration.reach(parts, missing)
-        let (chosen, end) = Restoration.choose(parts, reach)
+        guarantee = Restoration.guarantee(parts, missing)
+        let (chosen, end) = Restoration.choose(parts, guarantee)
         try Restoration.requireCommitted(parts, in: chosen.state, through: end)
         let entries = try Restoration.entries(of: chosen, through: end)
         machine = chosen.machine
-        machine.awaitOrders(afterEach: scriptQuota)
+        machine.requireScriptDecisions(afterEach: scriptQuota)
         machine.apply(entries)
         machine.resetSessions()
         check(machine.appliedIndex == end, "the restored state is at the chosen index")
-        (source, entriesApplied) = (chosen.state.run.node, entries.count)
+        (source, entriesApplied) = (chosen.state.nodeIncarnation.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
     }
 
     // MARK: validating the cut
 
     private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) -> [NodeID] {
-        let there = parts.map(\.part.run.node)
-        let named = manifest.parts.map(\.run.node).filter { !there.contains($0) }
+        let there = parts.map(\.part.nodeIncarnation.node)
+        let named = manifest.parts.map(\.nodeIncarnation.node).filter { !there.contains($0) }
         return (manifest.missing.map(\.node) + named).ordered()
     }
 
     /// Rejects parts that do not belong together. Parts that are known to be missing are not reported again.
     private static func verify(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(RestorationError) {
         for (position, part) in parts.enumerated() {
-            let node = part.part.run.node
-            if position > 0, parts[position - 1].part.run.node == node { throw .notOneCut("node \(node) has two parts") }
+            let node = part.part.nodeIncarnation.node
+            if position > 0, parts[position - 1].part.nodeIncarnation.node == node {
+                throw .inconsistentCut("node \(node) has two parts")
+            }
             if part.header.clusterID != parts[0].header.clusterID {
-                throw .notOneCut(
-                    "node \(node): its part belongs to cluster \(part.header.clusterID), but node \(parts[0].part.run.node)'s belongs to cluster "
+                throw .inconsistentCut(
+                    "node \(node): its part belongs to cluster \(part.header.clusterID), but node \(parts[0].part.nodeIncarnation.node)'s belongs to cluster "
                         + "\(parts[0].header.clusterID)")
             }
         }
         var present = manifest
-        present.parts.removeAll { listed in !parts.contains { $0.part.run.node == listed.run.node } }
+        present.parts.removeAll { listed in !parts.contains { $0.part.nodeIncarnation.node == listed.nodeIncarnation.node } }
         for check in CutVerification(present, parts).checks {
-            if let problem = check.problems.first { throw .notOneCut("\(problem) (\(check.name))") }
+            if let problem = check.problems.first { throw .inconsistentCut("\(problem) (\(check.name))") }
         }
     }
 
     // MARK: choosing the state
 
-    private static func reach(_ parts: [SnapshotPartFile], _ missing: [NodeID]) -> Reach {
+    private static func guarantee(_ parts: [SnapshotPartFile], _ missing: [NodeID]) -> Guarantee {
         if missing.isEmpty { return .everything }
         // During a membership change the parts may name two configurations. Whichever one a missing leader used, its quorum
         // overlaps a quorum of each.
-        let there = parts.map(\.part.run.node)
+        let there = parts.map(\.part.nodeIncarnation.node)
         return parts.allSatisfy { $0.header.configuration.isQuorum { there.contains($0) } } ? .majority : .minority
     }
 
@@ -112,19 +114,19 @@ package struct Restoration {
     /// have restarted and not yet learned the commit index again. Among a majority, the most up-to-date log has the write
     /// somewhere (Leader Completeness; paper, section 5.4.3), so the whole log is applied. Among a minority, no log need have it,
     /// and the best log may hold entries that were overwritten elsewhere, so only the highest commit index is trusted.
-    private static func choose(_ parts: [SnapshotPartFile], _ reach: Reach) -> (part: SnapshotPartFile, end: LogIndex) {
+    private static func choose(_ parts: [SnapshotPartFile], _ guarantee: Guarantee) -> (part: SnapshotPartFile, end: LogIndex) {
         var best = parts[0]
         for part in parts.dropFirst() {
             let (one, other) = (part.state, best.state)
             let isBetter =
-                switch reach {
+                switch guarantee {
                 case .minority: (one.commitIndex, one.appliedIndex) > (other.commitIndex, other.appliedIndex)
                 case .everything, .majority:
                     (one.lastTerm, one.lastIndex, one.appliedIndex) > (other.lastTerm, other.lastIndex, other.appliedIndex)
                 }
             if isBetter { best = part }
         }
-        return (best, reach == .minority ? best.state.commitIndex : best.state.lastIndex)
+        return (best, guarantee == .minority ? best.state.commitIndex : best.state.lastIndex)
     }
 
     /// Rejects the parts if one of them has committed an entry that the chosen log lacks.
@@ -135,8 +137,9 @@ package struct Restoration {
             let index = part.state.commitIndex
             let isThere = index <= end && (index <= log.baseIndex || log.logTerm(at: index) == part.state.logTerm(at: index))
             if isThere { continue }
-            throw .notOneCut(
-                "node \(part.state.run.node) has committed entry \(index), which the log of node \(log.run.node) does not hold")
+            throw .inconsistentCut(
+                "node \(part.state.nodeIncarnation.node) has committed entry \(index), which the log of node \(log.nodeIncarnation.node) does not hold"
+            )
         }
     }
 
@@ -144,7 +147,7 @@ package struct Restoration {
     private static func entries(
         of part: SnapshotPartFile, through end: LogIndex
     ) throws(RestorationError) -> [Entry] {
-        let node = part.part.run.node
+        let node = part.part.nodeIncarnation.node
         let entries = part.state.tail.filter { $0.index <= end }
         var term = part.state.appliedTerm
         guard part.machine.appliedIndex == part.state.appliedIndex,
@@ -167,20 +170,20 @@ package struct Restoration {
 package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertible {
     case noParts
     /// The snapshot was aborted, or its outcome is unknown.
-    case worthless(SnapshotID, SnapshotOutcome)
+    case unusableSnapshot(SnapshotID, SnapshotOutcome)
     /// Parts are missing, and the caller did not allow that.
     case partsMissing([NodeID])
     /// The parts contradict each other. The text describes the problem and names the part.
-    case notOneCut(String)
+    case inconsistentCut(String)
     case notApplicable(NodeID, String)
 
     package var description: String {
         switch self {
         case .noParts: "there are no parts"
-        case .worthless(let id, let outcome): "snapshot \(id) is \(outcome): there is nothing to restore"
+        case .unusableSnapshot(let id, let outcome): "snapshot \(id) is \(outcome): there is nothing to restore"
         case .partsMissing(let nodes):
             "the parts of some nodes are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
-        case .notOneCut(let problem): "the parts do not form a consistent snapshot: \(problem)"
+        case .inconsistentCut(let problem): "the parts do not form a consistent snapshot: \(problem)"
         case .notApplicable(let node, let reason): "the part of node \(node) can't be restored: \(reason)"
         }
     }

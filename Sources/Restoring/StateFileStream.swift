@@ -9,7 +9,7 @@ package struct StateFileStream {
     package private(set) var byteCount = 0
     private let record: StateView
     private var writer: StateFileWriter
-    private var isOver = false
+    private var isFinished = false
     private let scratch = ByteBuffer(capacity: 1 << 16)
 
     /// Starts a file from a point-in-time view, so the state may keep changing. Returns nil if too many views are open.
@@ -24,7 +24,7 @@ package struct StateFileStream {
 
     /// The next disk operations, in order: `extend`s, and finally `publish`. Empty when the file is complete.
     package mutating func next(budgetBytes: Int = 1 << 20) -> [DiskOperation.Action] {
-        if isOver { return [] }
+        if isFinished { return [] }
         var actions: [DiskOperation.Action] = []
         while actions.isEmpty, !writer.isFinished {
             scratch.removeAll(keeping: 1 << 20)
@@ -36,7 +36,7 @@ package struct StateFileStream {
         byteCount = writer.byteCount
         if writer.isFinished {
             actions.append(writer.publish)
-            isOver = true
+            isFinished = true
         }
         return actions
     }

@@ -34,10 +34,10 @@ package struct StoppedNode {
         self.source = source
         self.identity = identity
         self.progress = progress
-        var survey = Survey(node: self)
-        let log = try WriteAheadLog.recover(from: source, identity: identity, options: LogOptions(), visitor: &survey).log
-        self = survey.node
-        (isResyncing, isDiverged) = (log.isReturning, log.isDiverged)
+        var scan = LogScan(node: self)
+        let log = try WriteAheadLog.recover(from: source, identity: identity, options: LogOptions(), visitor: &scan).log
+        self = scan.node
+        (isResyncing, isDiverged) = (log.isResyncing, log.isDiverged)
         let names = try source.list()
         for name in names where StateFileFormat.stateFile(name)?.group == .first {
             if let header = try header(of: name) { stateFiles.append(header) }
@@ -124,7 +124,7 @@ package struct StoppedNode {
             StateFileRange(source, earliest.index...index), identity: identity, group: .first, commands: commands,
             progress: progress)
         try states.run()
-        try states.requireReach(base: baseIndex)
+        try states.requireNoGap(base: baseIndex)
         return states.machine
             ?? StateMachine(seed: identity.clusterID.high ^ identity.clusterID.low, table: commands, version: .first)
     }
@@ -132,7 +132,7 @@ package struct StoppedNode {
     // MARK: readers
 
     /// Works out the final shape of the log from its records.
-    private struct Survey: RecoveryVisitor {
+    private struct LogScan: RecoveryVisitor {
         var node: StoppedNode
 
         mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Entry.Kind, payload: ByteView) {

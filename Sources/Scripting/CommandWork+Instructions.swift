@@ -5,9 +5,11 @@ import RESP
 // How many instructions a script is charged for a command, beyond the size of its arguments and reply.
 extension CommandWork {
     /// The charge that follows from the state before the command.
-    func before(_ command: Command, _ words: Arguments, _ execution: Execution) -> Int {
+    func before(_ command: Command, _ arguments: Arguments, _ execution: Execution) -> Int {
         func sources() -> [Int] {
-            (command.keys(in: words) ?? []).filter { $0.flags.contains(.readOnly) }.map { size(words[$0.index], execution) }
+            (command.keys(in: arguments) ?? []).filter { $0.flags.contains(.readOnly) }.map {
+                size(arguments[$0.index], execution)
+            }
         }
         switch self {
         case .argumentsAndReply, .result: return 0
@@ -21,33 +23,34 @@ extension CommandWork {
             let sizes: [Int] = sources()
             return (sizes.first ?? 0) * sizes.count
         case .scan:
-            let all = command.definition.keys.isEmpty ? execution.keyspace.count * 16 : size(words[1], execution)
-            let place = (1..<words.count - 1).last { words[$0].equalsIgnoringCase("count") }
-            return min(all / 16, max(0, Int(place.flatMap { parseInteger(words[$0 + 1]) } ?? 10))) * 16
-        case .pairsOfBytes: return min(size(words[1], execution) + 1, 1 << 24) * min(size(words[2], execution) + 1, 1 << 24) * 16
+            let all = command.definition.keys.isEmpty ? execution.keyspace.count * 16 : size(arguments[1], execution)
+            let position = (1..<arguments.count - 1).last { arguments[$0].equalsIgnoringCase("count") }
+            return min(all / 16, max(0, Int(position.flatMap { parseInteger(arguments[$0 + 1]) } ?? 10))) * 16
+        case .pairsOfBytes:
+            return min(size(arguments[1], execution) + 1, 1 << 24) * min(size(arguments[2], execution) + 1, 1 << 24) * 16
         // PFSELFTEST has no key.
-        case .registers: return words.count == 1 ? 10_000_000 : (words.count - 1) * 4_000
-        case .growth: return -size(words[1], execution)
+        case .registers: return arguments.count == 1 ? 10_000_000 : (arguments.count - 1) * 4_000
+        case .growth: return -size(arguments[1], execution)
         }
     }
 
     /// The additional charge that follows from the state after the command.
-    func after(_ words: Arguments, _ execution: Execution) -> Int {
-        self == .growth || self == .result ? size(words[1], execution) : 0
+    func after(_ arguments: Arguments, _ execution: Execution) -> Int {
+        self == .growth || self == .result ? size(arguments[1], execution) : 0
     }
 
     /// Replaces `before` when the arguments and the reply show that the command stopped early; otherwise nil.
-    func endedEarly(_ words: Arguments, reply: ByteView) -> Int? {
+    func endedEarly(_ arguments: Arguments, reply: ByteView) -> Int? {
         guard self == .copy || self == .intersectionCount || self == .sort else { return nil }
         let answer = reply[0] == UInt8(ascii: ":") ? parseInteger(reply.slice(1, reply.count - 3)).map { Int($0) } : nil
         func option(_ name: StaticString) -> ByteView? {
-            (1..<words.count - 1).last { words[$0].equalsIgnoringCase(name) }.map { words[$0 + 1] }
+            (1..<arguments.count - 1).last { arguments[$0].equalsIgnoringCase(name) }.map { arguments[$0 + 1] }
         }
         switch self {
         case .copy: return answer == 0 ? 0 : nil
         case .intersectionCount:
             guard let answer, answer > 0, option("limit").flatMap({ parseInteger($0) }) == Int64(answer) else { return nil }
-            return answer * words.count * 16
+            return answer * arguments.count * 16
         case .sort:
             guard let pattern = option("by"), pattern.firstIndex(of: UInt8(ascii: "*")) == nil, option("limit") != nil else {
                 return nil

@@ -126,17 +126,19 @@ extension ScriptingCommands {
         }
         // The existing libraries must be loaded before one is added.
         _ = engine.loadedLibraries()
-        let areNew = execution.clusterVersion >= .third
+        let usesNewLimits = execution.clusterVersion >= .third
         var loaded: [(library: FunctionLibrary, source: [UInt8])] = []
         var rejection: [UInt8]?
         execution.inSlices(sources[...]) { source in
             if rejection != nil { return }
-            switch source.withView({ engine.load($0, isNew: areNew) }) {
+            switch source.withView({ engine.load($0, isNew: usesNewLimits) }) {
             case .success(let library): loaded.append((library, source))
             case .failure(let error): rejection = error.text
             }
         } then: { [unowned execution] in
-            rejection = rejection ?? engine.rejectionReason(adding: loaded.map(\.library), areNew: areNew).map { Array($0.utf8) }
+            rejection =
+                rejection
+                ?? engine.rejectionReason(adding: loaded.map(\.library), usesNewLimits: usesNewLimits).map { Array($0.utf8) }
             execution.inSlices(loaded[...]) { one in
                 if rejection == nil { keep(one.library, one.source, engine) } else { engine.discard(one.library) }
             } then: {
@@ -147,12 +149,12 @@ extension ScriptingCommands {
 
     private static func keep(_ library: FunctionLibrary, _ source: [UInt8], _ engine: ScriptEngine) {
         engine.add(library)
-        source.withView { engine.host.execution.keepLibrary(library.name, $0) }
+        source.withView { engine.host.execution.storeLibrary(library.name, $0) }
     }
 
     private static func functionDelete(_ execution: Execution) {
         let name = execution.arguments[2].array
-        if !execution.forgetLibrary(name) { return execution.reply.error("ERR Library not found") }
+        if !execution.deleteLibrary(name) { return execution.reply.error("ERR Library not found") }
         execution.reply.ok()
     }
 
@@ -164,7 +166,7 @@ extension ScriptingCommands {
         if arguments.count == 3, !Execution.isFlushMode(arguments[2]) {
             return execution.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
         }
-        execution.forgetLibraries()
+        execution.deleteAllLibraries()
         execution.reply.ok()
     }
 
@@ -292,7 +294,7 @@ extension ScriptingCommands {
             }
         }
         let before = policy == "flush" ? execution.libraryNames().map { execution.library($0)?.array ?? [] } : []
-        if policy == "flush" { execution.forgetLibraries() }
+        if policy == "flush" { execution.deleteAllLibraries() }
         load(sources, execution) { [unowned execution] rejection in
             guard let rejection else { return reply.ok() }
             // All or nothing: restore the previous libraries.
@@ -328,30 +330,30 @@ extension Execution {
     private func libraryKey(_ name: [UInt8]) -> [UInt8] { [UInt8(ascii: "f")] + name }
 
     /// The source of a library.
-    func library(_ name: [UInt8]) -> ByteView? { libraryKey(name).withView { record(.script, $0) } }
+    func library(_ name: [UInt8]) -> ByteView? { libraryKey(name).withView { systemValue(.script, $0) } }
 
-    func keepLibrary(_ name: [UInt8], _ source: ByteView) {
-        if let before = library(name) { scripting.cache.libraryWent(bytes: before.count) }
-        scripting.cache.libraryCame(bytes: source.count)
+    func storeLibrary(_ name: [UInt8], _ source: ByteView) {
+        if let before = library(name) { scripting.cache.libraryRemoved(bytes: before.count) }
+        scripting.cache.libraryAdded(bytes: source.count)
         libraryKey(name).withView { setSystemKey(.script, $0, source) }
     }
 
     func libraryNames() -> [[UInt8]] {
         var names: [[UInt8]] = []
-        forEachRecord(.script) { key, _, _ in if key[0] == UInt8(ascii: "f") { names.append(key.dropFirst(1).array) } }
+        forEachSystemKey(.script) { key, _, _ in if key[0] == UInt8(ascii: "f") { names.append(key.dropFirst(1).array) } }
         return names.ordered { $0.lexicographicallyPrecedes($1) }
     }
 
     /// Removes a library; false if it does not exist.
-    func forgetLibrary(_ name: [UInt8]) -> Bool {
+    func deleteLibrary(_ name: [UInt8]) -> Bool {
         guard let source = library(name) else { return false }
-        scripting.cache.libraryWent(bytes: source.count)
+        scripting.cache.libraryRemoved(bytes: source.count)
         scripting.runner.map(ScriptingCommands.engine)?.removeLibrary(name)
-        return libraryKey(name).withView { removeRecord(.script, $0) }
+        return libraryKey(name).withView { removeSystemKey(.script, $0) }
     }
 
-    func forgetLibraries() {
+    func deleteAllLibraries() {
         scripting.runner.map(ScriptingCommands.engine)?.removeLibraries()
-        for name in libraryNames() { _ = forgetLibrary(name) }
+        for name in libraryNames() { _ = deleteLibrary(name) }
     }
 }

@@ -31,7 +31,7 @@ extension ScriptEngine {
     func loadedLibraries() -> [FunctionLibrary] {
         if let libraries { return libraries }
         var sources: [(name: [UInt8], source: [UInt8])] = []
-        host.execution.forEachRecord(.script) { key, value, _ in
+        host.execution.forEachSystemKey(.script) { key, value, _ in
             if key[0] == UInt8(ascii: "f") { sources.append((key.dropFirst(1).array, value.array)) }
         }
         sources = sources.ordered { $0.name.lexicographicallyPrecedes($1.name) }
@@ -105,11 +105,11 @@ extension ScriptEngine {
     }
 
     /// The error that prevents adding or replacing these libraries, if any. Function names must be unique across libraries.
-    func rejectionReason(adding libraries: [FunctionLibrary], areNew: Bool) -> String? {
+    func rejectionReason(adding libraries: [FunctionLibrary], usesNewLimits: Bool) -> String? {
         let replaced = Set(libraries.map(\.name))
         let others = loadedLibraries().filter { !replaced.contains($0.name) }
         let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
-        if areNew && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
+        if usesNewLimits && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
         host.execution.scripting.slice -= count * 100
         func key(_ function: ScriptFunction) -> [UInt8] { function.name.map { lowercased($0) } }
         var taken = Set(others.flatMap(\.functions).map(key))
@@ -134,8 +134,8 @@ extension ScriptEngine {
     func removeLibrary(_ name: [UInt8]) {
         var all = loadedLibraries()
         host.execution.scripting.slice -= all.count * 20
-        guard let place = all.firstIndex(where: { $0.name == name }) else { return }
-        discard(all.remove(at: place))
+        guard let position = all.firstIndex(where: { $0.name == name }) else { return }
+        discard(all.remove(at: position))
         libraries = all
     }
 

@@ -5,10 +5,10 @@ import RESP
 
 extension ScriptEngine: ScriptRunner {
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool { script(hash, source, reply) != nil }
-    func flags(ofCalled digits: ByteView) -> ScriptFlags? { calledBefore(digits)?.routingFlags }
+    func flags(ofCalled digits: ByteView) -> ScriptFlags? { cachedScript(digits)?.routingFlags }
     func flags(ofFunction name: ByteView) -> ScriptFlags? { function(name)?.flags }
     func loadFunctions() -> Int { loadedLibraries().reduce(0) { $0 + $1.functions.count } }
-    func letScriptsAsk(_ node: any ScriptNode) { host.node = node }
+    func setScriptNode(_ node: any ScriptNode) { host.node = node }
 
     var callsCommands: Bool { host.isRunning }
     var hasWritten: Bool { host.hasWritten }
@@ -20,7 +20,7 @@ extension ScriptingCommands {
     /// Creates the script runner for a table that has these commands.
     package static func makeRunner(_ execution: Execution) -> any ScriptRunner { ScriptEngine(execution) }
 
-    static func engine(of execution: Execution) -> ScriptEngine { engine(execution.runnerForWork()) }
+    static func engine(of execution: Execution) -> ScriptEngine { engine(execution.preparedRunner()) }
 
     /// `as?` would search the runtime's tables at every call.
     static func engine(_ runner: any ScriptRunner) -> ScriptEngine {

@@ -14,7 +14,7 @@ final class ScriptEngine {
         /// The SHA-1 in hexadecimal.
         let digits: [UInt8]
         /// Whether it is known to be within `newSourceLimits`.
-        var passesAsNew = false
+        var meetsNewSourceLimits = false
 
         init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8], routingFlags: ScriptFlags) {
             self.routingFlags = routingFlags
@@ -95,8 +95,8 @@ final class ScriptEngine {
     }
 
     private func copyGlobals(to table: Table) throws(Failure) {
-        var place = 0
-        while let (key, value) = engine.globals.next(&place) { try table.set(key, value, engine.heap) }
+        var position = 0
+        while let (key, value) = engine.globals.next(&position) { try table.set(key, value, engine.heap) }
         try table.set(engine.heap.makeString("_G"), Value(table), engine.heap)
     }
 
@@ -106,11 +106,11 @@ final class ScriptEngine {
     func script(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Script? {
         let execution = host.execution
         let known = compiled[hash]
-        if let known, known.passesAsNew { return known }
+        if let known, known.meetsNewSourceLimits { return known }
         // The replicated state decides which limits apply, never what this node has compiled or run before.
         let isNew = execution.clusterVersion >= .third && execution.script(hash) == nil
         if let known, !isNew { return known }
-        forget(hash)
+        dropCompiled(hash)
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         var header = ScriptHeader()
         if let rejection = ScriptHeader.read(source, into: &header, at: execution.clusterVersion) {
@@ -121,10 +121,10 @@ final class ScriptEngine {
         execution.scripting.slice -= source.count * ScriptEngine.instructionsPerByte
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
-            if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { forgetScripts() }
+            if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { removeAllScripts() }
             let script = Script(
                 unit, header, hash, routingFlags: ScriptCallFinder.routingFlags(of: source, header, execution.table))
-            script.passesAsNew = isNew
+            script.meetsNewSourceLimits = isNew
             compiled[hash] = script
             compiledBytes += unit.bytes
             return script
@@ -137,27 +137,27 @@ final class ScriptEngine {
         }
     }
 
-    func forget(_ hash: [UInt8]) {
+    func dropCompiled(_ hash: [UInt8]) {
         guard let script = compiled.removeValue(forKey: hash) else { return }
         compiledBytes -= script.unit.bytes
-        let place = script.digits.withView(ScriptEngine.place)
-        if called[place] === script { called[place] = nil }
+        let position = script.digits.withView(ScriptEngine.place)
+        if called[position] === script { called[position] = nil }
         engine.discard(script.unit)
     }
 
     /// The script with this hexadecimal hash, if it is in the EVALSHA cache.
-    func calledBefore(_ digits: ByteView) -> Script? {
+    func cachedScript(_ digits: ByteView) -> Script? {
         guard let script = called[ScriptEngine.place(digits)], script.digits.withView({ $0.equals(digits) }) else { return nil }
         return script
     }
 
     /// Adds a stored script to the EVALSHA cache.
-    func noteCall(_ script: Script) { called[script.digits.withView(ScriptEngine.place)] = script }
+    func cacheForEvalHash(_ script: Script) { called[script.digits.withView(ScriptEngine.place)] = script }
 
     private static func place(_ digits: ByteView) -> Int { Int(digits[38] & 7) << 3 | Int(digits[39] & 7) }
 
-    private func forgetScripts() {
-        for hash in compiled.keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) { forget(hash) }
+    private func removeAllScripts() {
+        for hash in compiled.keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) { dropCompiled(hash) }
         check(compiledBytes == 0, "no script is left")
     }
 
@@ -172,7 +172,7 @@ final class ScriptEngine {
         engine.set(variables[0], keys)
         engine.set(variables[1], arguments)
         engine.call(script.unit.function, with: [])
-        goOn(execution) {}
+        resumeScript(execution) {}
     }
 
     /// Calls a function with the keys and the other arguments.
@@ -184,7 +184,7 @@ final class ScriptEngine {
             execution)
         guard let (keys, arguments) = tables(keys, execution) else { return }
         engine.call(function.callback, with: [keys, arguments])
-        goOn(execution) {}
+        resumeScript(execution) {}
     }
 
     private func begin(label: [UInt8], isReadOnly: Bool, globals: Table?, _ execution: Execution) {
@@ -213,9 +213,11 @@ final class ScriptEngine {
 
     /// The tables KEYS and ARGV. Returns nil after replying with an error.
     private func tables(_ keys: Int, _ execution: Execution) -> (keys: Value, arguments: Value)? {
-        let words = execution.arguments
+        let commandArguments = execution.arguments
         do throws(Failure) {
-            return (try table(words, 3, keys), try table(words, 3 + keys, words.count - 3 - keys))
+            return (
+                try table(commandArguments, 3, keys), try table(commandArguments, 3 + keys, commandArguments.count - 3 - keys)
+            )
         } catch {
             reply.error("ERR the arguments of the script take more memory than a script may have")
             end(execution)
@@ -223,22 +225,22 @@ final class ScriptEngine {
         }
     }
 
-    private func table(_ words: Arguments.Views, _ first: Int, _ count: Int) throws(Failure) -> Value {
+    private func table(_ arguments: Arguments.Views, _ first: Int, _ count: Int) throws(Failure) -> Value {
         let heap = engine.heap
         let table = heap.makeTable(array: count)
         for index in 0..<count {
-            let word = words[first + index]
-            try heap.requireRoom(forString: word.count)
+            let word = arguments[first + index]
+            try heap.requireMemory(forString: word.count)
             table.fill(index + 1, Value(heap.makeString(word)))
         }
         return Value(table)
     }
 
     /// Continues the run until it ends. Suspends it when the slice is used up, or when it needs a decision from the log
-    /// (`ScriptOrders`).
+    /// (`ScriptQuota`).
     ///
     /// - Parameter willReply: called before the script replies.
-    func goOn(_ execution: Execution, _ willReply: () -> Void) {
+    func resumeScript(_ execution: Execution, _ willReply: () -> Void) {
         check(isRunning, "only a running script is resumed")
         if execution.scripting.slice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
@@ -250,14 +252,14 @@ final class ScriptEngine {
             let before = engine.instructionsUsed
             // Long arguments may have used more than the first instruction quota.
             if !isRead && before > execution.scripting.orders.allowed && !engine.isCollecting {
-                execution.scripting.orders.isAwaited = true
+                execution.scripting.orders.awaitsDecision = true
             }
-            if !isRead && execution.scripting.orders.isAwaited {
+            if !isRead && execution.scripting.orders.awaitsDecision {
                 switch execution.scripting.orders.follow(
                     used: before, hasWritten: host.hasWritten, entry: execution.origin.entryIndex)
                 {
-                case .goesOn: break
-                case .ends: return endForUser(execution, willReply)
+                case .continues: break
+                case .ends: return killByUser(execution, willReply)
                 case .waits:
                     execution.suspend()
                     return
@@ -289,7 +291,7 @@ final class ScriptEngine {
     }
 
     /// Ends the current run with an error, because a client asked to kill it.
-    func endForUser(_ execution: Execution, _ willReply: () -> Void) {
+    func killByUser(_ execution: Execution, _ willReply: () -> Void) {
         check(isRunning, "only a running script is ended")
         willReply()
         let text = ByteBuffer(capacity: 128)
@@ -302,7 +304,7 @@ final class ScriptEngine {
     }
 
     /// The name of the running function, or the hash of the running script.
-    var nameAtWork: [UInt8]? { isRunning ? label : nil }
+    var runningName: [UInt8]? { isRunning ? label : nil }
 
     func takeAbandonedRun() -> Bool {
         defer { wasAbandoned = false }

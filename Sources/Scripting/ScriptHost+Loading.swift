@@ -50,8 +50,8 @@ extension ScriptHost {
         var description: [UInt8]?
         var flags: ScriptFlags = []
         var callback: Value?
-        var place = 0
-        while let (key, value) = table.next(&place) {
+        var position = 0
+        while let (key, value) = table.next(&position) {
             guard let key = key.string else {
                 throw raised("ERR named argument key given to redis.register_function is not a string", call.heap)
             }

@@ -19,11 +19,11 @@ final class ScriptHost {
     /// Whether the running script has executed a command with the flag `write`. PUBLISH doesn't have that flag.
     private(set) var hasWritten = false
     /// The arguments and reply of the command being called.
-    private let words = ByteBuffer(capacity: 256)
+    private let argumentBytes = ByteBuffer(capacity: 256)
     private let arguments = Arguments()
     private let reply = ByteBuffer(capacity: 256)
     private let writers: (two: ReplyWriter, three: ReplyWriter)
-    private let known = KnownCommands()
+    private let known = CommandLookupCache()
     /// The instructions charged for the command being called, beyond the cost of a PING.
     private var commandCost = 0
     /// Answers INFO and similar commands for a script that runs as a read.
@@ -68,7 +68,7 @@ final class ScriptHost {
 
     func end() {
         isRunning = false
-        words.removeAll(keeping: 1 << 16)
+        argumentBytes.removeAll(keeping: 1 << 16)
         reply.removeAll(keeping: 1 << 16)
     }
 
@@ -100,9 +100,9 @@ final class ScriptHost {
         let function = engine.makeFunction(
             { call throws(Failure) in
                 if call.step == 0 { return call.run(call[captured: 0], (0..<call.count).map { call[$0] }, step: 1) }
-                let isError = call.answerCount == 2 && !call.answer(0).isTruthy
+                let isError = call.calleeResultCount == 2 && !call.answer(0).isTruthy
                 let text = isError ? call.answer(1).table?.get(call.heap.makeString("err"), call.heap) : nil
-                for index in 0..<call.answerCount {
+                for index in 0..<call.calleeResultCount {
                     if index == 1, let text, text.string != nil { call.push(text) } else { call.push(call.answer(index)) }
                 }
             }, capturing: [engine.globals.get(name, engine.heap)])
@@ -143,7 +143,7 @@ final class ScriptHost {
             answer = try error(rejection, heap)
         } else {
             // A PING takes as long as 30 instructions and a short SET as 150. More bytes take longer.
-            try call.charge(30 + host.words.count / 32)
+            try call.charge(30 + host.argumentBytes.count / 32)
             host.commandCost = 0
             if let rejection = host.execute(host.execution) {
                 // A limit ends the run even inside `pcall`.
@@ -152,8 +152,8 @@ final class ScriptHost {
             } else {
                 let reply = host.reply.view
                 try call.charge(host.commandCost + reply.count / 16)
-                if host.execution.scripting.slice <= 0 { call.giveUpBudget() }
-                try heap.requireRoom(forString: reply.count)
+                if host.execution.scripting.slice <= 0 { call.requestPause() }
+                try heap.requireMemory(forString: reply.count)
                 isError = reply[0] == UInt8(ascii: "-")
                 var reader = LuaValueReader(bytes: reply, heap: heap, names: host.names)
                 answer = try reader.next()
@@ -167,23 +167,23 @@ final class ScriptHost {
     private func takeArguments(_ call: Call) throws(Failure) -> StaticString? {
         if !isRunning { return "ERR redis.call/pcall can only be called inside a script invocation" }
         if call.count == 0 { return "ERR Please specify at least one argument for this redis lib call" }
-        words.truncate(to: 0)
+        argumentBytes.truncate(to: 0)
         arguments.removeAll(over: .empty)
         for index in 0..<call.count {
-            let start = words.count
+            let start = argumentBytes.count
             if let number = call[index].number, execution.clusterVersion >= .third,
                 !(number.magnitude <= 0x1p62 && Double(Int64(number)) == number)
             {
                 try call.charge(100)
-                words.append(text: formatDouble(number))
-            } else if !call.appendBytes(index, to: words) {
+                argumentBytes.append(text: formatDouble(number))
+            } else if !call.appendBytes(index, to: argumentBytes) {
                 return "ERR Lua redis lib command arguments must be strings or integers"
             }
             // Every argument may be the same long string.
-            if words.count > execution.budget.workBytes { throw .limit(.memory) }
-            arguments.append(offset: start, count: words.count - start)
+            if argumentBytes.count > execution.budget.workBytes { throw .limit(.memory) }
+            arguments.append(offset: start, count: argumentBytes.count - start)
         }
-        arguments.rebase(words.view)
+        arguments.rebase(argumentBytes.view)
         return nil
     }
 
@@ -213,7 +213,7 @@ final class ScriptHost {
             known.note(arguments[0], command)
             return execute(command, execution)
         }
-        if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
+        if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return rejectWrite() }
         switch command.kind {
         case .select: return select(writer)
@@ -237,9 +237,9 @@ final class ScriptHost {
     }
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
-        if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
+        if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite() }
-        if !execution.admits(command, arguments.views, inScriptThatWrote: hasWritten, writers.two) { return nil }
+        if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) { return nil }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
         let work: CommandWork = command.work
@@ -273,7 +273,7 @@ final class ScriptHost {
                 + (type == UInt8(ascii: "$") ? 0 : reply.count / 4)
             if execution.clusterVersion >= .third { commandCost += work } else { execution.scripting.slice -= work }
         }
-        if execution.scripting.meter.isTurnLong?() == true { execution.scripting.slice = 0 }
+        if execution.scripting.meter.isLongRunning?() == true { execution.scripting.slice = 0 }
     }
 
     /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE,
@@ -407,7 +407,7 @@ final class ScriptHost {
         guard case .command(let command) = host.execution.resolveForScript(host.arguments) else {
             throw raised("ERR Invalid command passed to redis.acl_check_cmd()", call.heap)
         }
-        if host.execution.checksRights { try call.charge(30 + host.words.count / 32) }
+        if host.execution.checksPermissions { try call.charge(30 + host.argumentBytes.count / 32) }
         call.push(host.execution.denial(of: command, host.arguments) == nil)
     }
 }

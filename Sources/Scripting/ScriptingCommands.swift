@@ -75,8 +75,8 @@ package enum ScriptingCommands {
 
     private static func eval(_ execution: Execution) { run(execution, isReadOnly: false) }
     private static func evalReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
-    private static func evalHash(_ execution: Execution) { runKnown(execution, isReadOnly: false) }
-    private static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
+    private static func evalHash(_ execution: Execution) { runByHash(execution, isReadOnly: false) }
+    private static func evalHashReadOnly(_ execution: Execution) { runByHash(execution, isReadOnly: true) }
 
     /// The `numkeys` argument. Returns nil after replying with an error.
     private static func keyCount(_ execution: Execution) -> Int? {
@@ -106,9 +106,9 @@ package enum ScriptingCommands {
         if execution.isRead { return }
         // Store it after the run: storing may evict other scripts or, if there is no space, this one. It must run anyway.
         if execution.isSuspended {
-            return execution.whenOver { [unowned execution] in _ = execution.keepScript(hash, source, isLoaded: false) }
+            return execution.afterScriptEnds { [unowned execution] in _ = execution.storeScript(hash, source, isLoaded: false) }
         }
-        _ = execution.keepScript(hash, source, isLoaded: false)
+        _ = execution.storeScript(hash, source, isLoaded: false)
     }
 
     /// The hash of a source. Replies with an error and returns nil for a source that is too long for any version, and slow to
@@ -131,12 +131,12 @@ package enum ScriptingCommands {
         return false
     }
 
-    private static func runKnown(_ execution: Execution, isReadOnly: Bool) {
+    private static func runByHash(_ execution: Execution, isReadOnly: Bool) {
         let unknown: StaticString = "NOSCRIPT No matching script. Please use EVAL."
         // An argument of another length is not a hash, whatever the other arguments are.
         if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
         guard let keys = keyCount(execution) else { return }
-        if let engine = execution.scripting.runner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
+        if let engine = execution.scripting.runner.map(engine), let script = engine.cachedScript(execution.arguments[1]) {
             execution.scripting.meter.willWork?()
             execution.noteScriptUse(script.hash)
             if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
@@ -147,7 +147,7 @@ package enum ScriptingCommands {
         }
         let engine = engine(of: execution)
         guard let script = engine.script(hash, source, execution.reply) else { return }
-        engine.noteCall(script)
+        engine.cacheForEvalHash(script)
         execution.noteScriptUse(hash)
         if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
     }
@@ -158,7 +158,7 @@ package enum ScriptingCommands {
         let source = execution.arguments[2]
         guard let hash = hash(of: source, execution) else { return }
         if engine(of: execution).script(hash, source, execution.reply) == nil { return }
-        let (rejection, reply) = (execution.keepScript(hash, source, isLoaded: true), execution.reply)
+        let (rejection, reply) = (execution.storeScript(hash, source, isLoaded: true), execution.reply)
         execution.withinSlice {
             if let rejection { return reply.error(text: rejection) }
             SHA1.digits(of: hash).withView { reply.bulk($0) }
@@ -179,7 +179,7 @@ package enum ScriptingCommands {
         if arguments.count > 3 || arguments.count == 3 && !Execution.isFlushMode(arguments[2]) {
             return execution.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
         }
-        execution.forgetScripts()
+        execution.removeAllScripts()
         execution.reply.ok()
     }
 

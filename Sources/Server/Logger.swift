@@ -63,7 +63,7 @@ package final class Logger {
     /// Writes a line, if its level is high enough. `message` is evaluated only then.
     package func log(_ level: LogLine.Level, _ message: @autoclosure () -> String) {
         if level < self.level { return }
-        guard hasRoom() else {
+        guard canWrite() else {
             dropped += 1
             return
         }
@@ -75,7 +75,7 @@ package final class Logger {
     }
 
     /// Whether a line can be written without blocking. A pipe that poll reports as writable accepts at least 4096 bytes.
-    private func hasRoom() -> Bool {
+    private func canWrite() -> Bool {
         var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         return poll(&request, 1, 0) == 1 && request.revents & Int16(POLLOUT) != 0
     }

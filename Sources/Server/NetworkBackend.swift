@@ -81,7 +81,7 @@ package protocol NetworkBackend: AnyObject {
     func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome
     /// Sends and consumes what the socket accepts immediately. Errors are left for the next `send`. Another thread may call this
     /// while the owner's thread makes no calls.
-    func interject(_ socket: SocketID, from buffer: ByteBuffer)
+    func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer)
     /// Queues a buffer that is about to be passed to `send`, so that one system call sends many. Until `sendQueued`, the caller
     /// makes no other calls and leaves the buffer unchanged.
     func queueSend(_ socket: SocketID, from buffer: ByteBuffer)
@@ -91,7 +91,7 @@ package protocol NetworkBackend: AnyObject {
     func hasEnded(_ socket: SocketID) -> Bool
     /// Whether the remote kernel has acknowledged all sent bytes except the last `rest`. It acknowledges nothing once its
     /// application has closed the connection.
-    func hasArrived(_ socket: SocketID, but rest: Int) -> Bool
+    func hasArrived(_ socket: SocketID, except rest: Int) -> Bool
     /// How many of the bytes sent the other end's kernel has not acknowledged, or slightly more; nil if that is not known.
     func unacknowledgedBytes(_ socket: SocketID) -> Int?
     /// Pauses or resumes reading from a connection. Bytes that were already received are still reported.
@@ -103,7 +103,7 @@ package protocol NetworkBackend: AnyObject {
     func closeGracefully(_ socket: SocketID, deadline: Instant)
     /// Sleeps for at most `span`, until one of `sockets` is readable or the watched eventfd `descriptor` is signalled. Other
     /// events are ignored. Reports nothing: the caller follows it with a non-blocking `wait`.
-    func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32)
+    func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32)
     /// Waits for events until `deadline` and reports them. Does not block if the deadline has passed.
     ///
     /// - Returns: whether there were any events.

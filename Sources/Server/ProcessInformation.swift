@@ -34,7 +34,7 @@ package enum ProcessInformation {
         statistics.systemCPUMicroseconds = UInt64(usage.ru_stime.tv_sec) * 1_000_000 + UInt64(usage.ru_stime.tv_usec)
     }
 
-    /// The second number of /proc/self/statm (proc(5)); 0 where there is no such file.
+    /// The second number of /proc/self/statm (proc(5)); 0 if there is no such file.
     private static func residentPages() -> Int {
         let file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
         if file < 0 { return 0 }
@@ -49,7 +49,7 @@ package enum ProcessInformation {
     package static func end(_ code: Int32) -> Never { exit(code) }
 
     /// Writes to standard error.
-    package static func complain(_ text: String) {
+    package static func writeError(_ text: String) {
         var text = text
         text.withUTF8 { bytes in _ = write(STDERR_FILENO, bytes.baseAddress, bytes.count) }
     }

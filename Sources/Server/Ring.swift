@@ -43,7 +43,7 @@ final class Ring {
     private let buffers: UnsafeMutableRawPointer
     private var providedTail: UInt16 = 0
 
-    /// - Throws: `system` where the kernel is older than 6.1, or io_uring is forbidden.
+    /// - Throws: `system` if the kernel is older than 6.1, or io_uring is forbidden.
     init() throws(PosixError) {
         var parameters = coracle_ring_parameters()
         parameters.completions = Ring.completionCount
@@ -114,18 +114,18 @@ final class Ring {
     /// Submits all queued requests.
     func submit() {
         while unsubmitted > 0 {
-            if coracle_ring_submit(descriptor, unsubmitted) < 0 { requirePassingError() }
+            if coracle_ring_submit(descriptor, unsubmitted) < 0 { requireTransientError() }
         }
     }
 
     /// Submits and waits for a completion, indefinitely if `timeout` is nil. It may return early.
     func wait(_ timeout: Nanoseconds?) {
         if coracle_ring_wait(descriptor, unsubmitted, timeout.map { Int64(clamping: $0.rawValue) } ?? -1) < 0 {
-            requirePassingError()
+            requireTransientError()
         }
     }
 
-    private func requirePassingError() {
+    private func requireTransientError() {
         let code = coracle_errno()
         check(
             code == ETIME || code == EINTR || code == EAGAIN || code == EBUSY,

@@ -5,7 +5,7 @@ import Posix
 /// Outgoing connections to peers that are in progress. One deadline covers both the DNS lookup and the connect.
 struct Dialler {
     enum Phase: Equatable {
-        case resolving(question: UInt64)
+        case resolving(lookup: UInt64)
         case connecting
     }
 
@@ -33,7 +33,7 @@ struct Dialler {
     }
 
     /// The outcome of earlier connections to a node's addresses.
-    private struct Experience {
+    private struct DialHistory {
         /// The address and time of the last connection. The next dial shows whether it was stable.
         var last: (address: String, at: Instant)?
         /// The address of the last stable link.
@@ -46,8 +46,8 @@ struct Dialler {
     /// Addresses from `--peers`, plus those learned from the cluster.
     var addresses: [NodeID: HostAndPort]
     private(set) var dials: [NodeID: Dial] = [:]
-    private var lastQuestion: UInt64 = 0
-    private var experience: [NodeID: Experience] = [:]
+    private var lastLookup: UInt64 = 0
+    private var history: [NodeID: DialHistory] = [:]
     /// Created for the first DNS lookup; clusters with numeric addresses never need it.
     var resolver: Resolver?
 
@@ -65,9 +65,9 @@ struct Dialler {
     /// Records the start of a DNS lookup and returns its request number.
     mutating func begin(_ node: NodeID, deadline: Instant) -> UInt64 {
         check(dials[node] == nil, "a node has at most one dial in progress")
-        lastQuestion += 1
-        dials[node] = Dial(phase: .resolving(question: lastQuestion), deadline: deadline)
-        return lastQuestion
+        lastLookup += 1
+        dials[node] = Dial(phase: .resolving(lookup: lastLookup), deadline: deadline)
+        return lastLookup
     }
 
     /// Records a connect to one of the addresses.
@@ -77,16 +77,16 @@ struct Dialler {
 
     /// Records that the connection is established.
     mutating func connected(_ node: NodeID, _ now: Instant) {
-        if let dial = dials[node] { experience[node, default: Experience()].last = (dial.attempts.address, now) }
+        if let dial = dials[node] { history[node, default: DialHistory()].last = (dial.attempts.address, now) }
         finish(node)
     }
 
     /// The addresses in the order to try them: the last stable one first, the bad ones last.
     mutating func order(_ addresses: [SocketAddress], of node: NodeID, _ now: Instant) -> ArraySlice<SocketAddress> {
-        var known = experience[node] ?? Experience()
+        var known = history[node] ?? DialHistory()
         if let last = known.last {
             known.bad.removeAll { $0 == last.address }
-            if now - last.at >= Dialler.lastingTime {
+            if now - last.at >= Dialler.stableLinkTime {
                 known.good = last.address
             } else {
                 known.bad.append(last.address)
@@ -96,18 +96,18 @@ struct Dialler {
         }
         // Forget addresses that the name no longer resolves to.
         known.bad.removeAll { bad in !addresses.contains { $0.text == bad } }
-        experience[node] = known
+        history[node] = known
         let first = addresses.filter { $0.text == known.good }
         let middle = addresses.filter { $0.text != known.good && !known.bad.contains($0.text) }
         return (first + middle + known.bad.flatMap { bad in addresses.filter { $0.text == bad } })[...]
     }
 
     /// A link that is redialled within this time counts as unstable. It is longer than the hello timeout.
-    private static let lastingTime = Nanoseconds.milliseconds(10_000)
+    private static let stableLinkTime = Nanoseconds.milliseconds(10_000)
 
     /// The dial that is waiting for this lookup, if any.
-    func asker(of question: UInt64) -> (node: NodeID, deadline: Instant)? {
-        for (node, dial) in dials where dial.phase == .resolving(question: question) { return (node, dial.deadline) }
+    func waitingDial(of lookup: UInt64) -> (node: NodeID, deadline: Instant)? {
+        for (node, dial) in dials where dial.phase == .resolving(lookup: lookup) { return (node, dial.deadline) }
         return nil
     }
 
@@ -132,13 +132,13 @@ extension Server {
         if dialler.isDialling(node) { return }
         statistics.dials += 1
         guard let address = dialler.addresses[node] else {
-            carryDialFailure(node, "the address of node \(node) is unknown")
+            deferDialFailure(node, "the address of node \(node) is unknown")
             return
         }
         let deadline = now.instant + options.dialTime
         if let numeric = try? SocketAddress.resolve(address, numericOnly: true) {
             if let reason = connect(node, Dialler.Attempts(rest: [numeric]), deadline: deadline) {
-                carryDialFailure(node, reason)
+                deferDialFailure(node, reason)
             }
             return
         }
@@ -148,13 +148,13 @@ extension Server {
                 try backend.watch(resolver.descriptor, purpose: Purpose.resolver)
                 dialler.resolver = resolver
             }
-            let question = dialler.begin(node, deadline: deadline)
-            if dialler.resolver?.ask(question, address) != true {
+            let lookup = dialler.begin(node, deadline: deadline)
+            if dialler.resolver?.ask(lookup, address) != true {
                 dialler.finish(node)
-                carryDialFailure(node, "too many DNS lookups are pending")
+                deferDialFailure(node, "too many DNS lookups are pending")
             }
         } catch {
-            carryDialFailure(node, error.description)
+            deferDialFailure(node, error.description)
         }
     }
 
@@ -188,9 +188,9 @@ extension Server {
     }
 
     /// Handles the resolver's answers. Answers to dials that have timed out are ignored.
-    func takeAnswers() {
+    func takeResolverResults() {
         for answer in dialler.resolver?.take() ?? [] {
-            guard let (node, deadline) = dialler.asker(of: answer.number) else { continue }
+            guard let (node, deadline) = dialler.waitingDial(of: answer.number) else { continue }
             switch answer.result {
             case .success(let addresses):
                 let order = dialler.order(addresses, of: node, now.instant)
@@ -213,8 +213,8 @@ extension Server {
     }
 
     /// Reports a failed dial while effects are being executed; the node sees it in the next turn.
-    private func carryDialFailure(_ node: NodeID, _ reason: String) {
+    private func deferDialFailure(_ node: NodeID, _ reason: String) {
         statistics.dialFailures += 1
-        carried.append(.peerDialFailed(to: node, reason: reason))
+        deferredEvents.append(.peerDialFailed(to: node, reason: reason))
     }
 }

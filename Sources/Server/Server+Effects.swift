@@ -5,28 +5,28 @@ import Storage
 
 /// Executes the node's effects, in the order documented at `NodeEffects`.
 extension Server {
-    func carryOut() throws(DiskFailure) {
+    func executeEffects() throws(DiskFailure) {
         // Log first, so that a failure below does not lose the node's messages.
         for line in effects.log { logger.log(line) }
         for link in effects.peerOutput { sendOutput(of: link) }
-        if effects.clientOutput.count > 1 { sendTogether() }
+        if effects.clientOutput.count > 1 { sendBatched() }
         for connection in effects.clientOutput { sendOutput(of: connection) }
         for connection in effects.awaitArrival {
             // The process may have been paused since the sockets were read. A client that has closed meanwhile must not count as
             // served.
-            if let socket = clients[connection.rawValue], backend.hasEnded(socket) { arriving.insert(connection) }
+            if let socket = clients[connection.rawValue], backend.hasEnded(socket) { awaitingAcknowledgement.insert(connection) }
         }
         for (connection, place) in effects.awaitOutput {
             guard clients[connection.rawValue] != nil, let buffer = handler.output(of: connection) else { continue }
             awaited[connection] = place
-            tellIfLeft(connection, buffer)
+            notifyIfOutputSent(connection, buffer)
         }
         disk.submit(effects.disk)
         try disk.advance()
         for (connection, afterOutput) in effects.closeClients { closeClient(connection, afterOutput: afterOutput) }
         for link in effects.closePeers { closePeer(link) }
         for (node, address) in effects.addresses { learn(address, of: node) }
-        for job in effects.usersFiles { carried.append(.usersFile(job.connection, UsersFile.carryOut(job))) }
+        for job in effects.usersFiles { deferredEvents.append(.usersFile(job.connection, UsersFile.execute(job))) }
         for node in effects.dial { dial(node) }
         for (request, response) in effects.answers { answer(request, response) }
         for (connection, enabled) in effects.reading { setReading(connection, enabled) }
@@ -38,7 +38,7 @@ extension Server {
     // MARK: Output
 
     /// Batches the sends of all clients, except those whose progress `sendOutput` has to observe.
-    private func sendTogether() {
+    private func sendBatched() {
         for connection in effects.clientOutput where awaited[connection] == nil && closing[connection] == nil {
             if let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) {
                 backend.queueSend(socket, from: buffer)
@@ -52,13 +52,13 @@ extension Server {
         let before = buffer.count
         switch backend.send(socket, from: buffer) {
         case .sent:
-            if !awaited.isEmpty { tellIfLeft(connection, buffer) }
+            if !awaited.isEmpty { notifyIfOutputSent(connection, buffer) }
             if closing[connection] != nil { closeGracefully(connection) }
         case .blocked:
             // A client that keeps reading gets all its replies, however long that takes.
             if buffer.count == before { return }
             if closing[connection] != nil { closing[connection] = now.instant + options.lingerTime }
-            if !awaited.isEmpty { tellIfLeft(connection, buffer) }
+            if !awaited.isEmpty { notifyIfOutputSent(connection, buffer) }
         case .broken(let reason):
             logger.log(.debug, "client \(connection.rawValue) closed: \(reason)")
             lost(connection, socket)
@@ -66,26 +66,28 @@ extension Server {
     }
 
     /// Notifies the node once a client's output has been sent up to the position that the node waits for.
-    private func tellIfLeft(_ connection: ConnectionID, _ buffer: ByteBuffer) {
+    private func notifyIfOutputSent(_ connection: ConnectionID, _ buffer: ByteBuffer) {
         guard let place = awaited[connection], buffer.isEmpty || buffer.passed >= place, let socket = clients[connection.rawValue]
         else {
             return
         }
-        if !arriving.isEmpty && arriving.contains(connection) && !backend.hasArrived(socket, but: max(0, buffer.passed - place)) {
-            unproven.insert(connection)
+        if !awaitingAcknowledgement.isEmpty && awaitingAcknowledgement.contains(connection)
+            && !backend.hasArrived(socket, except: max(0, buffer.passed - place))
+        {
+            unacknowledged.insert(connection)
             return
         }
         awaited[connection] = nil
-        arriving.remove(connection)
-        carried.append(.clientOutputLeft(connection))
+        awaitingAcknowledgement.remove(connection)
+        deferredEvents.append(.clientOutputSent(connection))
     }
 
     /// Notifies the node of output that has been acknowledged meanwhile, and resumes the closes that waited for it.
-    func lookForArrivals() {
-        let waiting: [ConnectionID] = unproven.ordered()
-        unproven.removeAll()
+    func checkAcknowledgedOutput() {
+        let waiting: [ConnectionID] = unacknowledged.ordered()
+        unacknowledged.removeAll()
         for connection in waiting where clients[connection.rawValue] != nil {
-            if let buffer = handler.output(of: connection) { tellIfLeft(connection, buffer) }
+            if let buffer = handler.output(of: connection) { notifyIfOutputSent(connection, buffer) }
             if closing[connection] != nil && awaited[connection] == nil { closeGracefully(connection) }
         }
     }
@@ -99,7 +101,7 @@ extension Server {
             logger.log(.debug, "peer link \(link.rawValue) closed: \(reason)")
             setOwner(of: socket, .none)
             peers[link] = nil
-            carried.append(.peerClosed(link))
+            deferredEvents.append(.peerClosed(link))
         }
     }
 
@@ -113,9 +115,9 @@ extension Server {
     /// Handles a connection that closed without an `ended` event. The node learns of it in the next turn.
     private func lost(_ connection: ConnectionID, _ socket: SocketID) {
         setOwner(of: socket, .none)
-        if arriving.contains(connection) { carried.append(.clientOutputLost(connection)) }
+        if awaitingAcknowledgement.contains(connection) { deferredEvents.append(.clientOutputLost(connection)) }
         forget(connection)
-        carried.append(.clientClosed(connection))
+        deferredEvents.append(.clientClosed(connection))
     }
 
     private func closeClient(_ connection: ConnectionID, afterOutput: Bool) {
@@ -135,7 +137,7 @@ extension Server {
 
     /// All output is sent: shuts down the sending side and gives the client time to read.
     private func closeGracefully(_ connection: ConnectionID) {
-        guard let socket = clients[connection.rawValue], !unproven.contains(connection) else { return }
+        guard let socket = clients[connection.rawValue], !unacknowledged.contains(connection) else { return }
         backend.closeGracefully(socket, deadline: now.instant + options.drainTime)
         lost(connection, socket)
     }
@@ -152,6 +154,6 @@ extension Server {
         backend.close(socket)
         setOwner(of: socket, .none)
         peers[link] = nil
-        carried.append(.peerClosed(link))
+        deferredEvents.append(.peerClosed(link))
     }
 }

@@ -31,14 +31,14 @@ extension Server {
         // At most one line in ten seconds, so that a connection flood does not flood the log.
         if let last = lastRefusalReport, now.instant - last < Nanoseconds.milliseconds(10_000) { return }
         lastRefusalReport = now.instant
-        let (who, limit) =
+        let (kind, limit) =
             purpose.isForClients
             ? ("client", clientsMax) : purpose == Purpose.web ? ("HTTP", options.webMax) : ("peer", options.peersMax)
         let reason =
             outOfDescriptors
             ? "the process has no file descriptor left for connections; raise the limit (ulimit -n) or lower --max-clients"
             : "the limit of \(limit) is reached"
-        logger.log(.warning, "refused a \(who) connection (\(refusedSinceReport) refused since the last report): \(reason)")
+        logger.log(.warning, "refused a \(kind) connection (\(refusedSinceReport) refused since the last report): \(reason)")
         refusedSinceReport = 0
     }
 
@@ -58,12 +58,14 @@ extension Server {
         } else {
             let link = newLink(socket)
             deliver(.peerAccepted(link, address: address.text))
-            tellProof(of: link, socket)
+            reportAuthentication(of: link, socket)
         }
     }
 
-    private func tellProof(of link: PeerLinkID, _ socket: SocketID) {
-        if let proven = secure?.proven(at: socket) { deliver(.peerProven(link, node: proven.node, by: proven.by)) }
+    private func reportAuthentication(of link: PeerLinkID, _ socket: SocketID) {
+        if let authenticatedPeer = secure?.authenticatedPeer(at: socket) {
+            deliver(.peerAuthenticated(link, node: authenticatedPeer.node, by: authenticatedPeer.by))
+        }
     }
 
     private func newLink(_ socket: SocketID) -> PeerLinkID {
@@ -85,7 +87,7 @@ extension Server {
 
     package func inputEnded(_ socket: SocketID) -> Bool {
         // An HTTP client that half-closes after its request still waits for the response.
-        if case .web(let request) = owner(of: socket) { return web[request]?.isAsked ?? false }
+        if case .web(let request) = owner(of: socket) { return web[request]?.isRequestComplete ?? false }
         // A client that half-closes still waits for its replies. The node closes the connection after sending them.
         guard case .client(let connection, isClosing: false) = owner(of: socket) else { return false }
         if let bytes = backend.unacknowledgedBytes(socket) { deliver(.clientAcknowledged(connection, unacknowledged: bytes)) }
@@ -97,7 +99,7 @@ extension Server {
         switch owner(of: socket) {
         case .client(let connection, _): sendOutput(of: connection)
         case .peer(let link): sendOutput(of: link)
-        case .web(let request): sendAnswer(request)
+        case .web(let request): sendHTTPResponse(request)
         case .none, .dial: unreachable("only an open connection waits to become writable")
         }
     }
@@ -109,7 +111,7 @@ extension Server {
         dialler.connected(node, now.instant)
         let link = newLink(socket)
         deliver(.peerDialled(link, to: node))
-        tellProof(of: link, socket)
+        reportAuthentication(of: link, socket)
     }
 
     package func ended(_ socket: SocketID, reason: String?) {
@@ -118,7 +120,7 @@ extension Server {
         switch owner {
         case .client(let connection, _):
             logger.log(.debug, "client \(connection.rawValue) closed: \(reason ?? "end of stream")")
-            if arriving.contains(connection) { deliver(.clientOutputLost(connection)) }
+            if awaitingAcknowledgement.contains(connection) { deliver(.clientOutputLost(connection)) }
             forget(connection)
             deliver(.clientClosed(connection))
         case .peer(let link):
@@ -135,6 +137,6 @@ extension Server {
         clients[connection.rawValue] = nil
         closing[connection] = nil
         if !awaited.isEmpty { awaited[connection] = nil }
-        if !arriving.isEmpty { arriving.remove(connection) }
+        if !awaitingAcknowledgement.isEmpty { awaitingAcknowledgement.remove(connection) }
     }
 }

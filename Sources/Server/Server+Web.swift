@@ -11,7 +11,7 @@ struct WebConnection {
     var parser = HTTPRequestParser()
     var wantsBody = true
     /// The request has been passed to the node or answered; further input is ignored.
-    var isAsked = false
+    var isRequestComplete = false
     /// The unsent part of the response.
     var output: ByteBuffer?
     /// The deadline for receiving the request, and then for sending the response.
@@ -28,42 +28,42 @@ extension Server {
 
     func webAccepted(_ socket: SocketID) {
         lastWeb += 1
-        let request = WebRequestID(lastWeb)
+        let request = HTTPRequestID(lastWeb)
         setOwner(of: socket, .web(request))
         web[request] = WebConnection(socket: socket, deadline: now.instant + options.webRequestTime)
     }
 
-    func webReceived(_ request: WebRequestID, _ bytes: ByteView) {
-        guard var connection = web[request], !connection.isAsked else { return }
+    func webReceived(_ request: HTTPRequestID, _ bytes: ByteView) {
+        guard var connection = web[request], !connection.isRequestComplete else { return }
         connection.input.append(bytes)
         switch connection.parser.next(in: connection.input.view) {
         case .incomplete: web[request] = connection
         case .request(let asked):
-            connection.isAsked = true
+            connection.isRequestComplete = true
             connection.wantsBody = asked.method == .get
             connection.deadline = now.instant + options.webAnswerTime
             web[request] = connection
-            deliver(.asked(request, path: asked.path))
+            deliver(.httpRequest(request, path: asked.path))
         case .refusal(let refusal):
-            connection.isAsked = true
+            connection.isRequestComplete = true
             web[request] = connection
             answer(request, HTTPResponse(refusal.status, refusal.text + "\n"))
         }
     }
 
     /// Sends a response and then closes the connection.
-    func answer(_ request: WebRequestID, _ response: HTTPResponse) {
+    func answer(_ request: HTTPRequestID, _ response: HTTPResponse) {
         guard var connection = web[request], connection.output == nil else { return }
         let output = ByteBuffer(capacity: 1024)
         response.write(to: output, withoutBody: !connection.wantsBody)
         connection.output = output
-        connection.isAsked = true
+        connection.isRequestComplete = true
         connection.deadline = now.instant + options.webAnswerTime
         web[request] = connection
-        sendAnswer(request)
+        sendHTTPResponse(request)
     }
 
-    func sendAnswer(_ request: WebRequestID) {
+    func sendHTTPResponse(_ request: HTTPRequestID) {
         guard let connection = web[request], let output = connection.output else { return }
         switch backend.send(connection.socket, from: output) {
         case .sent:
@@ -75,7 +75,7 @@ extension Server {
     }
 
     /// Removes a connection for which no more events will be reported.
-    func forget(_ request: WebRequestID) {
+    func forget(_ request: HTTPRequestID) {
         guard let connection = web.removeValue(forKey: request) else { return }
         setOwner(of: connection.socket, .none)
     }
@@ -83,7 +83,7 @@ extension Server {
     /// Closes connections that are too slow to send their request or read their response.
     func expireWeb() {
         for (request, connection) in web.ordered(by: { $0.key < $1.key }) where connection.deadline <= now.instant {
-            if !connection.isAsked {
+            if !connection.isRequestComplete {
                 answer(request, HTTPResponse(.timeout, "the request took too long\n"))
                 continue
             }

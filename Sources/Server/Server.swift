@@ -40,7 +40,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var now: Now
     var effects = NodeEffects()
     /// Events that arose while effects were executed. They are delivered first in the next turn.
-    var carried: [NodeEvent] = []
+    var deferredEvents: [NodeEvent] = []
     /// The owner of each socket, by its slot in the backend.
     var owners: [SocketOwner] = []
     var clients = NumberMap<SocketID>()
@@ -48,21 +48,21 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var lastClient: UInt64 = 0
     var lastPeer: UInt64 = 0
     /// HTTP connections (`Server+Web`).
-    var web: [WebRequestID: WebConnection] = [:]
+    var web: [HTTPRequestID: WebConnection] = [:]
     var lastWeb: UInt64 = 0
     /// Clients to close once their output is sent, with the deadline for that.
     var closing: [ConnectionID: Instant] = [:]
     /// Clients for which the node waits until the output is sent up to a position (`ByteBuffer.passed`).
     var awaited: [ConnectionID: Int] = [:]
     /// The subset of `awaited` whose output must also be acknowledged by the remote kernel (`NodeEffects.awaitArrival`).
-    var arriving: Set<ConnectionID> = []
-    /// The subset of `arriving` whose output is sent but not yet acknowledged.
-    var unproven: Set<ConnectionID> = []
+    var awaitingAcknowledgement: Set<ConnectionID> = []
+    /// The subset of `awaitingAcknowledgement` whose output is sent but not yet acknowledged.
+    var unacknowledged: Set<ConnectionID> = []
     var dialler: Dialler
-    /// Sends busy keepalives. Created for the first script (`Server+Pulses`).
-    var pacemaker: Pacemaker?
+    /// Sends busy keepalives. Created for the first script (`Server+BusyKeepalives`).
+    var busyKeepaliveTimer: BusyKeepaliveTimer?
     /// The last turn took so long that busy keepalives were sent.
-    var wasHeldUp = false
+    var didSendBusyKeepalives = false
     /// Bytes to send on a link before the node's own output: what was unsent when the keepalives began, and the keepalives.
     var outputAhead: [PeerLinkID: ByteBuffer] = [:]
     var signalsSeen = 0
@@ -77,7 +77,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// When the process statistics are next updated.
     private var nextProcessUpdate: Instant
     /// When free disk space and memory are next reported to the node.
-    private var nextRoomUpdate: Instant
+    private var nextDiskSpaceUpdate: Instant
     private let memoryLimits: MemoryLimits
 
     /// Creates a server that is not listening yet.
@@ -101,9 +101,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         dialler = Dialler(addresses: options.peers)
         now = SystemClock.now()
         nextProcessUpdate = now.instant
-        nextRoomUpdate = now.instant
+        nextDiskSpaceUpdate = now.instant
         memoryLimits = MemoryLimits(override: options.memoryLimitBytes)
-        handler.beginPulses = { [unowned self] in beginPulses($0) }
+        handler.beginBusyKeepalives = { [unowned self] in beginBusyKeepalives($0) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
     }
@@ -141,12 +141,13 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             // A node that keeps requesting empty turns has a bug. Throttle it, so that the bug does not cost a whole core.
             let isIdling = emptyTurns >= options.emptyTurnsMax
             var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
-            if wake > asked, handler.clientsCanWait {
-                backend.doze(for: min(wake - asked, options.dozeTime), heeding: peers.values, and: disk.descriptor)
+            if wake > asked, handler.canDeferClientPolling {
+                backend.deferPolling(
+                    for: min(wake - asked, options.pollDeferralTime), wakingFor: peers.values, and: disk.descriptor)
                 until = asked
             }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
-            if wasHeldUp { try catchUp() }
+            if didSendBusyKeepalives { try catchUp() }
             emptyTurns = hasEvents || wake > asked ? 0 : emptyTurns + 1
         } catch {
             throw .failed(error)
@@ -160,12 +161,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         do throws(DiskFailure) {
             expire()
             endTurn()
-            try carryOut()
+            try executeEffects()
             // Deliver a completed log write without waiting for the next turn. After a long turn, however, read from the peers
             // first, so that no timeout fires spuriously.
-            if !wasHeldUp, try deliverFinished() {
+            if !didSendBusyKeepalives, try deliverFinished() {
                 endTurn()
-                try carryOut()
+                try executeEffects()
             }
         } catch {
             throw .diskFailed(error)
@@ -176,11 +177,11 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// The latest time at which the next turn must start.
     private var wakeTime: Instant {
         // The first turn executes the effects of recovery immediately.
-        if isFirstTurn || !carried.isEmpty || disk.hasFinished { return now.instant }
+        if isFirstTurn || !deferredEvents.isEmpty || disk.hasFinished { return now.instant }
         var wake = min(handler.nextDeadline, dialler.nextDeadline, shutdownDeadline)
         for deadline in closing.values { wake = min(wake, deadline) }
         for connection in web.values { wake = min(wake, connection.deadline) }
-        if !unproven.isEmpty { wake = min(wake, now.instant + options.arrivalPoll) }
+        if !unacknowledged.isEmpty { wake = min(wake, now.instant + options.arrivalPoll) }
         return wake
     }
 
@@ -212,16 +213,16 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         } catch {
             end = .diskFailed(error)
         }
-        if carried.isEmpty { return }
-        let events = carried
-        carried.removeAll(keepingCapacity: true)
+        if deferredEvents.isEmpty { return }
+        let events = deferredEvents
+        deferredEvents.removeAll(keepingCapacity: true)
         for event in events { deliver(event) }
     }
 
     package func notified(_ purpose: SocketPurpose) {
         switch purpose {
         case Purpose.signals: takeSignals()
-        case Purpose.resolver: takeAnswers()
+        case Purpose.resolver: takeResolverResults()
         // Disk completions are handled in `woke`; this notification only ends the wait.
         default: break
         }
@@ -229,7 +230,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
 
     private func takeSignals() {
         let taken = signals?.take() ?? SignalInbox.Signals()
-        if taken.hangUps > 0 { hungUp() }
+        if taken.hangUps > 0 { handleHangUp() }
         signalsSeen += taken.stops
         if signalsSeen >= 2 {
             end = .interrupted
@@ -241,7 +242,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     }
 
     /// SIGHUP does not stop the node, which must outlive its terminal. It reopens the log file and reloads the certificates.
-    private func hungUp() {
+    private func handleHangUp() {
         defer { secure?.reload() }
         do throws(PosixError) {
             if let path = try logger.reopen() { return logger.log(.notice, "SIGHUP: reopened the log file \(path)") }
@@ -269,15 +270,15 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             }
             nextProcessUpdate = now.instant + .milliseconds(1000)
         }
-        if now.instant >= nextRoomUpdate || handler.wantsDiskMeasurement, let room = disk.room {
-            deliver(.diskRoom(free: room.free, fileSystem: room.fileSystem))
+        if now.instant >= nextDiskSpaceUpdate || handler.wantsDiskMeasurement, let space = disk.freeSpace {
+            deliver(.diskSpace(free: space.free, fileSystem: space.fileSystem))
         }
-        if now.instant >= nextRoomUpdate {
+        if now.instant >= nextDiskSpaceUpdate {
             reportMemory()
-            nextRoomUpdate = now.instant + .milliseconds(250)
+            nextDiskSpaceUpdate = now.instant + .milliseconds(250)
         }
         if now.instant >= shutdownDeadline { end = .shutdownTimedOut }
-        if !unproven.isEmpty { lookForArrivals() }
+        if !unacknowledged.isEmpty { checkAcknowledgedOutput() }
         if !web.isEmpty { expireWeb() }
         if !closing.isEmpty {
             for (connection, deadline) in closing.ordered(by: { $0.key < $1.key }) where deadline <= now.instant {
@@ -335,11 +336,11 @@ package struct ServerOptions: Sendable {
     /// Timeout of a graceful shutdown.
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
     /// The longest time that client polling is deferred while the node allows it.
-    package var dozeTime = Nanoseconds.milliseconds(1)
+    package var pollDeferralTime = Nanoseconds.milliseconds(1)
     /// The interval and maximum duration of busy keepalives. A node whose turn takes longer may be hung and should be replaced as
     /// leader.
-    package var pulseInterval = Nanoseconds.milliseconds(25)
-    package var pulseTimeMax = Nanoseconds.milliseconds(30_000)
+    package var busyKeepaliveInterval = Nanoseconds.milliseconds(25)
+    package var busyKeepaliveTimeMax = Nanoseconds.milliseconds(30_000)
     /// The number of consecutive empty turns after which the loop is throttled.
     package var emptyTurnsMax = 10_000
     package init() {}
@@ -350,7 +351,7 @@ enum SocketOwner: Equatable {
     case client(ConnectionID, isClosing: Bool)
     case peer(PeerLinkID)
     case dial(NodeID)
-    case web(WebRequestID)
+    case web(HTTPRequestID)
 }
 
 /// The server's tags for listeners and notification descriptors.

@@ -39,12 +39,12 @@ extension SocketBackend {
                 continue
             case EMFILE, ENFILE:
                 if !refuseWithReserve(listener, purpose: purpose, sink: sink) {
-                    rest(index)
+                    pauseListener(index)
                     return
                 }
             default:
                 statistics.acceptErrors += 1
-                rest(index)
+                pauseListener(index)
                 return
             }
         }
@@ -54,8 +54,8 @@ extension SocketBackend {
     private func admit<Sink: NetworkSink>(
         _ descriptor: Int32, address: SocketAddress, purpose: SocketPurpose, sink: Sink
     ) {
-        if let words = sink.refusal(on: purpose, outOfDescriptors: false) {
-            refuse(descriptor, words)
+        if let refusalText = sink.refusal(on: purpose, outOfDescriptors: false) {
+            refuse(descriptor, refusalText)
             sink.refused(on: purpose, outOfDescriptors: false)
             return
         }
@@ -108,20 +108,20 @@ extension SocketBackend {
         return descriptor >= 0 && reserve >= 0
     }
 
-    private func refuse(_ descriptor: Int32, _ words: StaticString) {
+    private func refuse(_ descriptor: Int32, _ refusalText: StaticString) {
         // Best effort: if the send fails, the client just sees the connection close.
-        _ = Glibc.send(descriptor, words.utf8Start, words.utf8CodeUnitCount, coracle_msg_nosignal())
+        _ = Glibc.send(descriptor, refusalText.utf8Start, refusalText.utf8CodeUnitCount, coracle_msg_nosignal())
         Glibc.close(descriptor)
     }
 
     /// Pauses a listener. The kernel is short of resources, and retrying immediately would only spin.
-    private func rest(_ index: Int) {
+    private func pauseListener(_ index: Int) {
         setEvents(index, 0)
-        setDeadline(index, SystemClock.instant() + options.acceptRest)
+        setDeadline(index, SystemClock.instant() + options.acceptPause)
     }
 
     /// Resumes a paused listener.
-    func endRest(_ index: Int) { setEvents(index, coracle_epollin()) }
+    func resumeListener(_ index: Int) { setEvents(index, coracle_epollin()) }
 
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
         let made = StreamSocket.make(family: address.family)

@@ -5,7 +5,7 @@ import Posix
 
 /// The kernel interface that a backend uses.
 package enum NetworkMode: String, CaseIterable, Sendable {
-    /// io_uring where it can be set up, else epoll.
+    /// io_uring if it can be set up, else epoll.
     case auto
     case ring = "io_uring"
     case epoll
@@ -41,13 +41,13 @@ extension SocketBackend {
         isEpollWatched = true
         ring.wait(receipts.isEmpty ? timeout : Nanoseconds(0))
         // The kernel completes about twenty receives per call and leaves the rest for the next.
-        while gather(ring) >= 16 && receipts.count < Ring.bufferCount / 2 { ring.wait(Nanoseconds(0)) }
+        while collectCompletions(ring) >= 16 && receipts.count < Ring.bufferCount / 2 { ring.wait(Nanoseconds(0)) }
         return !isEpollWatched
     }
 
     /// Drains the completion queue and returns the count. Completed receives are kept for `report`.
     @discardableResult
-    private func gather(_ ring: Ring) -> Int {
+    private func collectCompletions(_ ring: Ring) -> Int {
         var count = 0
         while let completion = ring.take() {
             count += 1
@@ -126,17 +126,17 @@ extension SocketBackend {
         slots[index].isSending = true
         ring.send(slots[index].descriptor, buffer.view, tag: UInt64(queuedSends.count) << 32 | Tag.send)
         queuedSends.append((index, buffer))
-        sendsUnderWay += 1
+        sendsInFlight += 1
     }
 
     package func sendQueued() {
-        guard let ring, sendsUnderWay > 0 else { return }
+        guard let ring, sendsInFlight > 0 else { return }
         ring.submit()
-        gather(ring)
+        collectCompletions(ring)
         // Sends never block, but a completion may be delayed while the completion queue is full.
-        while sendsUnderWay > 0 {
+        while sendsInFlight > 0 {
             ring.wait(nil)
-            gather(ring)
+            collectCompletions(ring)
         }
         queuedSends.removeAll(keepingCapacity: true)
     }
@@ -146,7 +146,7 @@ extension SocketBackend {
         let (index, buffer) = queuedSends[place]
         check(slots[index].isSending, "a send completes once")
         slots[index].isSending = false
-        sendsUnderWay -= 1
+        sendsInFlight -= 1
         statistics.writes += 1
         if count <= 0 { return }
         statistics.bytesWritten += UInt64(count)

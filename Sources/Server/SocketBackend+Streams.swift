@@ -82,7 +82,7 @@ extension SocketBackend {
         return .sent
     }
 
-    package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
+    package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {
         guard let index = index(of: socket), slots[index].role == .open else { return }
         // Counts and closes nothing: the statistics and the ring belong to the owner's thread.
         buffer.consume(max(0, Glibc.send(slots[index].descriptor, buffer.view.start, buffer.count, coracle_msg_nosignal())))
@@ -93,7 +93,9 @@ extension SocketBackend {
         return coracle_other_end_closed(slots[index].descriptor) != 0
     }
 
-    package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { unacknowledgedBytes(socket).map { $0 <= rest } ?? false }
+    package func hasArrived(_ socket: SocketID, except rest: Int) -> Bool {
+        unacknowledgedBytes(socket).map { $0 <= rest } ?? false
+    }
 
     package func unacknowledgedBytes(_ socket: SocketID) -> Int? {
         guard let index = index(of: socket), slots[index].role == .open else { return nil }

@@ -28,7 +28,7 @@ package final class SocketBackend: NetworkBackend {
         /// The listen backlog (Redis's `tcp-backlog`).
         package var backlog: Int32 = 511
         /// How long a listener pauses when accept fails for lack of memory or descriptors.
-        package var acceptRest = Nanoseconds.milliseconds(100)
+        package var acceptPause = Nanoseconds.milliseconds(100)
         /// Descriptors from this number up are reserved for files (`DescriptorBudget`).
         package var descriptorCeiling: Int32
 
@@ -90,9 +90,9 @@ package final class SocketBackend: NetworkBackend {
     /// Completions of receives that are not reported yet.
     var receipts: [Ring.Completion] = []
     var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
-    var sendsUnderWay = 0
-    /// Reused by `doze`.
-    private var heeded: [pollfd] = []
+    var sendsInFlight = 0
+    /// Reused by `deferPolling`.
+    private var wakeDescriptors: [pollfd] = []
 
     /// Creates a backend with no sockets.
     ///
@@ -125,10 +125,10 @@ package final class SocketBackend: NetworkBackend {
     }
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
-        let carried = unfinished
+        let deferredEvents = unfinished
         unfinished.clear()
-        for socket in carried { if let index = index(of: socket) { slots[index].isQueued = false } }
-        let until = carried.isEmpty ? min(deadline, nextDeadline) : now
+        for socket in deferredEvents { if let index = index(of: socket) { slots[index].isQueued = false } }
+        let until = deferredEvents.isEmpty ? min(deadline, nextDeadline) : now
         var count = 0
         if let ring {
             if wait(on: ring, until == .never ? nil : until - now) { count = try waitForEvents(until: now, now: now) }
@@ -144,27 +144,29 @@ package final class SocketBackend: NetworkBackend {
             let event = events[position]
             handle(SocketID(packed: event.data.u64), bits: event.events, sink: sink)
         }
-        for socket in carried {
+        for socket in deferredEvents {
             guard let index = index(of: socket), slots[index].role == .open else { continue }
             // A socket that was already read in this turn has been queued again if it is still unfinished.
             if slots[index].isReading && slots[index].turn != turn { read(index, sink: sink) }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
-        return count > 0 || hasReceived || !carried.isEmpty
+        return count > 0 || hasReceived || !deferredEvents.isEmpty
     }
 
-    package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
+    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
         if !unfinished.isEmpty || !receipts.isEmpty { return }
         // The ring receives only inside a system call on it, so poll still sees a socket's pending bytes.
-        heeded.clear()
-        heeded.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
+        wakeDescriptors.clear()
+        wakeDescriptors.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
         for socket in sockets {
             if let index = index(of: socket) {
-                heeded.append(pollfd(fd: slots[index].descriptor, events: Int16(POLLIN), revents: 0))
+                wakeDescriptors.append(pollfd(fd: slots[index].descriptor, events: Int16(POLLIN), revents: 0))
             }
         }
         // A failure only ends the sleep early.
-        guard coracle_poll_nanoseconds(&heeded, Int32(heeded.count), Int64(span.rawValue)) > 0, heeded[0].revents != 0 else {
+        guard coracle_poll_nanoseconds(&wakeDescriptors, Int32(wakeDescriptors.count), Int64(span.rawValue)) > 0,
+            wakeDescriptors[0].revents != 0
+        else {
             return
         }
         // Edge-triggered epoll never reads the counter. Reset it, or every later sleep would end immediately.
@@ -182,7 +184,7 @@ package final class SocketBackend: NetworkBackend {
             if count < 0 && (coracle_errno() == ENOSYS || coracle_errno() == EPERM) { hasNanosecondWait = false }
         }
         if !hasNanosecondWait {
-            // Rounded up: waking early would turn the loop until the deadline is there.
+            // Rounded up: waking early would spin the loop until the deadline.
             let timeout =
                 deadline == .never ? -1 : Int32(clamping: rest.rawValue / 1_000_000 + (rest.rawValue % 1_000_000 == 0 ? 0 : 1))
             count = epoll_wait(epoll, events, Int32(options.eventsMax), timeout)
@@ -310,7 +312,7 @@ package final class SocketBackend: NetworkBackend {
             switch slots[index].role {
             case .dialling: end(index, reason: "no answer in time", sink: sink)
             case .closing: release(index)
-            case .listener: endRest(index)
+            case .listener: resumeListener(index)
             case .free, .notifier, .open: break
             }
         }

@@ -8,12 +8,12 @@ package protocol TurnHandler: AnyObject {
     /// The latest time at which the next turn must start.
     var nextDeadline: Instant { get }
     /// Whether client polling may be deferred for a moment.
-    var clientsCanWait: Bool { get }
+    var canDeferClientPolling: Bool { get }
     /// Whether the free disk space is to be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
     /// Set by the server. The handler calls it at most once within `turnEnded`, before work that may take long, to start busy
     /// keepalives.
-    var beginPulses: ((Pulse) -> Void)? { get set }
+    var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? { get set }
     /// A client's unsent output; nil for an unknown client.
     func output(of connection: ConnectionID) -> ByteBuffer?
     /// A peer link's unsent output; nil for an unknown link.

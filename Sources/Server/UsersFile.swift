@@ -14,7 +14,7 @@ package enum UsersFile {
         }
     }
 
-    static func carryOut(_ job: UsersFileJob) -> UsersFileJob.Outcome {
+    static func execute(_ job: UsersFileJob) -> UsersFileJob.Outcome {
         do {
             guard let text = job.text else { return .read(try read(job.path)) }
             try replace(job.path, with: text)
@@ -35,12 +35,12 @@ package enum UsersFile {
             throw Failure("read", path, "it is not a regular file")
         }
         var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 1 << 16)
+        var chunk = [UInt8](repeating: 0, count: 1 << 16)
         while bytes.count <= AccessOptions.fileBytesMax {
-            let count = piece.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            let count = chunk.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
             if count < 0 { throw Failure("read", path) }
             if count == 0 { return bytes }
-            bytes += piece[..<count]
+            bytes += chunk[..<count]
         }
         throw Failure("read", path, "it has more than \(AccessOptions.fileBytesMax) bytes")
     }

@@ -9,7 +9,7 @@ package struct FrameContents {
 
     /// Reports the entries, hard states and peer states in `block`, in order. Reports nothing if it is not a frame of this log.
     package func read(
-        _ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void, memory: (PeerMemory) -> Void
+        _ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void, knownState: (KnownPeerState) -> Void
     ) {
         guard let frame = FrameHeader.decode(block, secret: secret), frame.totalBytes <= block.count else { return }
         var offset = LogFormat.frameHeaderBytes
@@ -22,7 +22,7 @@ package struct FrameContents {
             }
             if record.type == .peer {
                 let payload = block.slice(offset + LogFormat.recordHeaderBytes, record.payloadBytes)
-                PeerMemory(run: record.index, term: record.term, payload: payload).map(memory)
+                KnownPeerState(incarnation: record.index, term: record.term, payload: payload).map(knownState)
             }
             offset += record.totalBytes
         }

@@ -32,7 +32,7 @@ struct GroupLog {
     }
 
     /// Empties the log, which continues after `index`.
-    mutating func restart(behind index: LogIndex, term: Term) {
+    mutating func restart(after index: LogIndex, term: Term) {
         locations.drop(through: .max)
         last = index
         base = index

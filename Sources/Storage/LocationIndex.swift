@@ -40,7 +40,7 @@ struct LocationIndex {
     var firstSegment: UInt64? { isEmpty ? nil : runs[0].segment }
 
     /// The first entry in a later segment than this one, if any.
-    func firstIndex(behindSegment number: UInt64) -> UInt64? { isEmpty ? nil : runs.first { $0.segment > number }?.first }
+    func firstIndex(afterSegment number: UInt64) -> UInt64? { isEmpty ? nil : runs.first { $0.segment > number }?.first }
 
     /// Adds the next entry.
     mutating func append(_ index: UInt64, at location: Location) {
@@ -83,7 +83,7 @@ struct LocationIndex {
         var bytes = 0
         for position in start..<runs.count {
             let end = position + 1 < runs.count ? runs[position + 1].first - 1 : last
-            bytes += offset(behind: end) - offset(of: max(runs[position].first, from))
+            bytes += offset(after: end) - offset(of: max(runs[position].first, from))
         }
         return bytes
     }
@@ -103,7 +103,7 @@ struct LocationIndex {
 
     private func offset(of index: UInt64) -> Int { Int(packed(index) >> 32) << 3 }
 
-    private func offset(behind index: UInt64) -> Int {
+    private func offset(after index: UInt64) -> Int {
         let packed = packed(index)
         return Int(packed >> 32) << 3 + LogFormat.recordBytes(payload: Int(packed & 0xFFFF_FFFF))
     }
@@ -125,7 +125,7 @@ struct LocationIndex {
     }
 
     /// Drops the entries from `index` on.
-    mutating func cut(from index: UInt64) {
+    mutating func truncate(from index: UInt64) {
         guard count > 0, index <= last else { return }
         guard index > first else { return removeAll() }
         count = Int(index - first)
@@ -145,9 +145,9 @@ struct LocationIndex {
         count -= Int(index + 1 - first)
         first = index + 1
         runs.removeFirst(run(of: first))
-        let gone = Int(first - chunkBase) / LocationIndex.chunkEntries
-        chunks.removeFirst(gone)
-        chunkBase += UInt64(gone * LocationIndex.chunkEntries)
+        let dropped = Int(first - chunkBase) / LocationIndex.chunkEntries
+        chunks.removeFirst(dropped)
+        chunkBase += UInt64(dropped * LocationIndex.chunkEntries)
         check(first >= chunkBase && !chunks.isEmpty, "dropping a prefix keeps the later entries")
     }
 

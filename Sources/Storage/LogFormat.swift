@@ -193,7 +193,7 @@ enum RecordType: UInt8 {
     case trimmed = 6
     /// Like `base`, but the group's log is also emptied: earlier records after that index no longer count.
     case restart = 7
-    /// The last known state of a peer (`PeerMemory`).
+    /// The last known state of a peer (`KnownPeerState`).
     case peer = 8
     /// Whether this node is resyncing after data loss, or has diverged.
     case standing = 9

@@ -159,7 +159,7 @@ package struct LogInspector {
             file: reader.name, offset: start, sequence: header.sequence, kind: .frame, byteCount: header.totalBytes,
             detail: header.recordCount == 0 ? "seal" : "\(header.recordCount) records", verdict: .good)
         let whole = try reader.peek(header.totalBytes)
-        let fault = whole.map { header.fault(in: $0, secret: secret) } ?? ("it extends past the end of the file", 0)
+        let fault = whole.map { header.firstDamage(in: $0, secret: secret) } ?? ("it extends past the end of the file", 0)
         if let fault {
             frame.verdict = .bad(fault.reason)
             if let tornTail, tornTail.file == reader.name.text, tornTail.offset == start {
@@ -234,13 +234,13 @@ package struct LogInspector {
         case .standing where header.index & LogFormat.divergedFlag != 0: return (.standing, "diverged from the majority")
         case .standing: return (.standing, header.index == 0 ? "healthy" : "lost data, resyncing")
         case .peer:
-            guard let memory = PeerMemory(run: header.index, term: header.term, payload: payload) else {
+            guard let knownState = KnownPeerState(incarnation: header.index, term: header.term, payload: payload) else {
                 return (.peer, "unreadable")
             }
-            let vote = memory.votedIn == .zero ? "" : ", voted for this node in term \(memory.votedIn)"
+            let vote = knownState.votedIn == .zero ? "" : ", voted for this node in term \(knownState.votedIn)"
             return (
                 .peer,
-                "node \(memory.node), incarnation \(memory.run), had entry \(memory.index) in term \(memory.term)\(vote), seen by this node's incarnation \(memory.knownIn)"
+                "node \(knownState.node), incarnation \(knownState.incarnation), had entry \(knownState.index) in term \(knownState.term)\(vote), seen by this node's incarnation \(knownState.knownIn)"
             )
         default: return (.incarnation, "\(header.index)")
         }

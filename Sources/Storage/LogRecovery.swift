@@ -40,10 +40,10 @@ struct LogRecovery {
     }
 
     mutating func run<Visitor: RecoveryVisitor>(_ visitor: inout Visitor) throws(StorageError) {
-        try survey()
+        try readSegmentHeaders()
         for file in unused { try requireNoFrames(in: file, visitor: &visitor) }
         try replay(&visitor)
-        try requireBeginning()
+        try requireLogStart()
         try repeatLastWrite()
         try prepareForAppending()
         visitor.progress(bytesDone: report.bytes, bytesTotal: report.bytes)
@@ -52,13 +52,13 @@ struct LogRecovery {
     // MARK: Survey
 
     /// Lists the segment files and reads their headers.
-    private mutating func survey() throws(StorageError) {
+    private mutating func readSegmentHeaders() throws(StorageError) {
         var files: [File] = []
         for name in try source.list() {
             if let number = LogFormat.segmentNumber(of: name) {
                 files.append(File(number: number, name: name, size: try source.size(of: name)))
             } else if LogFormat.isUnfinished(name) {
-                meets("crashWhileCreating")
+                markCoverage("crashWhileCreating")
                 leftovers.append(name)
             }
         }
@@ -168,7 +168,7 @@ struct LogRecovery {
         {
             var fault: (reason: String, offset: Int)? = ("it extends past the end of the file", 0)
             if let frame = try reader.peek(header.totalBytes) {
-                fault = header.fault(in: frame, secret: log.secret)
+                fault = header.firstDamage(in: frame, secret: log.secret)
                 if fault == nil { try deliver(header, frame, file: file.name, at: reader.offset, visitor: &visitor) }
             }
             if let fault {
@@ -202,13 +202,13 @@ struct LogRecovery {
                     + "and frame \(later.header.sequence) follows at offset \(later.offset)")
         }
         guard let torn else { return }
-        meets("tornFrame")
+        markCoverage("tornFrame")
         report.tornTail = torn
         // Zero the torn frame's first block, durably, before any other new write. Otherwise a second torn write at the same place
         // could make its remains valid.
         let block = DiskBlock(capacity: LogFormat.blockBytes)
         block.buffer.append(zeros: LogFormat.blockBytes)
-        log.housekeeping.append(.write(name: file.name, offset: end, block: block))
+        log.recoveryOperations.append(.write(name: file.name, offset: end, block: block))
     }
 
     // MARK: Records
@@ -238,27 +238,27 @@ struct LogRecovery {
     }
 
     /// A record has a valid checksum but is invalid at its position in the log.
-    private struct Misplaced: Error {
+    private struct MisplacedRecord: Error {
         var reason: String
     }
 
     private mutating func deliver<Visitor: RecoveryVisitor>(
         _ header: RecordHeader, _ payload: ByteView, at offset: Int, visitor: inout Visitor
-    ) throws(Misplaced) {
+    ) throws(MisplacedRecord) {
         guard header.index <= LogFormat.numberMax, header.term <= LogFormat.numberMax else {
-            throw Misplaced(reason: "a record's numbers are out of range")
+            throw MisplacedRecord(reason: "a record's numbers are out of range")
         }
         let index = LogIndex(header.index)
         let term = Term(header.term)
         switch header.type {
         case .entry:
             guard let kind = Entry.Kind(rawValue: header.kind) else {
-                throw Misplaced(reason: "an entry has unknown kind \(header.kind)")
+                throw MisplacedRecord(reason: "an entry has unknown kind \(header.kind)")
             }
             try place(header, at: offset)
             visitor.entry(group: header.group, index: index, term: term, kind: kind, payload: payload)
         case .hardState:
-            guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote has an invalid node id") }
+            guard header.index <= UInt64(UInt32.max) else { throw MisplacedRecord(reason: "a vote has an invalid node id") }
             let state = HardState(term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
             log.groups[log.slot(of: header.group)].hardState = state
             visitor.hardState(group: header.group, state)
@@ -271,22 +271,26 @@ struct LogRecovery {
             visitor.incarnation(Incarnation(header.index))
         case .base:
             let slot = log.slot(of: header.group)
-            guard index >= log.groups[slot].base else { throw Misplaced(reason: "the log's base moves back to index \(index)") }
+            guard index >= log.groups[slot].base else {
+                throw MisplacedRecord(reason: "the log's base moves back to index \(index)")
+            }
             log.groups[slot].rebase(through: index, term: term)
             visitor.base(group: header.group, index: index, term: term)
         case .restart:
             let slot = log.slot(of: header.group)
-            guard index >= log.groups[slot].base else { throw Misplaced(reason: "the log restarts at an index before its base") }
-            log.groups[slot].restart(behind: index, term: term)
+            guard index >= log.groups[slot].base else {
+                throw MisplacedRecord(reason: "the log restarts at an index before its base")
+            }
+            log.groups[slot].restart(after: index, term: term)
             log.groups[slot].hasEntries = true
             visitor.restart(group: header.group, index: index, term: term)
         case .peer:
-            guard let memory = PeerMemory(run: header.index, term: header.term, payload: payload) else {
-                throw Misplaced(reason: "a peer state record is invalid")
+            guard let knownState = KnownPeerState(incarnation: header.index, term: header.term, payload: payload) else {
+                throw MisplacedRecord(reason: "a peer state record is invalid")
             }
-            log.remember(memory)
+            log.updateKnownState(knownState)
         case .standing:
-            log.isReturning = header.index & LogFormat.returningFlag != 0
+            log.isResyncing = header.index & LogFormat.resyncingFlag != 0
             log.isDiverged = header.index & LogFormat.divergedFlag != 0
         case .trimmed:
             trimmedBefore = max(trimmedBefore, header.index)
@@ -294,17 +298,17 @@ struct LogRecovery {
     }
 
     /// Adds an entry to its group's location index.
-    private mutating func place(_ header: RecordHeader, at offset: Int) throws(Misplaced) {
+    private mutating func place(_ header: RecordHeader, at offset: Int) throws(MisplacedRecord) {
         let slot = log.slot(of: header.group)
         let index = LogIndex(header.index)
         let last = log.groups[slot].last
         // In a trimmed log, a group's first entry may have any index after its base, because the earlier entries were in the
-        // removed segments. A later base record closes the gap (`requireBeginning`).
-        let isUnknown = trimsBeginning && !log.groups[slot].hasEntries
+        // removed segments. A later base record closes the gap (`requireLogStart`).
+        let isUnknown = isStartTrimmed && !log.groups[slot].hasEntries
         guard index > log.groups[slot].base, isUnknown || index <= last.next else {
-            throw Misplaced(reason: "entry \(index) of group \(header.group) follows entry \(last)")
+            throw MisplacedRecord(reason: "entry \(index) of group \(header.group) follows entry \(last)")
         }
-        log.groups[slot].locations.cut(from: index.rawValue)
+        log.groups[slot].locations.truncate(from: index.rawValue)
         log.groups[slot].locations.append(
             index.rawValue,
             at: LocationIndex.Location(
@@ -313,12 +317,12 @@ struct LogRecovery {
         log.groups[slot].hasEntries = true
     }
 
-    private var trimsBeginning: Bool { (used.first?.header?.firstSequence ?? 1) > 1 }
+    private var isStartTrimmed: Bool { (used.first?.header?.firstSequence ?? 1) > 1 }
 
     // MARK: Finishing
 
     /// Rejects a log whose start is missing without a `trimmed` or `base` record that explains it.
-    private func requireBeginning() throws(StorageError) {
+    private func requireLogStart() throws(StorageError) {
         guard let first = used.first, let header = first.header else { return }
         if header.firstSequence > trimmedBefore {
             throw .damaged(
@@ -344,13 +348,13 @@ struct LogRecovery {
         guard block.buffer.count == last.byteCount else {
             throw .system(file: last.file.text, operation: "read", reason: "it became shorter")
         }
-        log.housekeeping.insert(.write(name: last.file, offset: last.offset, block: block), at: 0)
+        log.recoveryOperations.insert(.write(name: last.file, offset: last.offset, block: block), at: 0)
     }
 
     /// Prepares the log for appending. Retires the segments that a crash left behind, and turns unused files into spares.
     private mutating func prepareForAppending() throws(StorageError) {
         while log.segments.count > 1, log.segments[1].firstSequence <= trimmedBefore {
-            meets("crashWhileRecycling")
+            markCoverage("crashWhileRecycling")
             log.retired.append(log.segments.removeFirst())
         }
         for group in log.groups {
@@ -362,13 +366,13 @@ struct LogRecovery {
         }
         // A segment's header bounds the format of its frames, so continue in a new segment if this one is of an older version.
         if let last = used.last, let header = last.header, header.version < LogFormat.version { log.position = last.size }
-        for name in leftovers { log.housekeeping.append(.remove(name: name)) }
+        for name in leftovers { log.recoveryOperations.append(.remove(name: name)) }
         for file in unused {
             let segment = LogSegment(number: file.number, byteCount: file.size)
             if file.size == log.options.segmentBytes, log.spares.count < log.options.recycledSegmentsMax {
                 log.spares.append(SpareSegment(file: segment, creation: nil))
             } else {
-                log.housekeeping.append(.remove(name: file.name))
+                log.recoveryOperations.append(.remove(name: file.name))
             }
         }
     }

@@ -24,7 +24,7 @@ final class PendingFrame {
     /// What to report when the frame is durable, in order.
     var durable: [WriteAheadLog.Durable] = []
     /// Segments that are no longer needed when the frame is durable, oldest first.
-    var retires: [LogSegment] = []
+    var retiredSegments: [LogSegment] = []
 
     /// - Parameter capacity: the block's initial size in bytes. It grows as needed.
     init(capacity: Int, secret: LogSecret) {
@@ -45,7 +45,7 @@ final class PendingFrame {
         recordsChecksum = 0
         entries.removeAll(keepingCapacity: true)
         durable.removeAll(keepingCapacity: true)
-        retires.removeAll()
+        retiredSegments.removeAll()
     }
 
     /// Appends a record. The payload is copied here, and its checksum computed, once.

@@ -2,7 +2,7 @@ import Base
 
 /// Reads one segment file sequentially, in chunks of at least 1 MiB. It buffers little more than the current frame.
 final class SegmentReader {
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     private let source: any RecoverySource
     let name: FileName
@@ -21,7 +21,7 @@ final class SegmentReader {
         self.name = name
         self.size = size
         self.buffer = buffer
-        buffer.removeAll(keeping: 4 * SegmentReader.pieceBytes)
+        buffer.removeAll(keeping: 4 * SegmentReader.chunkBytes)
     }
 
     /// The next `count` bytes, valid until the next call; nil when the file ends before.
@@ -31,7 +31,7 @@ final class SegmentReader {
         guard count <= size - offset else { return nil }
         while buffer.count < count {
             let have = buffer.count
-            let want = min(max(SegmentReader.pieceBytes, count - have), size - offset - have)
+            let want = min(max(SegmentReader.chunkBytes, count - have), size - offset - have)
             try source.read(name, offset: offset + have, count: want, into: buffer)
             guard buffer.count == have + want else {
                 throw .system(file: name.text, operation: "read", reason: "it ended at \(offset + buffer.count) of \(size) bytes")
@@ -64,7 +64,7 @@ extension FrameHeader {
     /// Verifies the records of the frame in `view`, which is the whole frame.
     ///
     /// - Returns: what is wrong and where in the frame; nil when every record is whole and belongs to this frame.
-    func fault(in view: ByteView, secret: LogSecret) -> (reason: String, offset: Int)? {
+    func firstDamage(in view: ByteView, secret: LogSecret) -> (reason: String, offset: Int)? {
         check(view.count == totalBytes, "a frame is verified as a whole")
         let end = LogFormat.frameHeaderBytes + byteCount
         var offset = LogFormat.frameHeaderBytes

@@ -14,7 +14,7 @@ extension WriteAheadLog {
         guard index > groups[slot].base else { return }
         groups[slot].rebase(through: index, term: term)
         forgetPending(slot: slot) { $0 <= index.rawValue }
-        for read in reads.indices where reads[read].group == group && reads[read].from <= index { reads[read].cut(from: 0) }
+        for read in reads.indices where reads[read].group == group && reads[read].from <= index { reads[read].truncate(from: 0) }
         appendBase(slot: slot)
         trim()
         groups[slot].checkInvariants()
@@ -22,12 +22,12 @@ extension WriteAheadLog {
 
     /// Discards the whole log of `group`, because it conflicts with a durable state file that ends at `index` (of `term`). The
     /// log continues at `index + 1` (paper, Figure 13, step 7).
-    package func restart(group: GroupID, behind index: LogIndex, term: Term) {
+    package func restart(group: GroupID, after index: LogIndex, term: Term) {
         let slot = slot(of: group)
         check(index >= groups[slot].base, "a log is reset to an index after its base")
-        groups[slot].restart(behind: index, term: term)
+        groups[slot].restart(after: index, term: term)
         forgetPending(slot: slot) { _ in true }
-        for read in reads.indices where reads[read].group == group { reads[read].cut(from: 0) }
+        for read in reads.indices where reads[read].group == group { reads[read].truncate(from: 0) }
         appendRecord(RecordHeader(type: .restart, group: group, index: index.rawValue, term: term.rawValue))
         trim()
         groups[slot].checkInvariants()
@@ -46,7 +46,7 @@ extension WriteAheadLog {
         }
         let free = segments.prefix { $0.number < firstNeeded }
         guard !free.isEmpty else { return }
-        meets("segmentsLetGo")
+        markCoverage("segmentsLetGo")
         segments.removeFirst(free.count)
         for slot in groups.indices {
             if let state = groups[slot].hardState { appendHardState(state, slot: slot) }
@@ -58,9 +58,9 @@ extension WriteAheadLog {
         if let incarnation {
             appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue))
         }
-        restateMemories()
+        rewritePeerStates()
         appendRecord(RecordHeader(type: .trimmed, index: segments[0].firstSequence))
-        building?.retires.append(contentsOf: free)
+        building?.retiredSegments.append(contentsOf: free)
     }
 }
 
@@ -68,7 +68,7 @@ extension WriteAheadLog {
 
 extension WriteAheadLog {
     /// The bytes of log after entry `index` of `group`, through its last durable entry.
-    package func bytes(behind index: LogIndex, of group: GroupID) -> Int {
+    package func bytes(after index: LogIndex, of group: GroupID) -> Int {
         guard let slot = groups.firstIndex(where: { $0.group == group }) else { return 0 }
         return groups[slot].locations.bytes(from: index.rawValue + 1)
     }

@@ -15,8 +15,8 @@ struct PendingRead {
     var places: [(offset: Int, payloadBytes: Int)]
 
     /// The entries from `index` on are no longer part of the log.
-    mutating func cut(from index: UInt64) {
-        if index < from.rawValue + UInt64(count) { meets("readCutUnderWay") }
+    mutating func truncate(from index: UInt64) {
+        if index < from.rawValue + UInt64(count) { markCoverage("readCutUnderWay") }
         count = index <= from.rawValue ? 0 : min(count, Int(index - from.rawValue))
     }
 }

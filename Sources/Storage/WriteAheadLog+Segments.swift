@@ -18,7 +18,7 @@ extension WriteAheadLog {
         for spare in spares { bytes += spare.file.byteCount }
         for segment in retired { bytes += segment.byteCount }
         for frame in waiting + [building, writing?.frame].compactMap({ $0 }) {
-            for segment in frame.retires { bytes += segment.byteCount }
+            for segment in frame.retiredSegments { bytes += segment.byteCount }
         }
         return bytes
     }
@@ -29,14 +29,14 @@ extension WriteAheadLog {
     /// Makes sure that `frame` fits at `position` in the last segment, and starts the next segment if it does not.
     ///
     /// - Returns: false if that segment is not ready yet. It is then requested.
-    func makePlace(for frame: PendingFrame, into operations: inout [DiskOperation]) -> Bool {
-        if let current = segments.last, current.number > leftThrough, position + frame.totalBytes <= current.byteCount {
+    func ensureSpace(for frame: PendingFrame, into operations: inout [DiskOperation]) -> Bool {
+        if let current = segments.last, current.number > abandonedThrough, position + frame.totalBytes <= current.byteCount {
             return true
         }
         let needed = LogFormat.blockBytes + frame.totalBytes
         guard let ready = spares.firstIndex(where: { $0.creation == nil && $0.file.byteCount >= needed }) else {
             let isComing = spares.contains { $0.file.byteCount >= needed }
-            meets("frameWithoutSegment")
+            markCoverage("frameWithoutSegment")
             if !isComing { requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations) }
             return false
         }
@@ -50,7 +50,7 @@ extension WriteAheadLog {
     private var isLastSpareKept: Bool {
         // The current segment cannot be removed until another one is in use.
         if !keepsFewSpares || segments.count < 2 || spares.count(where: { $0.creation == nil }) > 1 { return false }
-        return !(waiting + [building].compactMap { $0 }).contains { !$0.retires.isEmpty }
+        return !(waiting + [building].compactMap { $0 }).contains { !$0.retiredSegments.isEmpty }
     }
 
     /// Starts using a spare. Its header is durable before any frame is written.
@@ -72,7 +72,7 @@ extension WriteAheadLog {
     func renumberSpares(into operations: inout [DiskOperation]) {
         guard let current = segments.last else { return }
         for spare in spares.indices where spares[spare].creation == nil && spares[spare].file.number < current.number {
-            meets("spareOvertaken")
+            markCoverage("spareOvertaken")
             spares[spare].file = renamed(spares[spare].file, into: &operations)
         }
         sortSpares()
@@ -100,14 +100,14 @@ extension WriteAheadLog {
         {
             _ = emit(.remove(name: spares.remove(at: last).file.name), into: &operations)
         }
-        if segmentsAllowed == 0, spares.isEmpty, !lacksRoom {
+        if segmentsAllowed == 0, spares.isEmpty, !isDiskFull {
             create(byteCount: min(WriteAheadLog.smallSegmentBytes, options.segmentBytes), into: &operations)
         }
         for _ in 0..<max(0, sparesMin - usual) { requestSpare(byteCount: options.segmentBytes, into: &operations) }
     }
 
     private func requestSpare(byteCount: Int, into operations: inout [DiskOperation]) {
-        if lacksRoom || segmentsAllowed == 0 { return }
+        if isDiskFull || segmentsAllowed == 0 { return }
         segmentsAllowed = segmentsAllowed.map { $0 - 1 }
         create(byteCount: byteCount, into: &operations)
     }
@@ -138,11 +138,11 @@ extension WriteAheadLog {
     package var isSpareReady: Bool { spares.contains { $0.creation == nil } }
 
     /// Whether a pending frame fits in no segment, and none is being created.
-    package var isWithoutPlace: Bool {
+    package var isOutOfSegments: Bool {
         guard writing == nil, !spares.contains(where: { $0.creation != nil }), let frame = waiting.first ?? building else {
             return false
         }
-        if let current = segments.last, current.number > leftThrough, position + frame.totalBytes <= current.byteCount {
+        if let current = segments.last, current.number > abandonedThrough, position + frame.totalBytes <= current.byteCount {
             return false
         }
         return isLastSpareKept
@@ -152,29 +152,29 @@ extension WriteAheadLog {
     /// Handles a segment creation that failed because the disk is full. Returns false if the operation was something else.
     package func segmentRefused(_ operation: UInt64) -> Bool {
         guard let spare = spares.firstIndex(where: { $0.creation == operation }) else { return false }
-        meets("segmentRefused")
+        markCoverage("segmentRefused")
         spares.remove(at: spare)
-        lacksRoom = true
+        isDiskFull = true
         return true
     }
 
     /// Allows creating segments again, because the disk may have free space now.
-    package func askForSegments() { lacksRoom = false }
+    package func allowNewSegments() { isDiskFull = false }
 
     /// Recycles or removes retired segments, oldest first, so that the remaining ones are always contiguous. A segment that is
     /// still being read waits.
     func recycle(into operations: inout [DiskOperation]) {
         while let oldest = retired.first, !reads.contains(where: { $0.segment.number == oldest.number }) {
             retired.removeFirst()
-            if oldest.number > leftThrough, oldest.byteCount == options.segmentBytes,
+            if oldest.number > abandonedThrough, oldest.byteCount == options.segmentBytes,
                 spares.count < sparesMax
             {
                 spares.append(SpareSegment(file: renamed(oldest, into: &operations), creation: nil))
             } else {
                 let number = emit(.remove(name: oldest.name), into: &operations)
-                if oldest.number <= leftThrough { removals.append(number) }
+                if oldest.number <= abandonedThrough { removals.append(number) }
             }
         }
-        if !retired.isEmpty { meets("recyclingWaitsForRead") }
+        if !retired.isEmpty { markCoverage("recyclingWaitsForRead") }
     }
 }

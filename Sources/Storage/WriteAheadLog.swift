@@ -14,7 +14,7 @@ package final class WriteAheadLog {
         /// The start of this incarnation.
         case incarnation(Incarnation)
         /// A peer state or data loss flag that must be durable before the node sends messages.
-        case standing
+        case resyncState
     }
 
     /// The owner of the log.
@@ -27,9 +27,9 @@ package final class WriteAheadLog {
     /// The incarnation that was appended last.
     var incarnation: Incarnation?
     /// The last known states of the peers, by ascending id.
-    var memories: [PeerMemory] = []
+    var knownPeers: [KnownPeerState] = []
     /// This node lost data and has not finished resyncing.
-    package internal(set) var isReturning = false
+    package internal(set) var isResyncing = false
     /// This node's state differs from the majority's, so its state files must not be used or served.
     package internal(set) var isDiverged: Bool = false
 
@@ -54,15 +54,15 @@ package final class WriteAheadLog {
     var position = 0
     /// Segments through this number are abandoned because part of them is unreadable. They get no more frames and are not
     /// recycled.
-    var leftThrough: UInt64 = 0
+    var abandonedThrough: UInt64 = 0
     /// The pending operations that remove abandoned segments.
     var removals: [UInt64] = []
     /// The bytes of all frames written in this incarnation.
     package private(set) var writtenBytes = 0
     /// Zeroed or recycled files that hold no frame under their current number.
     var spares: [SpareSegment] = []
-    /// The disk was too full for another segment. No more are requested until `askForSegments`.
-    var lacksRoom = false
+    /// The disk was too full for another segment. No more are requested until `allowNewSegments`.
+    var isDiskFull = false
     /// Disk space is low, so only the minimum of spare segments is kept.
     package var keepsFewSpares = false
     /// How many more segments may be created while disk space is reserved for the state file that will compact this log. Nil
@@ -73,7 +73,7 @@ package final class WriteAheadLog {
     /// Segments that are no longer part of the log and wait to be recycled or removed, oldest first.
     var retired: [LogSegment] = []
     /// Operations from recovery that the first `flush` emits before all others.
-    var housekeeping: [DiskOperation.Action] = []
+    var recoveryOperations: [DiskOperation.Action] = []
     /// Reads in progress.
     var reads: [PendingRead] = []
 
@@ -97,7 +97,7 @@ package final class WriteAheadLog {
             wrote = true
         }
         if let first = persist.entries.first {
-            makeRoom(for: first.index, slot: slot)
+            truncateBefore(for: first.index, slot: slot)
             for entry in persist.entries { append(entry, slot: slot) }
             wrote = true
         }
@@ -130,7 +130,7 @@ package final class WriteAheadLog {
     package func seal() {
         if endsInSeal { return }
         closeBuilding()
-        waiting.append(begunFrame(capacity: LogFormat.blockBytes))
+        waiting.append(openFrame(capacity: LogFormat.blockBytes))
         endsInSeal = true
     }
 
@@ -161,15 +161,15 @@ package final class WriteAheadLog {
     }
 
     /// Truncates the group's log so that the entry at `index` comes next.
-    private func makeRoom(for index: LogIndex, slot: Int) {
+    private func truncateBefore(for index: LogIndex, slot: Int) {
         check(index > groups[slot].base, "entries that a state file covers are never replaced")
         check(index <= groups[slot].last.next, "a group's entries are contiguous")
         guard index <= groups[slot].last else { return }
-        groups[slot].locations.cut(from: index.rawValue)
+        groups[slot].locations.truncate(from: index.rawValue)
         groups[slot].last = index.previous
         forgetPending(slot: slot) { $0 >= index.rawValue }
         for read in reads.indices where reads[read].group == groups[slot].group {
-            reads[read].cut(from: index.rawValue)
+            reads[read].truncate(from: index.rawValue)
         }
     }
 
@@ -196,7 +196,7 @@ package final class WriteAheadLog {
     func appendRecord(_ header: RecordHeader, payload: ByteView = .empty) {
         let bytes = header.totalBytes
         if let frame = building, LogFormat.blocks(frame.block.buffer.count + bytes) > frameBytesLimit { closeBuilding() }
-        let frame = building ?? begunFrame(capacity: LogFormat.blocks(LogFormat.frameHeaderBytes + bytes))
+        let frame = building ?? openFrame(capacity: LogFormat.blocks(LogFormat.frameHeaderBytes + bytes))
         building = frame
         endsInSeal = false
         frame.append(header, payload: payload)
@@ -211,7 +211,7 @@ package final class WriteAheadLog {
         frame.durable.append(event)
     }
 
-    private func begunFrame(capacity: Int) -> PendingFrame {
+    private func openFrame(capacity: Int) -> PendingFrame {
         let pooled = capacity <= PendingFrame.keptBytes ? pool.popLast() : nil
         let frame = pooled ?? PendingFrame(capacity: max(capacity, 1 << 16), secret: secret)
         frame.begin(sequence: nextSequence)
@@ -241,9 +241,9 @@ package final class WriteAheadLog {
     /// - Returns: the number of the operation whose completion makes the frame durable; nil when no frame was emitted
     ///   (nothing is pending, a frame is being written, or the next segment is not ready yet).
     package func flush(into operations: inout [DiskOperation]) -> UInt64? {
-        if !housekeeping.isEmpty {
-            for action in housekeeping { _ = emit(action, into: &operations) }
-            housekeeping.removeAll()
+        if !recoveryOperations.isEmpty {
+            for action in recoveryOperations { _ = emit(action, into: &operations) }
+            recoveryOperations.removeAll()
         }
         renumberSpares(into: &operations)
         let written = writeFrame(into: &operations)
@@ -255,7 +255,7 @@ package final class WriteAheadLog {
     private func writeFrame(into operations: inout [DiskOperation]) -> UInt64? {
         if writing != nil { return nil }
         // A frame that waits for a segment stays open and takes more records.
-        guard let frame = waiting.first ?? building, makePlace(for: frame, into: &operations) else { return nil }
+        guard let frame = waiting.first ?? building, ensureSpace(for: frame, into: &operations) else { return nil }
         if waiting.isEmpty { building = nil } else { waiting.removeFirst() }
         let segment = segments[segments.count - 1]
         frame.close(segment: segment.number, offset: position)
@@ -297,7 +297,7 @@ package final class WriteAheadLog {
             groups[slot(of: place.group)].locations.append(place.index, at: location)
         }
         durable.append(contentsOf: frame.durable)
-        retired.append(contentsOf: frame.retires)
+        retired.append(contentsOf: frame.retiredSegments)
         if pool.count < 3, frame.block.buffer.capacity <= PendingFrame.keptBytes { pool.append(frame) }
     }
 }

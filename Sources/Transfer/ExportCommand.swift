@@ -25,7 +25,7 @@ package enum ExportCommand {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         let file = try NewFile(request.path, replaces: request.replaces)
-        let writer = RDBFileWriter(facts: [
+        let writer = RDBFileWriter(auxiliaryFields: [
             ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(time.tv_sec)"), ("coracle-tool", version),
         ])
         var run = ExportRun(
@@ -72,9 +72,9 @@ struct ExportRun {
         self.bar = bar
     }
 
-    private func ask(_ words: [String]) throws(Failure) -> Reply {
-        let reply = try connection.ask(words, deadline: monotonicNow() + ExportCommand.replyTimeout)
-        if reply.isError { throw Failure("\(words[0]): \(reply.text ?? "error")") }
+    private func ask(_ arguments: [String]) throws(Failure) -> Reply {
+        let reply = try connection.ask(arguments, deadline: monotonicNow() + ExportCommand.replyTimeout)
+        if reply.isError { throw Failure("\(arguments[0]): \(reply.text ?? "error")") }
         return reply
     }
 
@@ -160,7 +160,7 @@ struct ExportRun {
                 problem = "its payload is damaged, or has an unknown version"
                 return
             }
-            if version == RDBFormat.versionWithFieldDeadlines, let value = ExportRun.withoutFieldTTLs(body) {
+            if version == RDBFormat.versionWithFieldExpiries, let value = ExportRun.withoutFieldTTLs(body) {
                 withoutFieldTTLs += 1
                 name.withView { append($0, value.view, deadline, database) }
                 return
@@ -180,7 +180,7 @@ struct ExportRun {
     }
 
     private mutating func append(_ name: ByteView, _ value: ByteView, _ deadline: Int64?, _ database: Int) {
-        writer.append(name, value: value, deadline: deadline, database: database)
+        writer.append(name, value: value, expiryTime: deadline, database: database)
         written.add(name, type: UInt16(value[0]), value.dropFirst(1), deadline: deadline, database: database)
     }
 
@@ -192,7 +192,7 @@ struct ExportRun {
                 return nil
             }
             let buffer = ByteBuffer(capacity: body.count)
-            RDBEncoder(buffer, keepsFieldDeadlines: false).append(value)
+            RDBEncoder(buffer, keepsFieldExpiries: false).append(value)
             return buffer
         }
     }

@@ -23,7 +23,7 @@ struct ExportDigest: Equatable {
                     _ = try RDBDecoder(value, seed: 0).value(key.type)
                     if value.offset != key.value.count { throw .trailingBytes }
                 } catch { throw .damaged(error, offset: reader.offset) }
-                add(key.name, type: key.type.rawValue, key.value, deadline: key.attributes.deadline, database: key.database)
+                add(key.name, type: key.type.rawValue, key.value, deadline: key.attributes.expiryTime, database: key.database)
             case .function(let source?): add(library: source)
             case .end: return
             default: continue

@@ -72,7 +72,7 @@ package enum ImportCommand {
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
                 if let name = unsupported(key) { report.skip(name) }
-                if key.attributes.hadMemberDeadlines { report.skip("deadlines of members of sets", label: "TTLs of set members") }
+                if key.attributes.hadMemberExpiries { report.skip("deadlines of members of sets", label: "TTLs of set members") }
                 if key.attributes.hasModuleData {
                     report.skip("data that modules keep beside a key", label: "module metadata attached to a key")
                 }
@@ -234,7 +234,7 @@ struct ImportRun {
     private mutating func send(_ key: RDBFileReader.Key) throws(Failure) {
         if ImportCommand.unsupported(key) != nil { return }
         let attributes = key.attributes
-        if let deadline = attributes.deadline, deadline <= nowMilliseconds {
+        if let deadline = attributes.expiryTime, deadline <= nowMilliseconds {
             outcome.report.expired += 1
             return
         }
@@ -244,7 +244,7 @@ struct ImportRun {
             if reply.isError { throw Failure("SELECT \(key.database): \(reply.text ?? "error")") }
             database = key.database
         }
-        if key.unfoldedBytes > ImportCommand.restoreBytesMax && RDBRebuild.canRebuild(key.type) { return try rebuild(key) }
+        if key.decompressedBytes > ImportCommand.restoreBytesMax && RDBRebuild.canRebuild(key.type) { return try rebuild(key) }
         let payload = ByteBuffer(capacity: key.value.count + 16)
         payload.append(byte: key.type.byte)
         payload.append(key.value)
@@ -254,7 +254,7 @@ struct ImportRun {
         writer.begin(5 + (replaces ? 1 : 0) + (hasUse ? 2 : 0))
         writer.argument("RESTORE")
         writer.argument(key.name)
-        writer.argument(text: "\(attributes.deadline ?? 0)")
+        writer.argument(text: "\(attributes.expiryTime ?? 0)")
         writer.argument(payload.view)
         writer.argument("ABSTTL")
         if replaces { writer.argument("REPLACE") }
@@ -296,7 +296,7 @@ struct ImportRun {
             }
         }
         if let failure { throw failure }
-        if let deadline = key.attributes.deadline {
+        if let deadline = key.attributes.expiryTime {
             writer.command([Array("PEXPIREAT".utf8), name, Array("\(deadline)".utf8)])
         } else {
             writer.command([Array("PERSIST".utf8), name])

@@ -112,7 +112,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
     private static func value(_ entry: StoredKey) -> Value {
         Value(
             type: "\(entry.type.name)", size: entry.isString ? entry.stringCount : entry.collection.count, version: entry.version,
-            deadline: entry.deadline)
+            deadline: entry.expiryTime)
     }
 }
 

@@ -66,18 +66,18 @@ struct PeerList: ArgumentValue {
 
 /// MIN..MAX in milliseconds.
 struct TimeRange: ArgumentValue {
-    let least: UInt64
-    let most: UInt64
+    let lowerBound: UInt64
+    let upperBound: UInt64
     init?(argument: String) {
         let sides = argument.split(separator: ".", omittingEmptySubsequences: false)
-        guard sides.count == 3, sides[1].isEmpty, let least = UInt64(sides[0]), let most = UInt64(sides[2]),
-            least >= 10, least < most, most <= 60_000
+        guard sides.count == 3, sides[1].isEmpty, let lowerBound = UInt64(sides[0]), let upperBound = UInt64(sides[2]),
+            lowerBound >= 10, lowerBound < upperBound, upperBound <= 60_000
         else { return nil }
-        self.least = least
-        self.most = most
+        self.lowerBound = lowerBound
+        self.upperBound = upperBound
     }
     static var expectation: String { "MIN..MAX in milliseconds, from 10 to 60000, as in 250..500" }
-    var argumentText: String { "\(least)..\(most)" }
+    var argumentText: String { "\(lowerBound)..\(upperBound)" }
 }
 
 /// The validated command-line options of `kvd`.
@@ -208,17 +208,17 @@ extension Options {
         }
         addresses[id] = addresses[id] ?? values[peerListen].value
         let timeout = values[electionTimeout]
-        if values[heartbeat] * 2 > timeout.least {
+        if values[heartbeat] * 2 > timeout.lowerBound {
             return .failure(
                 Problem(
                     message: "--heartbeat-ms \(values[heartbeat]) is too long for --election-timeout-ms \(timeout.argumentText); "
-                        + "use at most half of the lower bound (\(timeout.least / 2))"))
+                        + "use at most half of the lower bound (\(timeout.lowerBound / 2))"))
         }
         let members = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
         node.scriptClock = { SystemClock.instant() }
-        node.raft.electionTimeoutMin = .milliseconds(timeout.least)
-        node.raft.electionTimeoutMax = .milliseconds(timeout.most)
+        node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
+        node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)
         node.raft.heartbeatInterval = .milliseconds(values[heartbeat])
         node.log.segmentBytes = values[segmentBytes]
         node.stateFiles.logBytesMin = values[stateFileLogBytes]

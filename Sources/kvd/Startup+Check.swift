@@ -8,7 +8,7 @@ extension Startup {
     func checkOnly() -> Int32 {
         do {
             try checkAddresses()
-            if let flaw = try Credentials(options.security).flaws.first { throw Options.Problem(message: flaw) }
+            if let problem = try Credentials(options.security).problems.first { throw Options.Problem(message: problem) }
             let node = options.node
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
             let cluster: String =
@@ -21,9 +21,9 @@ extension Startup {
             }
             return 0
         } catch let problem as Options.Problem {
-            ProcessInformation.complain("Error: \(problem.message)\n")
+            ProcessInformation.writeError("Error: \(problem.message)\n")
         } catch {
-            ProcessInformation.complain("Error: \(error)\n")
+            ProcessInformation.writeError("Error: \(error)\n")
         }
         return Startup.failed
     }

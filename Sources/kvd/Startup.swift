@@ -131,8 +131,8 @@ struct Startup {
     }
 
     private func bind(_ name: HostAndPort) throws(PosixError) -> [BoundSocket] {
-        let (sockets, passedOver) = try BoundSocket.all(of: name)
-        for error in passedOver { logger.log(.notice, "\(name): \(error)") }
+        let (sockets, skipped) = try BoundSocket.all(of: name)
+        for error in skipped { logger.log(.notice, "\(name): \(error)") }
         return sockets
     }
 
@@ -215,12 +215,12 @@ struct Startup {
         _ identity: NodeIdentity, from directory: DataDirectory, into effects: inout NodeEffects
     ) throws(StorageError) -> Node {
         let syncing = RecoveryProgress("synced", logger: logger, start: SystemClock.instant())
-        try directory.sync { done, total in syncing.tell(done: done, total: total, now: SystemClock.instant()) }
+        try directory.sync { done, total in syncing.report(done: done, total: total, now: SystemClock.instant()) }
         let progress = RecoveryProgress("read", logger: logger, start: SystemClock.instant())
         return try Node(
             options: options.node, identity: identity, recovering: directory, now: SystemClock.now(),
             entropy: SystemClock.entropy(), into: &effects, applyMarker: applyMarker,
-            progress: { done, total in progress.tell(done: done, total: total, now: SystemClock.instant()) })
+            progress: { done, total in progress.report(done: done, total: total, now: SystemClock.instant()) })
     }
 
     private func advice(on error: StorageError) -> String {
@@ -272,7 +272,7 @@ final class RecoveryProgress {
         nextLine = start + .milliseconds(1000)
     }
 
-    func tell(done: Int, total: Int, now: Instant) {
+    func report(done: Int, total: Int, now: Instant) {
         if now < nextLine { return }
         nextLine = now + .milliseconds(1000)
         let percent = total > 0 ? done * 100 / total : 100

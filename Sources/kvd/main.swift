@@ -9,12 +9,12 @@ switch Options.command.installed(Options.installation).parse(Array(CommandLine.a
 case .message(let text):
     print(text, terminator: "")
 case .failure(let error):
-    ProcessInformation.complain(error.text)
+    ProcessInformation.writeError(error.text)
     ProcessInformation.end(usageExitCode)
 case .run(let check, let values):
     switch check(values) {
     case .failure(let problem):
-        ProcessInformation.complain("Error: \(problem.message)\n  See 'kvd --help' for more information.\n")
+        ProcessInformation.writeError("Error: \(problem.message)\n  See 'kvd --help' for more information.\n")
         ProcessInformation.end(usageExitCode)
     case .success(var options):
         options.node.server.configurationPath = values[ifGiven: Options.configurationPath] ?? ""

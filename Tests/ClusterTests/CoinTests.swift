@@ -83,7 +83,7 @@ extension ClusterTests {
             // A move is one command, so each node's own state has every coin, as of some moment before the snapshot ended.
             for part in parts {
                 faults += ledger.faults(in: accounts(of: part.machine), begin: nil, end: one.end).map {
-                    "node \(part.state.run.node): \($0)"
+                    "node \(part.state.nodeIncarnation.node): \($0)"
                 }
             }
             // The restored log tail may never have been committed. Then the state matches no real moment, but it still has every

@@ -34,7 +34,7 @@ import Testing
         for endsByTime in [false, true] {
             var member = Solo([1], term: 1)
             let end = member.now.instant + .milliseconds(1000)
-            member.raft.reserve(votesUntil: end, acknowledgementsUntil: end)
+            member.raft.withhold(votesUntil: end, acknowledgementsUntil: end)
             member.receiveAppend(from: 2, term: 1, previous: (1, 1), entries: [1, 1], commit: 1, round: 7)
             member.sync()
             member.receive(.heartbeat(.init(commitIndex: LogIndex(1), readRound: 8)), from: 2, term: 1)
@@ -43,22 +43,22 @@ import Testing
             if endsByTime {
                 member.now.instant = end
             } else {
-                member.raft.endReserve()
+                member.raft.endWithholding()
             }
             member.drain()
             member.receive(.heartbeat(.init(commitIndex: LogIndex(1), readRound: 8)), from: 2, term: 1)
             #expect(member.bodies(to: 2).contains(.heartbeatResponse(readRound: 8)))
-            #expect(member.raft.withheld == nil)
+            #expect(member.raft.withheldIndex == nil)
         }
     }
 
     @Test func withheldAcknowledgementsAreDroppedInANewTerm() {
         var member = Solo([1], term: 1)
-        member.raft.reserve(votesUntil: .never, acknowledgementsUntil: .never)
+        member.raft.withhold(votesUntil: .never, acknowledgementsUntil: .never)
         member.receiveAppend(from: 2, term: 1, previous: (1, 1), entries: [1])
         member.sync()
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 2)
-        member.raft.endReserve()
+        member.raft.endWithholding()
         member.drain()
         #expect(member.effects.messages.isEmpty)
         member.receiveAppend(from: 3, term: 2, previous: (1, 1))

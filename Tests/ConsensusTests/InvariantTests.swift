@@ -13,7 +13,7 @@ import Testing
 
     private static let invalidStates: [(String, @Sendable (inout Raft) -> Void)] = [
         ("applied", { raft in raft.appliedIndex = LogIndex(99) }),
-        ("but is not committed", { raft in raft.handedIndex = LogIndex(99) }),
+        ("but is not committed", { raft in raft.emittedIndex = LogIndex(99) }),
         ("commit index", { raft in raft.commitIndex = LogIndex(99) }),
         ("an entry of term", { raft in raft.term = Term(1) }),
         ("durable", { raft in raft.durableIndex = LogIndex(99) }),
@@ -23,13 +23,13 @@ import Testing
             "a deferred message",
             { raft in
                 let message = Message(from: NodeID(1), to: NodeID(2), term: Term(2), body: .voteResponse(granted: true))
-                raft.promises.append(.init(sequence: 99, message: message))
+                raft.deferredMessages.append(.init(sequence: 99, message: message))
             }
         ),
         ("another leader", { raft in raft.leader = NodeID(2) }),
         ("did not vote for itself", { raft in raft.vote = NodeID(2) }),
         ("no entry of its term", { raft in raft.term = Term(9) }),
-        ("reads wait", { raft in raft.reads.flying.append(.init(id: 1, origin: NodeID(1))) }),
+        ("reads wait", { raft in raft.reads.inFlight.append(.init(id: 1, origin: NodeID(1))) }),
         ("waits for another leader", { raft in raft.reads.forwarded.append(1) }),
         ("known to match", { raft in raft.progress[0].nextIndex = LogIndex(1) }),
         (
@@ -62,7 +62,7 @@ import Testing
             { raft in
                 raft.role = .follower
                 raft.leader = nil
-                raft.reads.isFlying = true
+                raft.reads.isRoundInFlight = true
             }
         ),
         (
@@ -99,7 +99,7 @@ import Testing
     func anInvalidTransitionIsDetected(words: String, plant: @Sendable (inout Raft) -> Void) {
         var raft = leader()
         raft.reads.round = 3
-        let memory = RaftInvariants.Memory(raft)
+        let memory = RaftInvariants.PreviousState(raft)
         #expect(RaftInvariants.violation(from: memory, to: raft) == nil)
         plant(&raft)
         let found = RaftInvariants.violation(from: memory, to: raft)

@@ -95,13 +95,13 @@ import Testing
         _ = change(&member, .add(address: "a:1"))
         #expect(change(&member, .add(address: "b:1")) == .busy)
         commit(&member, by: 2)
-        #expect(change(&member, .add(address: "a:1")) == .taken(NodeID(4)))
+        #expect(change(&member, .add(address: "a:1")) == .addressInUse(NodeID(4)))
         #expect(change(&member, .add(address: "b:1")) == .appended(index: LogIndex(3), term: Term(1)))
     }
 
     @Test func aLeaderCannotRemoveItselfOrTheLastVoter() {
         var member = leader()
-        #expect(change(&member, .remove(NodeID(1))) == .leads)
+        #expect(change(&member, .remove(NodeID(1))) == .targetIsLeader)
         #expect(change(&member, .remove(NodeID(9))) == .unknown)
         var alone = Solo(configuration: Configuration(voters: [NodeID(1)]))
         alone.pass(.milliseconds(600))
@@ -134,7 +134,7 @@ import Testing
     @Test func aRemovalThatWouldLoseTheQuorumIsRefused() {
         var member = leader()
         for _ in 0..<12 { beat(&member, 2) }
-        #expect(change(&member, .remove(NodeID(2))) == .standstill([NodeID(3)]))
+        #expect(change(&member, .remove(NodeID(2))) == .wouldLoseQuorum([NodeID(3)]))
         #expect(change(&member, .remove(NodeID(3))) == .appended(index: LogIndex(2), term: Term(1)))
         commit(&member, by: 2)
         #expect(member.raft.commitIndex == LogIndex(2))
@@ -155,14 +155,14 @@ import Testing
 
     @Test func aTruncatedConfigurationChangeIsReverted() {
         var member = Solo([1], term: 1, configuration: three)
-        member.receive(.standing(isReturning: true), from: 3, term: 1)
+        member.receive(.resyncStatus(isResyncing: true), from: 3, term: 1)
         member.receive(append(three.changed(by: .remove(NodeID(3))), previous: (1, 1), term: 2), from: 2, term: 2)
         #expect(member.raft.configuration.voters == [NodeID(1), NodeID(2)])
         #expect(member.effects.membersChanged)
         #expect(member.raft.peerIDs == [NodeID(2), NodeID(3)], "the removal is uncommitted and may be reverted")
         member.receiveAppend(from: 3, term: 3, previous: (1, 1), entries: [3])
         #expect(member.raft.configuration == three)
-        #expect(member.raft.progress.position(of: NodeID(3)).map { member.raft.progress[$0].isReturning } == true)
+        #expect(member.raft.progress.position(of: NodeID(3)).map { member.raft.progress[$0].isResyncing } == true)
     }
 
     @Test func aRemovedMemberDoesNotCampaign() {

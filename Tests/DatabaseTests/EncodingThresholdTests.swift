@@ -67,11 +67,11 @@ import Testing
 
     @Test(.long, arguments: ValueType.allCases)
     func everyEncodingChangeIsAListedThreshold(type: ValueType) throws {
-        let borders = FormBorders(CollectionLimits()).bytes(of: type)
+        let borders = FormBoundaries(CollectionLimits()).bytes(of: type)
         // Samples sizes, and bisects where neighbours differ. An encoding never reappears at a larger size.
         let sizes =
             Array(stride(from: 1, to: 320, by: 8)) + Array(stride(from: 320, to: 9000, by: 320))
-            + Array(stride(from: 9000, to: FormBorders.bytesMax, by: 5000))
+            + Array(stride(from: 9000, to: FormBoundaries.bytesMax, by: 5000))
         var found: [Int] = []
         var last = (1, try EncodingThresholdTests.look(type, 1))
         for size in sizes.dropFirst() {
@@ -87,7 +87,7 @@ import Testing
     @Test(.long, arguments: ValueType.allCases)
     func elementsAtThresholdSizesRoundTrip(type: ValueType) throws {
         let large = [1 << 20, 2_097_151 - 5, 1 << 21]
-        for border in FormBorders(CollectionLimits()).bytes(of: type) + large {
+        for border in FormBoundaries(CollectionLimits()).bytes(of: type) + large {
             for size in [border, border + 1] {
                 let subject = TestMachine()
                 let element = [UInt8](repeating: UInt8(ascii: "m"), count: size)
@@ -117,7 +117,7 @@ import Testing
     }
 
     @Test func thresholdsIncludeEveryIntegerWidth() {
-        let integers = FormBorders.integers
+        let integers = FormBoundaries.integers
         for last in [-1, 127, 4095, 32767, 8_388_607, Int64(Int32.max), -129, -4097, -32769, -8_388_609, Int64(Int32.min) - 1] {
             #expect(integers.contains(last), "\(last)")
         }

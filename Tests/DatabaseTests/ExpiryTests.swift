@@ -8,7 +8,7 @@ import Testing
     @Test func keyExistsUntilAnEntryReachesItsExpiryTime() {
         let machine = TestMachine()
         machine.run("SET a 1 PX 100")
-        #expect(machine.machine.nextDeadline == WallTime(microseconds: machine.now.microseconds + 100_000))
+        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.advance(milliseconds: 99)
         machine.tick()
         #expect(machine.run("GET a") == "$1\r\n1\r\n")
@@ -19,7 +19,7 @@ import Testing
         #expect(machine.run("TTL a") == ":0\r\n")
         machine.tick()
         #expect(machine.run("GET a") == "$-1\r\n")
-        #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextDeadline == nil)
+        #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
         #expect(machine.machine.execution.statistics.expiredKeys == 1)
     }
 
@@ -39,7 +39,7 @@ import Testing
         machine.advance(milliseconds: 1000)
         machine.tick()
         #expect(machine.machine.keyCount(0) == count + 1 - StateMachine.expiredKeysPerEntry)
-        #expect(machine.machine.hasExpiredKeys && machine.machine.nextDeadline != nil)
+        #expect(machine.machine.hasExpiredKeys && machine.machine.nextExpiryTime != nil)
         #expect(machine.run("KEYS *") == "*1\r\n$5\r\nstays\r\n", "expired keys are invisible before they are removed")
         #expect(machine.run("DBSIZE") == ":1\r\n")
         var entries = 0
@@ -95,7 +95,7 @@ import Testing
         machine.run("SET s text PX 100")
         machine.advance(milliseconds: 200)
         machine.tick()
-        #expect(machine.machine.keyCount(0) == 2 && machine.machine.nextDeadline == nil)
+        #expect(machine.machine.keyCount(0) == 2 && machine.machine.nextExpiryTime == nil)
         expect(
             machine,
             [
@@ -145,7 +145,7 @@ import Testing
         machine.run("SET a 1 PXAT 9223372036854775807")
         #expect(machine.run("PEXPIRETIME a") == ":9223372036854775807\r\n")
         #expect(machine.run("EXPIRETIME a") == ":9223372036854776\r\n")
-        #expect(machine.machine.nextDeadline == WallTime(microseconds: Int64.max))
+        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: Int64.max))
         #expect(machine.run("TTL a") != ":-1\r\n")
         machine.tick()
         #expect(machine.run("GET a") == "$1\r\n1\r\n")

@@ -19,7 +19,7 @@ import Testing
         withArguments(words) { arguments in
             var item = CommandBatch.LargeItem(database: database, connection: 9, arguments: arguments)
             while !item.isComplete {
-                item.appendPiece(arguments, bytesMax: bytes, to: items)
+                item.appendFragment(arguments, bytesMax: bytes, to: items)
                 let segment = ByteBuffer()
                 CommandBatch.appendBatchHeader(
                     owner: NodeID(owner), incarnation: Incarnation(incarnation), first: first + UInt64(segments.count), count: 1,
@@ -49,7 +49,7 @@ import Testing
         }
         #expect(output.view.text == "+OK\r\n")
         #expect(machine.machine.current.connection == 9 && machine.machine.current.database == 3)
-        #expect(machine.machine.pieces.memoryBytes == 0)
+        #expect(machine.machine.fragments.memoryBytes == 0)
     }
 
     @Test func duplicateFragmentsInOneEntryAreAppliedOnce() {
@@ -78,10 +78,10 @@ import Testing
         changed[1][changed[1].count - 1] ^= 1
         other.apply(other.payload(Array(changed.prefix(3))))
         #expect(machine.machine.digest() != before && machine.machine.digest() != other.machine.digest())
-        #expect(machine.machine.pieces.memoryBytes > 300)
+        #expect(machine.machine.fragments.memoryBytes > 300)
         // The node restarted, so the remaining fragments never arrive.
         machine.apply(machine.payload([machine.segment([(0, [Array("PING".utf8)])], first: 1, incarnation: 2)]))
-        #expect(machine.machine.pieces.memoryBytes == 0)
+        #expect(machine.machine.fragments.memoryBytes == 0)
         #expect(machine.apply(machine.payload(Array(segments.dropFirst(3)))) == [])
     }
 
@@ -114,7 +114,7 @@ import Testing
             }
             loaded.end()
         }
-        #expect(executed == 2 && loaded.keyCount(3) == 2 && loaded.pieces.memoryBytes == 0)
+        #expect(executed == 2 && loaded.keyCount(3) == 2 && loaded.fragments.memoryBytes == 0)
     }
 
     @Test func inconsistentFragmentsAreNeverExecuted() {

@@ -126,7 +126,7 @@ import Testing
         machine.run("hset h a 1 b 2")
         machine.run("hpexpire h 100 fields 1 a")
         machine.run("hpexpire h 200 fields 1 b")
-        #expect(machine.machine.nextDeadline == WallTime(microseconds: machine.now.microseconds + 100_000))
+        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.advance(milliseconds: 5000)
         // The reader's clock is ahead. The fields still exist.
         #expect(machine.run("hpttl h fields 1 a") == "*1\r\n:1\r\n")
@@ -136,7 +136,7 @@ import Testing
         #expect(machine.machine.execution.statistics.expiredFields == 1)
         machine.advance(milliseconds: 100)
         machine.tick()
-        #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextDeadline == nil)
+        #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
         machine.checkInvariants()
     }
 

@@ -188,7 +188,7 @@ import Testing
         for _ in 0..<40 {
             // Tight clusters of few values, so that opcodes are split and merged.
             let base = random.index(below: HyperLogLog.registers - 40)
-            var start = SparsePlace.first
+            var start = SparsePosition.first
             for register in base..<(base + 40) where random.index(below: 3) > 0 {
                 let value = UInt8(1 + random.index(below: 3))
                 let first = HyperLogLog.raise(&stepwise, register, to: value, sparseBytesMax: 12000)

@@ -11,7 +11,7 @@ import Testing
         let machine = TestMachine()
 
         init(_ kinds: String) {
-            machine.machine.execution.deliveries.audience = (NodeID(1), Incarnation(1))
+            machine.machine.execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
             machine.run("PSUBSCRIBE __key*")
             machine.run("KV.SET-PARAMETER notify-keyspace-events \(kinds)")
             machine.machine.execution.deliveries.removeAll()

@@ -71,9 +71,9 @@ import Testing
         for number in 0..<9000 { machine.run(["SET", "key:\(number)", "value", "EX", "100"]) }
         machine.run("FLUSHALL")
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.expiringKeyCount(0) == 0)
-        #expect(machine.machine.hasDropped)
+        #expect(machine.machine.hasPendingFrees)
         var entries = 0
-        while machine.machine.hasDropped {
+        while machine.machine.hasPendingFrees {
             machine.tick()
             entries += 1
             #expect(entries < 20)

@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test func aScriptLogsAtMostAThousandLines() {
-        execution.deliveries.audience = (NodeID(1), Incarnation(1))
+        execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
         for _ in 0..<2 {
             #expect(machine.run(["EVAL", "for i = 1, 5000 do redis.log(0, ARGV[1]) end return 1", "0", long]) == ":1\r\n")
             #expect(execution.deliveries.list.count == 1001)

@@ -113,7 +113,7 @@ import Testing
                 }
             }
             machine.checkInvariants()
-            while machine.machine.hasDropped { machine.machine.freeDropped() }
+            while machine.machine.hasPendingFrees { machine.machine.freePending() }
         }
         #expect(small.machine.execution.keyspaces.allSatisfy { $0.entryBytes == 0 })
     }

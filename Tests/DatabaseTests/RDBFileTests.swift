@@ -53,7 +53,7 @@ import Testing
                     payload.append(byte: key.type.byte)
                     payload.append(key.value)
                     DumpPayload.appendFooter(to: payload, version: key.type.version)
-                    let time = Array("\(key.attributes.deadline ?? 0)".utf8)
+                    let time = Array("\(key.attributes.expiryTime ?? 0)".utf8)
                     let words = [Array("RESTORE".utf8), key.name.array, time, payload.view.array, Array("ABSTTL".utf8)]
                     let reply = String(decoding: machine.run(bytes: words), as: UTF8.self)
                     #expect(reply == "+OK\r\n", "\(key.name.text): \(reply)")
@@ -226,7 +226,7 @@ import Testing
                 Issue.record("expected a key")
                 return
             }
-            #expect(key.value.count == 10 && key.unfoldedBytes == 10 - 5 + 265)
+            #expect(key.value.count == 10 && key.decompressedBytes == 10 - 5 + 265)
         }
     }
 
@@ -234,28 +234,29 @@ import Testing
 
     @Test func fieldTTLsAreReadInEveryEncoding() throws {
         typealias Files = RDBFileTests
-        let deadline: Int64 = 1_700_000_100_000
+        let expiryTime: Int64 = 1_700_000_100_000
         let pair = Files.text("a") + Files.text("1")
         let other = Files.text("b") + Files.text("2")
-        let number: [UInt8] = [0x81] + withUnsafeBytes(of: deadline.bigEndian) { Array($0) }
+        let number: [UInt8] = [0x81] + withUnsafeBytes(of: expiryTime.bigEndian) { Array($0) }
         let packed: [UInt8] =
-            [29, 0, 0, 0, 6, 0, 0x81, 0x61, 2, 1, 1, 0xF4] + Files.integer(deadline) + [9, 0x81, 0x62, 2, 2, 1, 0, 1, 0xFF]
+            [29, 0, 0, 0, 6, 0, 0x81, 0x61, 2, 1, 1, 0xF4] + Files.integer(expiryTime) + [9, 0x81, 0x62, 2, 2, 1, 0, 1, 0xFF]
         let list = [UInt8(packed.count)] + packed
         let redis = Files.file(
             "REDIS0012",
             [
                 Files.key(22, "candidate", [2] + number + pair + [0] + other), Files.key(23, "packedcandidate", list),
-                Files.key(24, "large", Files.integer(deadline) + [2, 1] + pair + [0] + other),
-                Files.key(25, "small", Files.integer(deadline) + list),
+                Files.key(24, "large", Files.integer(expiryTime) + [2, 1] + pair + [0] + other),
+                Files.key(25, "small", Files.integer(expiryTime) + list),
             ])
         let valkey = Files.file(
             "VALKEY080",
-            [Files.key(22, "valkey", [2] + pair + Files.integer(deadline) + other + Files.integer(-1))])
+            [Files.key(22, "valkey", [2] + pair + Files.integer(expiryTime) + other + Files.integer(-1))])
         let machine = TestMachine()
         try load(redis, into: machine)
         try load(valkey, into: machine)
         for key in ["candidate", "packedcandidate", "large", "small", "valkey"] {
-            expect(machine, [("HPEXPIRETIME \(key) FIELDS 2 a b", "*2|:\(deadline)|:-1"), ("HMGET \(key) a b", "*2|$1|1|$1|2")])
+            expect(
+                machine, [("HPEXPIRETIME \(key) FIELDS 2 a b", "*2|:\(expiryTime)|:-1"), ("HMGET \(key) a b", "*2|$1|1|$1|2")])
         }
         // Valkey has no maximum expiry time, so it is clamped to ours. Expired fields are dropped.
         let late = Files.key(22, "late", [1] + pair + Files.integer(.max))
@@ -330,7 +331,7 @@ import Testing
                 Issue.record("expected a key")
                 return
             }
-            #expect(key.attributes.deadline == 5 && key.type == .set && key.value.array == [0])
+            #expect(key.attributes.expiryTime == 5 && key.type == .set && key.value.array == [0])
         }
     }
 

@@ -56,7 +56,7 @@ import Testing
     @Test func positionsAreSortedByHash() {
         var random = RandomGenerator(seed: 3)
         func check(_ hashes: [UInt64], _ note: String) {
-            let places = SortedPlaces(hashes.enumerated().map { SortedPlaces.Place(hash: $1, offset: $0) })
+            let places = SortedOffsets(hashes.enumerated().map { SortedOffsets.Place(hash: $1, offset: $0) })
             let isSorted = (0..<places.count).map { places[$0].hash } == hashes.sorted()
             #expect(isSorted, "\(note)")
             #expect(Set((0..<places.count).map { places[$0].offset }).count == hashes.count, "\(note)")

@@ -47,10 +47,10 @@ import Testing
         machine.run("DEL s0")
         #expect(record.pendingBytes >= before + 100_000)
         machine.run("FLUSHALL")
-        #expect(!machine.machine.hasDropped, "the view still iterates over the flushed table")
+        #expect(!machine.machine.hasPendingFrees, "the view still iterates over the flushed table")
         record.cancel()
-        #expect(machine.machine.hasDropped && record.pendingBytes < 1_000, "the table is then freed in steps")
-        while machine.machine.hasDropped { machine.machine.freeDropped() }
+        #expect(machine.machine.hasPendingFrees && record.pendingBytes < 1_000, "the table is then freed in steps")
+        while machine.machine.hasPendingFrees { machine.machine.freePending() }
     }
 
     @Test("A set that only changes its encoding is written once, in the old encoding", arguments: [0, 1])

@@ -102,7 +102,7 @@ final class StateViewRun {
             }
         }
         #expect(copy.machine.digest() == twin.machine.digest(), "the same commands lead to the same state")
-        #expect(copy.machine.nextDeadline == twin.machine.nextDeadline)
+        #expect(copy.machine.nextExpiryTime == twin.machine.nextExpiryTime)
         copy.checkInvariants()
     }
 
@@ -239,7 +239,7 @@ struct StateViewTests {
         let machine = StateViewTests.large()
         var records: [StateView] = []
         while let record = machine.machine.openView() { records.append(record) }
-        #expect(records.count == StateMachine.recordsMax)
+        #expect(records.count == StateMachine.viewsMax)
         let used = machine.machine.usedMemory
         machine.run("FLUSHALL")
         machine.run("SET s new")
@@ -251,7 +251,7 @@ struct StateViewTests {
         #expect(machine.machine.openViews == 6)
         records = []
         #expect(machine.machine.openViews == 0)
-        while machine.machine.hasDropped { machine.machine.freeDropped() }
+        while machine.machine.hasPendingFrees { machine.machine.freePending() }
         #expect(machine.machine.usedMemory < used / 10, "nothing is retained once all views have ended")
         machine.checkInvariants()
     }
@@ -273,7 +273,7 @@ struct StateViewTests {
             let machine = TestMachine()
             for number in 0..<50 { machine.run("SET k\(number) v") }
             let record = machine.machine.openView()
-            machine.machine.execution.keyspaces[0].recordedVersion = 0
+            machine.machine.execution.keyspaces[0].viewVersion = 0
             machine.run("SET k7 changed")
             while record?.encode(into: ByteBuffer(), budgetBytes: 100) == false {}
         }

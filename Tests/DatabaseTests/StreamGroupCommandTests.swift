@@ -58,7 +58,7 @@ import Testing
 
     @Test func groupsAreCreatedRepositionedAndDestroyed() {
         let machine = machine(entries: 2)
-        let needsKey =
+        let unblocksOnDelete =
             "-ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to "
             + "create an empty stream automatically."
         let wrong = "-ERR unknown subcommand or wrong number of arguments for"
@@ -67,7 +67,7 @@ import Testing
             [
                 ("xgroup create s g $", "+OK"),
                 ("xgroup create s g $", "-BUSYGROUP Consumer Group name already exists"),
-                ("xgroup create nope g $", needsKey),
+                ("xgroup create nope g $", unblocksOnDelete),
                 ("xgroup create new g $ mkstream entriesread 5", "+OK"),
                 ("xlen new", ":0"),
                 (
@@ -82,7 +82,7 @@ import Testing
                 ("xgroup setid s g 1", "+OK"),
                 ("xgroup setid s g - entriesread 3", "+OK"),
                 ("xgroup setid s nope 1", "-NOGROUP No such consumer group 'nope' for key name 's'"),
-                ("xgroup setid nope g 1", needsKey),
+                ("xgroup setid nope g 1", unblocksOnDelete),
                 ("xgroup setid s g 1 mkstream", wrong + " 'setid'. Try XGROUP HELP."),
                 ("xgroup createconsumer s g c", ":1"),
                 ("xgroup createconsumer s g c", ":0"),
@@ -91,7 +91,7 @@ import Testing
                 ("xgroup delconsumer s g c", ":0"),
                 ("xgroup destroy s g", ":1"),
                 ("xgroup destroy s g", ":0"),
-                ("xgroup destroy nope g", needsKey),
+                ("xgroup destroy nope g", unblocksOnDelete),
                 ("xgroup create s", "-ERR wrong number of arguments for 'xgroup|create' command"),
                 ("xgroup nope s", "-ERR unknown subcommand 'nope'. Try XGROUP HELP."),
                 ("set str v", "+OK"),

@@ -40,16 +40,16 @@ import Testing
         clients.run(8, "watch w")
         clients.run(8, "set w 2")
         for (node, client) in [(UInt32(1), UInt64(9)), (1, 10), (2, 102)] {
-            clients.tell(.listenerNamed, node: node, words: name(client))
+            clients.tell(.subscriberNamed, node: node, words: name(client))
             clients.run(client, "subscribe c d")
         }
         clients.run(11, "psubscribe c*")
         clients.run(12, "ssubscribe s")
         for number in 0..<5 { clients.run(4, "publish c \(number)") }
         clients.run(4, "spublish s 1")
-        clients.tell(.clientGone, node: 1, 9, 30)
-        clients.tell(.clientGone, node: 1, 10, 30)
-        clients.tell(.nodeUnheard, 2, 1, 30)
+        clients.tell(.clientDisconnected, node: 1, 9, 30)
+        clients.tell(.clientDisconnected, node: 1, 10, 30)
+        clients.tell(.contactLost, 2, 1, 30)
         clients.run(4, "kv.once id incr n")
         clients.version = .three
         clients.run(4, "kv.once id3 hgetall none")
@@ -70,11 +70,11 @@ import Testing
     @Test(.long) func corruptSystemKeysAreDetectedOrHarmless() throws {
         let clients = try SystemKeyTests.clients()
         let execution = clients.machine.execution
-        execution.keepLibrary(
+        execution.storeLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
         for kind in SystemKeyKind.allCases {
             var count = 0
-            execution.forEachRecord(kind) { _, _, _ in count += 1 }
+            execution.forEachSystemKey(kind) { _, _, _ in count += 1 }
             #expect(count > 0, "the state has a system key of kind \(kind)")
         }
         let recorded = try clients.recorded()

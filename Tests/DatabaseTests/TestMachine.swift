@@ -93,7 +93,7 @@ final class TestMachine {
                 executed.append(machine.current.number)
                 machine.scriptSlice = scriptSlice
                 machine.execute(reply: reply)
-                goOn { machine.goOn(payload: view) }
+                goOn { machine.resumeScript(payload: view) }
             }
             machine.end()
         }

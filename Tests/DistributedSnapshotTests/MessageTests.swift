@@ -7,26 +7,31 @@ import Testing
     static let marker = SnapshotMarker(
         id: SnapshotID(77), initiator: NodeID(1), isStrict: true, isEnded: false, timeLimit: .milliseconds(5), channelBytesMax: 9,
         members: [
-            .init(run: NodeRun(NodeID(1), Incarnation(4)), isParticipant: true),
-            .init(run: NodeRun(NodeID(3), Incarnation(0)), isParticipant: false),
+            .init(nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(4)), isParticipant: true),
+            .init(nodeIncarnation: NodeIncarnation(NodeID(3), Incarnation(0)), isParticipant: false),
         ])
     static let summary = PartSummary(
         stateDigest: 5, stateBytes: 6, isStrict: true, sources: [IncomingSource(from: NodeID(2), end: .opening)],
         incoming: [
             IncomingChannel(
-                from: NodeRun(NodeID(2), Incarnation(8)), number: 3, delivered: 4, inFlight: 1, inFlightBytes: 10, checksum: 7,
+                from: NodeIncarnation(NodeID(2), Incarnation(8)), number: 3, delivered: 4, inFlight: 1, inFlightBytes: 10,
+                checksum: 7,
                 isEndedByMarker: false, isTruncated: true)
         ], outgoing: [OutgoingChannel(to: NodeID(2), number: 1, sent: 12)])
     static let messages: [SnapshotMessage] = [
         .opening(
             SnapshotOpening(
                 channel: 2, colour: SnapshotID(77), floor: SnapshotID(3), open: [marker], ended: [SnapshotID(5)],
-                runs: [NodeRun(NodeID(1), Incarnation(4)), NodeRun(NodeID(2), Incarnation(1))])),
+                incarnations: [NodeIncarnation(NodeID(1), Incarnation(4)), NodeIncarnation(NodeID(2), Incarnation(1))])),
         .marker(marker, previous: .none),
         .marker(.ended(SnapshotID(78)), previous: SnapshotID(77)),
-        .runs([NodeRun(NodeID(2), Incarnation(9))]),
-        .report(SnapshotReport(id: SnapshotID(77), run: NodeRun(NodeID(2), Incarnation(1)), body: .part(summary))),
-        .report(SnapshotReport(id: SnapshotID(77), run: NodeRun(NodeID(2), Incarnation(1)), body: .missing(.newerRunMet))),
+        .incarnations([NodeIncarnation(NodeID(2), Incarnation(9))]),
+        .report(
+            SnapshotReport(id: SnapshotID(77), nodeIncarnation: NodeIncarnation(NodeID(2), Incarnation(1)), body: .part(summary))),
+        .report(
+            SnapshotReport(
+                id: SnapshotID(77), nodeIncarnation: NodeIncarnation(NodeID(2), Incarnation(1)),
+                body: .missing(.newerIncarnationSeen))),
         .end(SnapshotID(77), .partial), .floor(SnapshotID(9)),
     ]
 

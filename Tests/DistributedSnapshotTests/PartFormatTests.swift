@@ -25,7 +25,8 @@ import Testing
         let content: [UInt8] = [2, 0, 0, 0, 7, 8]
         summary.incoming[0].checksum = content.withView { CRC32C.checksum($0) }
         return SnapshotPart(
-            id: SnapshotID(77), run: NodeRun(NodeID(1), Incarnation(4)), summary: summary, endedAfter: [.microseconds(250)],
+            id: SnapshotID(77), nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(4)), summary: summary,
+            endedAfter: [.microseconds(250)],
             contents: [content])
     }
 

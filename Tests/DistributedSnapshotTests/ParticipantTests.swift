@@ -89,7 +89,9 @@ import Testing
         #expect(
             completed == [
                 .partComplete(
-                    SnapshotPart(id: id, run: NodeRun(NodeID(1), Incarnation(1)), summary: summary, endedAfter: [], contents: []))
+                    SnapshotPart(
+                        id: id, nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(1)), summary: summary, endedAfter: [],
+                        contents: []))
             ])
         one.partStored(id, now: Instant(nanoseconds: 2))
         let effects = one.takeEffects()
@@ -115,7 +117,7 @@ import Testing
         .opening(
             SnapshotOpening(
                 channel: 1, colour: .none, floor: SnapshotID(floor), open: [], ended: [],
-                runs: [NodeRun(NodeID(2), Incarnation(1))]))
+                incarnations: [NodeIncarnation(NodeID(2), Incarnation(1))]))
     }
 
     private func resets(_ effects: [SnapshotEffect]) -> Bool {
@@ -132,7 +134,7 @@ import Testing
         let value5 = one.takeEffects()
         #expect(resets(value5))
         var other = linked()
-        #expect(resets(take(.runs([]), &other)))
+        #expect(resets(take(.incarnations([]), &other)))
     }
 
     @Test func malformedMessageResetsTheLinkOnce() {
@@ -159,8 +161,8 @@ import Testing
         var marker = MessageTests.marker
         marker.initiator = NodeID(2)
         marker.members = [
-            .init(run: NodeRun(NodeID(1), Incarnation(1)), isParticipant: true),
-            .init(run: NodeRun(NodeID(2), Incarnation(1)), isParticipant: true),
+            .init(nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(1)), isParticipant: true),
+            .init(nodeIncarnation: NodeIncarnation(NodeID(2), Incarnation(1)), isParticipant: true),
         ]
         let effects = take(.marker(marker, previous: .none), &one)
         #expect(effects.first == .record(marker.id))
@@ -169,11 +171,12 @@ import Testing
         #expect(value9 == .deliver)
     }
 
-    private func marker(of initiator: NodeRun) -> SnapshotMarker {
+    private func marker(of initiator: NodeIncarnation) -> SnapshotMarker {
         var marker = MessageTests.marker
         marker.initiator = NodeID(2)
         marker.members = [
-            .init(run: NodeRun(NodeID(1), Incarnation(1)), isParticipant: true), .init(run: initiator, isParticipant: true),
+            .init(nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(1)), isParticipant: true),
+            .init(nodeIncarnation: initiator, isParticipant: true),
         ]
         return marker
     }
@@ -181,7 +184,7 @@ import Testing
     @Test func remoteTimeLimitIsCappedByTheLocalOne() {
         var one = linked { $0.timeLimitMax = .milliseconds(100) }
         _ = take(opening(), &one)
-        var marker = marker(of: NodeRun(NodeID(2), Incarnation(1)))
+        var marker = marker(of: NodeIncarnation(NodeID(2), Incarnation(1)))
         marker.timeLimit = Nanoseconds(.max)
         marker.isStrict = false
         _ = take(.marker(marker, previous: .none), &one)
@@ -194,12 +197,13 @@ import Testing
     /// The initiator knows a newer incarnation of the peer. The old incarnation's frames that still arrive count as in flight.
     @Test func aStaleChannelIsRecordedOnce() {
         var one = linked()
-        var late = marker(of: NodeRun(NodeID(2), Incarnation(5)))
+        var late = marker(of: NodeIncarnation(NodeID(2), Incarnation(5)))
         late.isStrict = false
         late.initiator = NodeID(3)
-        late.members.append(.init(run: NodeRun(NodeID(3), Incarnation(1)), isParticipant: true))
+        late.members.append(.init(nodeIncarnation: NodeIncarnation(NodeID(3), Incarnation(1)), isParticipant: true))
         let opening = SnapshotOpening(
-            channel: 1, colour: late.id, floor: .none, open: [late], ended: [], runs: [NodeRun(NodeID(2), Incarnation(1))])
+            channel: 1, colour: late.id, floor: .none, open: [late], ended: [],
+            incarnations: [NodeIncarnation(NodeID(2), Incarnation(1))])
         _ = take(.opening(opening), &one)
         let verdict = one.frameArrived(from: NodeID(2), colour: late.id, bytes: ByteView("frame"))
         #expect(verdict == .deliver)

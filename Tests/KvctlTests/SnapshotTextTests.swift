@@ -40,7 +40,8 @@ import Transfer
     }
 
     private func summary(_ node: Int, _ role: String, applied: UInt64, digest: String) -> SnapshotNodeSummary {
-        SnapshotNodeSummary(node: node, run: 1, role: role, term: 3, commit: applied, applied: applied, keys: 2, digest: digest)
+        SnapshotNodeSummary(
+            node: node, incarnation: 1, role: role, term: 3, commit: applied, applied: applied, keys: 2, digest: digest)
     }
 
     private func side(_ path: String, _ cluster: String, _ milliseconds: Int64, _ nodes: [SnapshotNodeSummary])
@@ -120,7 +121,9 @@ import Transfer
         SpaceTime.Marker(from: from, to: to, arrivedAfter: after)
     }
 
-    private func picture(_ records: [Double?], _ markers: [SpaceTime.Marker], _ flights: [SpaceTime.Flight] = []) -> SpaceTime {
+    private func picture(_ records: [Double?], _ markers: [SpaceTime.Marker], _ flights: [SpaceTime.InFlightFrames] = [])
+        -> SpaceTime
+    {
         SpaceTime(
             title: "Snapshot <1>", subtitle: "\"quoted\" & 'more'\u{7}",
             nodes: records.enumerated().map {
@@ -157,8 +160,8 @@ import Transfer
     }
 
     @Test func diagramIsCompleteAndSelfContained() {
-        let many = SpaceTime.Flight(from: 1, to: 2, count: 12, bytes: 2048, frames: ["append", "heartbeat", "append"])
-        let one = SpaceTime.Flight(from: 2, to: 1, count: 2, bytes: 10, frames: ["commands", "commands"])
+        let many = SpaceTime.InFlightFrames(from: 1, to: 2, count: 12, bytes: 2048, frames: ["append", "heartbeat", "append"])
+        let one = SpaceTime.InFlightFrames(from: 2, to: 1, count: 2, bytes: 10, frames: ["commands", "commands"])
         var drawn = picture([0, 100, nil], [marker(1, 2, 0), marker(2, 1, 250)], [many, one])
         drawn.markers.append(SpaceTime.Marker(from: 3, to: 1, arrivedAfter: 400, absence: "timed out"))
         let svg = drawn.svg

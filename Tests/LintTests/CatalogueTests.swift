@@ -10,7 +10,7 @@ import Testing
                 return text.first == "\"" ? String(text.dropFirst().prefix { $0 != "\"" }) : nil
             }
         }
-        let used = Set(names(try Tree.files(["Sources"]), after: "meets"))
+        let used = Set(names(try Tree.files(["Sources"]), after: "markCoverage"))
         let listed = names(
             try Tree.files(["Simulations/PlantedFaults"]).filter { $0.path.hasSuffix("CoverageMark.swift") }, after: ".init")
         #expect(used.symmetricDifference(listed) == [])

@@ -24,7 +24,7 @@ import Testing
                 let machine = StateMachine(seed: 1, table: .standard)
                 let nobody = ReplyWriter(ByteBuffer(), version: .two, discards: true)
                 for entry in [Host.entry(1, keys: ["a", "b", "c"]), Host.entry(2, keys: ["d", "e", "f"])] {
-                    let isApplied = machine.apply(entry, marker: marker, goingOn: { _ in }) {
+                    let isApplied = machine.apply(entry, marker: marker, resuming: { _ in }) {
                         file = Array(memory)
                         if machine.arguments[1].text == key { return false }
                         machine.execute(reply: nobody)

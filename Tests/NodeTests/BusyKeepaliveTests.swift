@@ -17,15 +17,15 @@ import Testing
     }
 
     /// The busy keepalive that each node requests when the leader receives a command.
-    private func pulses(of command: String) -> [Int: Pulse] {
-        var asked: [Int: Pulse] = [:]
-        for (index, machine) in cluster.machines.enumerated() { machine.node?.beginPulses = { asked[index] = $0 } }
+    private func pulses(of command: String) -> [Int: BusyKeepaliveRequest] {
+        var asked: [Int: BusyKeepaliveRequest] = [:]
+        for (index, machine) in cluster.machines.enumerated() { machine.node?.beginBusyKeepalives = { asked[index] = $0 } }
         _ = cluster.ask(command, cluster.machines[leader], milliseconds: 150)
         return asked
     }
 
     /// Pauses the given nodes for two seconds, while their busy keepalives are sent.
-    private func standStill(_ pulses: [Int: Pulse]) {
+    private func standStill(_ pulses: [Int: BusyKeepaliveRequest]) {
         cluster.paused = Set(pulses.keys)
         for _ in 0..<80 {
             for (index, pulse) in pulses { for link in pulse.links { cluster.transmit(pulse.frame, from: index, on: link) } }
@@ -50,7 +50,7 @@ import Testing
     @Test(arguments: [1, 2_000]) func onlyPartsOfALongFrameCountAsKeepalives(bytes: Int) throws {
         let links = try #require(pulses(of: "EVAL 'return 1' 0")[leader]).links
         let frame = ByteBuffer()
-        let start = PeerFrame.begin(.presence, group: .first, colour: .none, in: frame)
+        let start = PeerFrame.begin(.keepalive, group: .first, colour: .none, in: frame)
         frame.append(zeros: 40 * bytes)
         PeerFrame.end(start, in: frame)
         cluster.paused = [leader]
@@ -91,7 +91,7 @@ import Testing
     @Test func busyKeepalivesOfAFormerLeaderDoNotDelayAnElection() throws {
         let asked = pulses(of: "EVAL 'return 1' 0")
         let (own, followers) = (try #require(asked[leader]), try #require(asked[(leader + 1) % 3]))
-        standStill([leader: Pulse(frame: followers.frame, links: own.links)])
+        standStill([leader: BusyKeepaliveRequest(frame: followers.frame, links: own.links)])
         #expect(leaders.contains { $0 != leader })
     }
 }

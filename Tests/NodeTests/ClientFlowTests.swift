@@ -32,7 +32,7 @@ import Testing
         func canWait(after command: String) -> Bool? {
             cluster.send(command + "\r\n", cluster.connect(machine), machine)
             cluster.settle()
-            return machine.node?.clientsCanWait
+            return machine.node?.canDeferClientPolling
         }
         #expect(canWait(after: "INCR a") == false)
         #expect(canWait(after: "INCR a") == true)
@@ -211,8 +211,8 @@ import Testing
     @Test func otherClientsAreServedBetweenFragmentsOfALargeCommand() throws {
         let (cluster, machine) = try start(3) {
             $0.limits.unfragmentedBytesMax = 1000
-            $0.limits.pieceBytesMax = 1000
-            $0.limits.pieceWindowBytes = 2000
+            $0.limits.fragmentBytesMax = 1000
+            $0.limits.fragmentWindowBytes = 2000
         }
         let (large, other) = (cluster.connect(machine), cluster.connect(machine))
         let value = String(repeating: "v", count: 100_000)

@@ -44,7 +44,7 @@ import Testing
         cluster.run(milliseconds: 10)
         try cluster.start(machine)
         cluster.run(milliseconds: 100)
-        #expect(machine.node?.raft.isReturning == true)
+        #expect(machine.node?.raft.isResyncing == true)
         #expect(machine.lines.contains { $0.contains("reports that this node lost data") })
         let client = cluster.connect(machine)
         cluster.run(milliseconds: 5_000)
@@ -62,13 +62,13 @@ import Testing
         cluster.crash(forgetful)
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
-        #expect(cluster.leader == nil && machine.node?.raft.isReturning == true)
+        #expect(cluster.leader == nil && machine.node?.raft.isResyncing == true)
 
         try cluster.start(cluster.machines[leader])
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
         for machine in cluster.machines {
-            #expect(machine.node?.raft.isReturning == false)
+            #expect(machine.node?.raft.isResyncing == false)
             let reader = cluster.connect(machine)
             cluster.send("GET a\r\n", reader, machine)
             cluster.run(milliseconds: 20)
@@ -86,10 +86,10 @@ import Testing
         cluster.silent.remove(other)
         try cluster.start(cluster.machines[forgetful])
         cluster.run(milliseconds: 5_000)
-        #expect(cluster.leader == nil && cluster.machines[forgetful].node?.raft.isReturning == true)
+        #expect(cluster.leader == nil && cluster.machines[forgetful].node?.raft.isResyncing == true)
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 3_000)
-        #expect(cluster.machines.allSatisfy { $0.exit == nil && $0.node?.raft.isReturning == false })
+        #expect(cluster.machines.allSatisfy { $0.exit == nil && $0.node?.raft.isResyncing == false })
         let reader = cluster.connect(cluster.machines[forgetful])
         cluster.send("GET a\r\n", reader, cluster.machines[forgetful])
         cluster.run(milliseconds: 50)
@@ -144,7 +144,7 @@ import Testing
         cluster.run(milliseconds: 6_000)
         let machine = cluster.machines[without[0]]
         #expect(machine.lines.contains { $0.contains("its log is missing") })
-        #expect(machine.node?.raft.isReturning == (count == 2))
+        #expect(machine.node?.raft.isResyncing == (count == 2))
         #expect((cluster.leader == nil) == (count == 2))
         let reader = cluster.connect(machine)
         cluster.send("DBSIZE\r\n", reader, machine)
@@ -177,7 +177,7 @@ import Testing
         write(601...900)
         cluster.run(milliseconds: 500)
         let node = try #require(cluster.machines[emptied].node)
-        #expect(!node.raft.isReturning && node.incarnation > before && node.stateFilesInstalled == 1)
+        #expect(!node.raft.isResyncing && node.incarnation > before && node.stateFilesInstalled == 1)
         // It counts towards the quorum again: writes continue when another node crashes.
         cluster.crash((leader + 2) % 3)
         write(901...910)
@@ -212,7 +212,9 @@ import Testing
     }
 
     /// Otherwise that incarnation would never be checked for data loss again.
-    @Test(arguments: [PeerFrameType.refusal, .presence]) func anIncarnationThatRefusesTheHelloIsNotRemembered(type: PeerFrameType)
+    @Test(arguments: [PeerFrameType.refusal, .keepalive]) func anIncarnationThatRefusesTheHelloIsNotRemembered(
+        type: PeerFrameType
+    )
         throws
     {
         let cluster = try MiniCluster(3)
@@ -230,7 +232,7 @@ import Testing
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.3:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, frames.view), now: cluster.now, into: &machine.effects)
         #expect(machine.node?.components.transport.peers.last?.incarnation == next)
-        #expect(machine.node?.components.transport.peers.last?.memory.run == (type == .refusal ? run : next))
+        #expect(machine.node?.components.transport.peers.last?.knownState.incarnation == (type == .refusal ? run : next))
     }
 
     @Test func nodesWithOnlyDamagedFilesDoNotStartAnEmptyCluster() throws {
@@ -260,7 +262,7 @@ import Testing
         cluster.now.wall = wall
         cluster.run(milliseconds: 1_000)
         let node = try #require(machine.node)
-        #expect(node.incarnation > before && !node.raft.isReturning)
+        #expect(node.incarnation > before && !node.raft.isResyncing)
     }
 
     @Test func nodesWithDifferentCommandSemanticsRefuseEachOther() throws {

@@ -22,31 +22,33 @@ import Testing
 
         """
 
-    private static func rows(_ figures: [Figure]) -> String {
-        figures.filter { $0.kind != .constant }.map { figure in
-            let name = figure.kind == .rows ? figure.name + "…" : figure.kind == .times ? figure.name + "_…" : figure.name
-            return "| `\(name)` | \(figure.kind == .rows ? "each" : figure.kind.rawValue) | \(figure.help) |\n"
+    private static func rows(_ metrics: [Metric]) -> String {
+        metrics.filter { $0.kind != .constant }.map { metric in
+            let name = metric.kind == .rows ? metric.name + "…" : metric.kind == .times ? metric.name + "_…" : metric.name
+            return "| `\(name)` | \(metric.kind == .rows ? "each" : metric.kind.rawValue) | \(metric.help) |\n"
         }.joined()
     }
 
-    private static func names(_ reply: FigureReply) -> String {
-        reply.figures.filter { $0.figure.name != "nothing" }.map { name, figure in
-            let shown = figure.kind == .rows ? figure.name + "…" : figure.name
+    private static func names(_ reply: MetricReply) -> String {
+        reply.metrics.filter { $0.metric.name != "nothing" }.map { name, metric in
+            let shown = metric.kind == .rows ? metric.name + "…" : metric.name
             return "| `\(name.replacing("*", with: "…"))` | `\(shown)` |\n"
         }.joined()
     }
 
     private static var text: String {
         var text = head
-        for section in FigureSection.all where section.figures.contains(where: { $0.kind != .constant }) {
-            text += "\n## INFO \(section.name)\n\n| Field | Kind | Description |\n|---|---|---|\n" + rows(section.figures)
+        for section in InfoSection.all where section.metrics.contains(where: { $0.kind != .constant }) {
+            text += "\n## INFO \(section.name)\n\n| Field | Kind | Description |\n|---|---|---|\n" + rows(section.metrics)
         }
-        let constants = FigureSection.all.flatMap(\.figures).filter { $0.kind == .constant }.map { "`\($0.name)`" }
+        let constants = InfoSection.all.flatMap(\.metrics).filter { $0.kind == .constant }.map { "`\($0.name)`" }
         text +=
             "\n## Constant fields\n\nThese fields exist for compatibility with Redis tools and never change: \(constants.joined(separator: ", ")).\n"
         text +=
             "\n## KV.STATUS and MEMORY STATS\n\nThese commands report some INFO fields under other names, plus the following fields:\n"
-        text += "\n| Field | Kind | Description |\n|---|---|---|\n" + rows(FigureSection.besides.filter { $0.name != "nothing" })
+        text +=
+            "\n| Field | Kind | Description |\n|---|---|---|\n"
+            + rows(InfoSection.metricsOutsideInfo.filter { $0.name != "nothing" })
         text += "\n| KV.STATUS | Field |\n|---|---|\n" + names(.status)
         text += "\n| MEMORY STATS | Field |\n|---|---|\n" + names(.memory)
         return text
@@ -63,8 +65,8 @@ import Testing
     }
 
     @Test func everyFieldHasAUniqueNameAndADescription() {
-        let figures = FigureSection.all.flatMap(\.figures) + FigureSection.besides
-        #expect(Set(figures.map(\.name)).count == figures.count)
-        for figure in figures where figure.kind != .constant { #expect(!figure.help.isEmpty, "\(figure.name)") }
+        let metrics = InfoSection.all.flatMap(\.metrics) + InfoSection.metricsOutsideInfo
+        #expect(Set(metrics.map(\.name)).count == metrics.count)
+        for metric in metrics where metric.kind != .constant { #expect(!metric.help.isEmpty, "\(metric.name)") }
     }
 }

@@ -12,7 +12,7 @@ import Testing
         try MiniCluster(nodes) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.tailBytes = 0
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
             options.stateFiles.retryDelay = .milliseconds(50)
             configure(&options)

@@ -52,7 +52,7 @@ import Testing
         // With a tiny log cache, the leader must read the follower's entries from disk when it announces their commit.
         let cluster = try MiniCluster(3) {
             $0.raft.cacheBytesMax = 1
-            $0.raft.thriftyGather = 10
+            $0.raft.thriftyBatchFrames = 10
         }
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -88,15 +88,15 @@ import Testing
         var resent = ProposalQueue(owner: follower.id, incarnation: try #require(follower.node).incarnation)
         let ping = Arguments()
         ping.replace(with: [Array("PING".utf8)])
-        CommandBatch.appendItem(.command, database: 0, connection: 0, arguments: ping, to: resent.gathering)
-        _ = resent.gathered()
+        CommandBatch.appendItem(.command, database: 0, connection: 0, arguments: ping, to: resent.openBuffer)
+        _ = resent.noteAppended()
         resent.seal(now: cluster.now.instant)
         let frame = ByteBuffer()
         frame.append(integer: node.raft.term.rawValue)
         frame.append(resent.batches[0].bytes)
         let link = try #require(node.components.transport.openLink(to: follower.id))
         node.components.entries.leaderChanged()
-        node.components.entries.takeForwarded(frame.view, from: follower.id, on: link)
+        node.components.entries.receiveForwarded(frame.view, from: follower.id, on: link)
         #expect(node.components.entries.proposedThrough.map(\.number) == [1])
         cluster.send("INCR n\r\n", client, follower)
         cluster.run(milliseconds: 20)

@@ -10,7 +10,7 @@ import Testing
     private func cluster(_ nodes: UInt32) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
             options.log.segmentBytes = 1 << 16
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
             // Makes the leader read older entries from disk for its followers.
             options.raft.cacheBytesMax = 1 << 12

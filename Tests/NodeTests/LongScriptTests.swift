@@ -162,11 +162,11 @@ import Testing
         cluster.send("\(LongScriptTests.long)\r\n\(LongScriptTests.long)\r\n", client, machine)
         cluster.settle(rounds: 10)
         let node = try #require(machine.node)
-        let first = node.machine.scriptsBegun
+        let first = node.machine.scriptsStarted
         #expect(areSuspended[leader])
         cluster.now.instant = cluster.now.instant + .milliseconds(8)
         #expect(ask("PING") == "+PONG\r\n")
-        while node.machine.scriptsBegun == first { cluster.settle(rounds: 1) }
+        while node.machine.scriptsStarted == first { cluster.settle(rounds: 1) }
         cluster.settle(rounds: 1)
         #expect(areSuspended[leader])
         cluster.now.instant = cluster.now.instant + .milliseconds(8)
@@ -184,7 +184,7 @@ import Testing
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 16
             options.stateFiles.tailBytes = 1 << 14
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
         }
         let leader = cluster.elect()

@@ -28,7 +28,7 @@ import Testing
         #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
         let fourth = try add(cluster)
         for machine in cluster.machines { #expect(voters(machine) == [1, 2, 3, 4]) }
-        #expect(fourth.node?.raft.isReturning == false)
+        #expect(fourth.node?.raft.isResyncing == false)
         #expect(cluster.ask("GET a", fourth) == "$1\r\n1\r\n")
         #expect(cluster.ask("INCR a", fourth) == ":2\r\n")
         // The quorum is now three of four, so two nodes can't serve.
@@ -197,7 +197,7 @@ import Testing
         }
         try cluster.start(third)
         cluster.run(milliseconds: 9_000)
-        #expect(third.node?.raft.isReturning == false)
+        #expect(third.node?.raft.isResyncing == false)
         #expect(third.node?.components.transport.peers.last?.address == "10.0.0.4:7000")
         #expect(cluster.ask("GET a", third) == "$1\r\n1\r\n")
     }
@@ -249,7 +249,7 @@ import Testing
 
     /// The node crashes with subscribers and never restarts.
     @Test func subscribersOfARemovedNodeAreDropped() throws {
-        let cluster = try MiniCluster(3) { $0.goneAfter = .milliseconds(3_000) }
+        let cluster = try MiniCluster(3) { $0.deliveryRequeueTimeout = .milliseconds(3_000) }
         let leader = cluster.elect()
         let gone = (leader + 1) % 3
         let listener = cluster.connect(cluster.machines[gone])

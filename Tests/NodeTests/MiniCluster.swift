@@ -32,7 +32,7 @@ final class MiniCluster {
         var awaited: [(connection: ConnectionID, through: Int)] = []
         var lines: [String] = []
         /// HTTP responses, by request.
-        var answers: [WebRequestID: HTTPResponse] = [:]
+        var answers: [HTTPRequestID: HTTPResponse] = [:]
         var exit: Int32?
         /// How far its wall clock is ahead, in milliseconds.
         var clockError: Int64 = 0
@@ -263,7 +263,7 @@ final class MiniCluster {
         }
         machine.awaited = awaited.filter { hasLeft($0) == false }
         for one in awaited where hasLeft(one) == true {
-            node.handle(.clientOutputLeft(one.connection), now: clocks(machine), into: &machine.effects)
+            node.handle(.clientOutputSent(one.connection), now: clocks(machine), into: &machine.effects)
             moved = true
         }
         machine.operations += effects.disk

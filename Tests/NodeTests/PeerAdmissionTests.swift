@@ -58,7 +58,7 @@ import Testing
         for dialler in [Side(2, dials: 1, .secrets([[9]])), Side(2, dials: 1, cluster: ClusterID(high: 1, low: 3))] {
             let acceptor = Side(1)
             dialler.meet(acceptor)
-            #expect(acceptor.failure == .objection(Self.wrongSecret) && dialler.heard.count == challengeBytes)
+            #expect(acceptor.failure == .rejected(Self.wrongSecret) && dialler.heard.count == challengeBytes)
         }
     }
 
@@ -76,7 +76,7 @@ import Testing
         laterAcceptor.hear(acceptor.heard)
         mirrored.hear(mirrored.output.view.array)
         mirrored.hear(mirrored.output.view.dropFirst(challengeBytes).array)
-        for side in [laterDialler, laterAcceptor, mirrored] { #expect(side.failure == .objection(Self.wrongSecret)) }
+        for side in [laterDialler, laterAcceptor, mirrored] { #expect(side.failure == .rejected(Self.wrongSecret)) }
     }
 
     @Test func aCertificateMustNameTheNode() {
@@ -87,7 +87,7 @@ import Testing
         ] {
             let acceptor = Side(1, .certificate(names: [name]))
             Side(2, dials: 1, .certificate(names: [own + "1"])).meet(acceptor)
-            #expect(acceptor.failure == flaw.map { .objection("the certificate of node 2 \($0)") })
+            #expect(acceptor.failure == flaw.map { .rejected("the certificate of node 2 \($0)") })
             #expect((acceptor.admission.peer == NodeID(2)) == (flaw == nil))
         }
     }
@@ -108,7 +108,7 @@ import Testing
             let side = Side(2, dials: round % 2 == 0 ? 1 : nil)
             side.hear(frames.view.array)
             #expect(side.admission.peer == nil)
-            if side.failure == .objection(Self.wrongSecret) { proofsJudged += 1 }
+            if side.failure == .rejected(Self.wrongSecret) { proofsJudged += 1 }
             if case .refused(let words) = side.failure { #expect(words.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F }) }
         }
         #expect(proofsJudged > 100)
@@ -126,7 +126,7 @@ import Testing
         )
         .encodeFrame(into: hello)
         node.handle(.peerAccepted(link, address: "x:1"), now: cluster.now, into: &machine.effects)
-        node.handle(.peerProven(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
+        node.handle(.peerAuthenticated(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
         node.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
         #expect(machine.effects.closePeers == [link])
         #expect(node.output(of: link)?.view.text.contains("claims to be node 2, but authenticated as node 3") == true)

@@ -21,7 +21,7 @@ import Testing
             options.scriptQuota = 20_000
             options.stateFiles.tailBytes = 0
             options.limits.unfragmentedBytesMax = 2_000
-            options.limits.pieceBytesMax = 1_000
+            options.limits.fragmentBytesMax = 1_000
         }
         place = cluster.elect()
         try #require(place >= 0)
@@ -70,10 +70,10 @@ import Testing
         for target in [PointInTimeRecovery.Target.index(index), .time(time)] {
             let recovery = try recover(target)
             #expect(recovery.machine.keyCount(0) == 2 && recovery.hasQuorum && recovery.machine.nodesWithSessions.isEmpty)
-            #expect(recovery.leftOut.commands.map(\.command.text) == ["FLUSHALL", "SET c 3"])
+            #expect(recovery.excluded.commands.map(\.command.text) == ["FLUSHALL", "SET c 3"])
         }
         let whole = try recover(.endOfLog)
-        #expect(whole.machine.keyCount(0) == 1 && whole.leftOut.commandCount == 0)
+        #expect(whole.machine.keyCount(0) == 1 && whole.excluded.commandCount == 0)
         let last = whole.machine.appliedIndex
         #expect(throws: PointInTimeRecoveryError.beyondLog(last.next, last: last)) { try recover(.index(last.next)) }
     }
@@ -131,7 +131,7 @@ import Testing
             cluster.now.instant = cluster.now.instant + .milliseconds(1)
             cluster.settle(rounds: 1)
         }
-        let index = try #require(leader.node?.machine.scriptInLog?.entry)
+        let index = try #require(leader.node?.machine.loggedScript?.entry)
         #expect(cluster.ask("SCRIPT KILL", leader, milliseconds: 100) == "+OK\r\n" && index > before)
         #expect(try recover(.index(index)).machine.keyCount(0) == 1)
     }
@@ -144,7 +144,7 @@ import Testing
         #expect(commands.map(\.kind) == [.transaction, .transaction, .command] && commands.last?.isTruncated == true)
         // A command is left out as a whole if its last fragment is.
         let recovery = try recover(.index(last.previous))
-        #expect(recovery.machine.keyCount(0) == 2 && recovery.leftOut.commands.map(\.command) == commands.suffix(1))
+        #expect(recovery.machine.keyCount(0) == 2 && recovery.excluded.commands.map(\.command) == commands.suffix(1))
     }
 
     @Test func passwordHashesAreNotListed() throws {

@@ -33,10 +33,10 @@ import Testing
         let hash = try #require(ask("SCRIPT LOAD \(source)").split(separator: "\r\n").last)
         _ = ask(load("return 3", flags: "'no-writes'"))
         #expect(ask("EVAL_RO \"return 1\" 0", "EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0") == ":1\r\n:1\r\n")
-        #expect(leader.node?.machine.scriptFigures.scripts == 2)
+        #expect(leader.node?.machine.scriptStatistics.scripts == 2)
         let before = leader.node?.raft.commitIndex
         #expect(ask("EVAL_RO \"return 1\" 0", "EVAL \(source) 0", "EVALSHA \(hash) 0", "FCALL f 0") == ":1\r\n:2\r\n:2\r\n:3\r\n")
-        #expect(leader.node?.raft.commitIndex == before && leader.node?.machine.scriptsBegun == 0)
+        #expect(leader.node?.raft.commitIndex == before && leader.node?.machine.scriptsStarted == 0)
         #expect(ask("EVAL_RO \"return return\" 0", "EXISTS k").hasSuffix("near 'return'\r\n:0\r\n"))
     }
 
@@ -49,7 +49,7 @@ import Testing
             let before = leader.node?.raft.commitIndex
             #expect(ask(call) == ":1\r\n" && leader.node?.raft.commitIndex == before)
         }
-        #expect(leader.node?.machine.scriptFigures.scripts == 500)
+        #expect(leader.node?.machine.scriptStatistics.scripts == 500)
     }
 
     @Test func readOnlyScriptsCanCallLocalCommands() {
@@ -76,7 +76,7 @@ import Testing
         #expect(
             ask("EVAL \"redis.call('info') return {#redis.call('sort', 'l'), redis.call('pfcount', 'h')}\" 0")
                 == "*2\r\n:0\r\n:0\r\n")
-        #expect(leader.node?.machine.scriptsBegun == 0)
+        #expect(leader.node?.machine.scriptsStarted == 0)
     }
 
     /// With 5,000 iterations, the attempt as a read is suspended before it reaches the write.
@@ -85,7 +85,7 @@ import Testing
         let script: String = "EVAL \"\(body) for i = 1, \(iterations) do end return {pcall(redis.call, 'incr', 'n')}\" 0"
         #expect(
             ask("GET n", script, "GET n", script, "INCR n") == "$-1\r\n*2\r\n:1\r\n:1\r\n$1\r\n1\r\n*2\r\n:1\r\n:2\r\n:3\r\n")
-        #expect(leader.node?.machine.scriptsBegun == 2 && follower.node?.machine.scriptsBegun == 4)
+        #expect(leader.node?.machine.scriptsStarted == 2 && follower.node?.machine.scriptsStarted == 4)
         #expect(follower.lines.filter { $0.contains("script log: attempt") }.count == 2)
         let refused: String = ask(script + " info", "GET n")
         #expect(refused.contains("use EVAL_RO") && refused.hasSuffix("$1\r\n3\r\n"))
@@ -101,7 +101,7 @@ import Testing
         cluster.paused = []
         cluster.run(milliseconds: 100)
         #expect(cluster.take(client, follower) == "$-1\r\n:1\r\n$1\r\n1\r\n:1\r\n:2\r\n:3\r\n")
-        #expect(leader.node?.machine.scriptFigures.scripts == 1)
+        #expect(leader.node?.machine.scriptStatistics.scripts == 1)
     }
 
     @Test func errorRepliesStayInOrderAfterARunningScript() {
@@ -126,7 +126,7 @@ import Testing
             ("EVAL \"#!lua flags=no-writes\\nreturn 1\" 0", ":1"),
             ("SCRIPT LOAD return", "-DISKFULL"), ("SCRIPT FLUSH", "+OK"),
         ] {
-            node.handle(.diskRoom(free: 0, fileSystem: 1), now: cluster.now, into: &leader.effects)
+            node.handle(.diskSpace(free: 0, fileSystem: 1), now: cluster.now, into: &leader.effects)
             for peer in node.components.transport.peers { peer.diskSpace.level = .low }
             node.components.space.evaluate()
             try #require(node.components.space.refused == .growing)

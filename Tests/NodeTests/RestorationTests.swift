@@ -104,7 +104,7 @@ import Testing
         let (old, leader, _) = try oldCluster()
         let (manifest, parts) = try cut(old, from: (leader + 1) % 3)
         let restoration = try Restoration(manifest, parts)
-        #expect(restoration.reach == .everything && restoration.missing == [])
+        #expect(restoration.guarantee == .everything && restoration.missing == [])
         let expected = try #require(old.machines[leader].node?.machine.contentDigest())
         #expect(restoration.machine.contentDigest() == expected)
         let (cluster, _) = try start(restoration, nodes: nodes)
@@ -191,7 +191,7 @@ import Testing
             #expect(call("INCR n", old, index, old.connect(old.machines[index])) == ":\(index + 1)\r\n")
         }
         let (manifest, parts) = try cut(old, from: again)
-        #expect(parts.contains { $0.state.sessions.contains { $0.run.incarnation >= Incarnation(2) } })
+        #expect(parts.contains { $0.state.sessions.contains { $0.nodeIncarnation.incarnation >= Incarnation(2) } })
         let restoration = try Restoration(manifest, parts)
         for node in old.machines.map(\.id) { #expect(restoration.machine.lastApplied(of: node) == nil) }
         let (cluster, _) = try start(restoration, nodes: 3)
@@ -277,7 +277,7 @@ import Testing
         try #require(committed < last, "no surviving node knows that the last command is committed")
         #expect(throws: RestorationError.partsMissing([leader])) { try Restoration(cut.manifest, cut.parts) }
         let restoration = try Restoration(cut.manifest, cut.parts, allowsMissing: true)
-        #expect(restoration.reach == .majority && restoration.missing == [leader] && restoration.index == last)
+        #expect(restoration.guarantee == .majority && restoration.missing == [leader] && restoration.index == last)
         let (cluster, newLeader) = try start(restoration, nodes: 3)
         #expect(call("GET last", cluster, newLeader, cluster.connect(cluster.machines[newLeader])) == "$1\r\nx\r\n")
     }
@@ -286,7 +286,7 @@ import Testing
         let (cut, _) = try cutWithoutTheLeader()
         let one = [cut.parts[0]]
         let restoration = try Restoration(cut.manifest, one, allowsMissing: true)
-        #expect(restoration.reach == .minority && restoration.missing.count == 2)
+        #expect(restoration.guarantee == .minority && restoration.missing.count == 2)
         #expect(restoration.index == one[0].state.commitIndex)
     }
 
@@ -308,7 +308,7 @@ import Testing
         extend(0, by: 3, term: Term(term.rawValue + 1))
         extend(1, by: 1, term: Term(term.rawValue + 2))
         let restoration = try Restoration(cut.manifest, cut.parts, allowsMissing: true)
-        #expect(restoration.source == cut.parts[1].state.run.node && restoration.index == last.next)
+        #expect(restoration.source == cut.parts[1].state.nodeIncarnation.node && restoration.index == last.next)
         #expect(restoration.term == Term(term.rawValue + 2))
     }
 
@@ -329,12 +329,12 @@ import Testing
         _ = call("SET more x", old, leader, client)
         let second = try cut(old, from: leader)
         #expect(refusal(first) { $0.parts = [] } == .noParts)
-        #expect(refusal(first) { $0.manifest.outcome = .aborted } == .worthless(first.manifest.id, .aborted))
-        let node = first.parts[1].state.run.node
+        #expect(refusal(first) { $0.manifest.outcome = .aborted } == .unusableSnapshot(first.manifest.id, .aborted))
+        let node = first.parts[1].state.nodeIncarnation.node
         #expect(refusal(first) { $0.parts.remove(at: 1) } == .partsMissing([node]))
         let foreign = refusal(first) { $0.parts[1] = second.parts[1] }
         #expect(foreign.map { "\($0)" }?.contains("node \(node): its part belongs to snapshot \(second.manifest.id)") == true)
-        #expect(refusal(first) { $0.parts.append($0.parts[1]) } == .notOneCut("node \(node) has two parts"))
+        #expect(refusal(first) { $0.parts.append($0.parts[1]) } == .inconsistentCut("node \(node) has two parts"))
         // Allowing missing parts doesn't relax the checks on the remaining ones.
         let other = refusal(first, allowsMissing: true) {
             $0.parts[1] = second.parts[1]
@@ -350,10 +350,12 @@ import Testing
     @Test func entriesThatCannotBeAppliedAreRefused() throws {
         let (cut, _) = try cutWithoutTheLeader()
         let best = try #require(cut.parts.max { $0.state.lastIndex < $1.state.lastIndex })
-        let node = best.state.run.node
+        let node = best.state.nodeIncarnation.node
         func broken(_ edit: (inout LocalState) -> Void) -> RestorationError? {
             refusal(cut, allowsMissing: true) { cut in
-                for index in cut.parts.indices where cut.parts[index].state.run.node == node { edit(&cut.parts[index].state) }
+                for index in cut.parts.indices where cut.parts[index].state.nodeIncarnation.node == node {
+                    edit(&cut.parts[index].state)
+                }
             }
         }
         try #require(best.state.tail.count == 1)

@@ -271,7 +271,7 @@ import Testing
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 16
             options.stateFiles.tailBytes = 1 << 14
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
         }
         let leader = cluster.elect()

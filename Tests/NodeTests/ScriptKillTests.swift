@@ -121,13 +121,13 @@ import Testing
         for place in 0..<3 where place != follower { cluster.crash(place) }
         cluster.run(milliseconds: 500)
         let node = try #require(machine.node)
-        #expect(node.machine.awaitsOrder)
+        #expect(node.machine.awaitsScriptDecision)
         cluster.send("GET k\r\n", clients[2], machine)
         cluster.send("SCRIPT KILL\r\n", clients[3], machine)
         cluster.run(milliseconds: 5_500)
         for reader in clients[1...2] { #expect(cluster.take(reader, machine).hasPrefix("-CLUSTERDOWN ")) }
         // The outcome of the script and of SCRIPT KILL is unknown, so their connections are closed.
-        #expect(node.clientsClosedForUnknown == 2 && node.nextDeadline > cluster.now.instant)
+        #expect(node.clientsClosedForUnknownOutcome == 2 && node.nextDeadline > cluster.now.instant)
         for command in ["GET k", "SET k v", "SCRIPT KILL"] {
             #expect(ask(command, clients[4], follower).hasPrefix("-CLUSTERDOWN "))
         }

@@ -139,7 +139,7 @@ import Testing
         part.summary.stateDigest = digest.high ^ digest.low
         for (number, size) in [0, 999, 5_000, 60_000].enumerated() {
             let content = [UInt8](repeating: UInt8(number + 1), count: size)
-            var channel = IncomingChannel(from: NodeRun(NodeID(2), Incarnation(1)), number: UInt64(number), delivered: 0)
+            var channel = IncomingChannel(from: NodeIncarnation(NodeID(2), Incarnation(1)), number: UInt64(number), delivered: 0)
             channel.checksum = content.withView { CRC32C.checksum($0) }
             part.summary.incoming.append(channel)
             part.contents.append(content)

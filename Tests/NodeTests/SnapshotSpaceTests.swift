@@ -22,7 +22,7 @@ import Testing
     }
 
     private func measure(free: UInt64) {
-        node.handle(.diskRoom(free: free, fileSystem: 1), now: cluster.now, into: &machine.effects)
+        node.handle(.diskSpace(free: free, fileSystem: 1), now: cluster.now, into: &machine.effects)
         cluster.settle()
     }
 

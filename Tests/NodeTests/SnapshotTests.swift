@@ -100,7 +100,7 @@ import Testing
         cluster.machines[emptied].disk.files = [:]
         try cluster.start(cluster.machines[emptied])
         cluster.run(milliseconds: 100)
-        try #require(cluster.machines[emptied].node?.raft.isReturning == true)
+        try #require(cluster.machines[emptied].node?.raft.isResyncing == true)
         let machine = cluster.machines[leader]
         let id = try id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 100", cluster, machine, cluster.connect(machine)))
         cluster.run(milliseconds: 300)
@@ -217,7 +217,7 @@ import Testing
             let reader = cluster.connect(other)
             let bytes = fetch(id, "PART", cluster, other, reader)
             let file = try load(bytes, of: other.id, cluster)
-            #expect(file.machine.keyCount(0) == 300 && file.state.run.node == other.id && file.part.id == id)
+            #expect(file.machine.keyCount(0) == 300 && file.state.nodeIncarnation.node == other.id && file.part.id == id)
             if other === machine { #expect(file.machine.digest() == expected) }
             // Changing any byte makes the file invalid.
             for offset in stride(from: 0, to: bytes.count, by: 97) {
@@ -384,7 +384,7 @@ import Testing
                 // Pretend that all nodes have the same applied index.
                 for index in parts.indices { parts[index].state.appliedIndex = parts[0].state.appliedIndex }
                 parts[1].part.summary.stateDigest ^= 1
-                if let listed = manifest.parts.firstIndex(where: { $0.run == parts[1].part.run }) {
+                if let listed = manifest.parts.firstIndex(where: { $0.nodeIncarnation == parts[1].part.nodeIncarnation }) {
                     manifest.parts[listed].summary.stateDigest ^= 1
                 }
             }.contains(4))

@@ -17,7 +17,7 @@ import Testing
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = logBytes
             options.stateFiles.tailBytes = tail
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
             options.stateFiles.retryDelay = .milliseconds(500)
             configure(&options)
@@ -84,7 +84,7 @@ import Testing
         let node = try #require(machine.node)
         let base = node.raft.baseIndex
         #expect(base > .zero && base < node.components.store.files[0].index)
-        let kept = node.components.disk.log.bytes(behind: base, of: .first)
+        let kept = node.components.disk.log.bytes(after: base, of: .first)
         #expect(kept >= tail && kept < 2 * tail, "\(kept) bytes")
     }
 
@@ -110,12 +110,12 @@ import Testing
         try cluster.start(cluster.machines[away])
         for _ in 0..<2_000 where cluster.machines[away].node?.components.store.fetching == nil { cluster.run(milliseconds: 1) }
         cluster.run(milliseconds: 5)
-        try #require(cluster.machines[away].node?.components.store.fetching?.isWhole == false)
+        try #require(cluster.machines[away].node?.components.store.fetching?.isComplete == false)
         return (cluster, leader, cluster.machines[away])
     }
 
     @Test func theLogAfterAFileBeingFetchedIsKeptUntilATimeout() throws {
-        let (cluster, leader, _) = try fetching { $0.stateFiles.piecesMax = 2 }
+        let (cluster, leader, _) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
         let node = try #require(leader.node)
         let served = try #require(node.components.sender.recentlySentIndex)
         try #require(served > .zero)
@@ -134,14 +134,14 @@ import Testing
 
     @Test func aStalledFetchDoesNotBlockCompactionForever() throws {
         let (cluster, leader, _) = try fetching(logBytes: 1 << 16) {
-            $0.stateFiles.piecesMax = 2
+            $0.stateFiles.fetchRequestsMax = 2
             $0.stateFiles.retryDelay = .milliseconds(1_000_000)
         }
         let node = try #require(leader.node)
         let served = try #require(node.components.sender.recentlySentIndex)
         var kept = 0
         for _ in 0..<60 where node.raft.baseIndex <= served {
-            kept = node.components.disk.log.bytes(behind: served, of: .first)
+            kept = node.components.disk.log.bytes(after: served, of: .first)
             write(20, leader, cluster)
         }
         #expect(node.raft.baseIndex > served && node.components.sender.recentlySentIndex == served)
@@ -155,7 +155,7 @@ import Testing
     // MARK: files that are read
 
     @Test func aFileIsNotRemovedWhileAChunkIsBeingRead() throws {
-        let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
+        let (cluster, leader, away) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
         let node = try #require(leader.node)
         let name = try #require(node.components.sender.chunks.first).file
         for _ in 0..<3 {
@@ -237,7 +237,7 @@ import Testing
     // MARK: fetching
 
     @Test func aFetchResumesAfterTheLinkBreaks() throws {
-        let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
+        let (cluster, leader, away) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
         let received = try #require(away.node?.components.store.fetching?.received)
         let file = try #require(leader.node?.components.sender.chunks.first).file
         try #require(received > 0 && leader.reads.contains { $0.name == file && $0.offset == 0 })

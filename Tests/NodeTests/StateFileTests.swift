@@ -14,7 +14,7 @@ import Testing
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 16
             options.stateFiles.tailBytes = 1 << 14
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.chunkBytes = 8192
         }
     }
@@ -209,7 +209,7 @@ import Testing
         cluster.crash(Int(leader.id.rawValue) - 1)
         cluster.run(milliseconds: 4_000)
         #expect(behind.node?.machine.digest() == successor.node?.machine.digest())
-        #expect(behind.node?.stateFilesInstalled == 0 && behind.node?.leftover == nil)
+        #expect(behind.node?.stateFilesInstalled == 0 && behind.node?.leak == nil)
     }
 
     @Test func saveAnswersWhenTheStateIsOnDisk() throws {

@@ -13,9 +13,9 @@ import Testing
         try MiniCluster(nodes) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.tailBytes = 1 << 14
-            options.stateFiles.pieceBytes = 4096
+            options.stateFiles.fetchChunkBytes = 4096
             options.stateFiles.retryDelay = .milliseconds(100)
-            options.goneAfter = .milliseconds(4_000)
+            options.deliveryRequeueTimeout = .milliseconds(4_000)
         }
     }
 
@@ -105,6 +105,6 @@ import Testing
         cluster.run(milliseconds: 1_500)
         cluster.crash(0)
         try cluster.start(only)
-        #expect(only.node?.machine.keyCount(0) == 0 && only.node?.machine.hasDropped == false)
+        #expect(only.node?.machine.keyCount(0) == 0 && only.node?.machine.hasPendingFrees == false)
     }
 }

@@ -22,8 +22,8 @@ import Testing
         -> HTTPResponse?
     {
         machine.answers = [:]
-        let request = WebRequestID(7)
-        machine.node?.handle(.asked(request, path: path), now: cluster.now, into: &machine.effects)
+        let request = HTTPRequestID(7)
+        machine.node?.handle(.httpRequest(request, path: path), now: cluster.now, into: &machine.effects)
         cluster.run(milliseconds: milliseconds)
         return machine.answers[request]
     }
@@ -79,10 +79,10 @@ import Testing
 
     /// Every numeric INFO field is exported as a metric or explicitly excluded.
     @Test func metricNamesAndInfoFieldsAreConsistent() {
-        let names = Set((FigureSection.all.flatMap(\.figures) + FigureSection.besides).map(\.name))
-        for name in MetricName.allNamed { #expect(names.contains(name), "\(name) is not an INFO field") }
-        for figure in FigureSection.all.flatMap(\.figures) + FigureSection.besides where figure.kind == .rows {
-            #expect(MetricName.columns[figure.name] != nil || MetricName.allNamed.contains(figure.name), "\(figure.name)")
+        let names = Set((InfoSection.all.flatMap(\.metrics) + InfoSection.metricsOutsideInfo).map(\.name))
+        for name in PrometheusName.allNamed { #expect(names.contains(name), "\(name) is not an INFO field") }
+        for metric in InfoSection.all.flatMap(\.metrics) + InfoSection.metricsOutsideInfo where metric.kind == .rows {
+            #expect(PrometheusName.columns[metric.name] != nil || PrometheusName.allNamed.contains(metric.name), "\(metric.name)")
         }
     }
 
@@ -119,6 +119,6 @@ import Testing
 
     @Test func jsonStringsAndMetricLabelsAreEscaped() {
         #expect(DashboardData.quoted("a</script>\"\\\n\u{e9}") == #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
-        #expect(Metrics.Writer.escaped("a\"b\\c\nd", quotes: true) == #"a\"b\\c\nd"#)
+        #expect(PrometheusExporter.Writer.escaped("a\"b\\c\nd", quotes: true) == #"a\"b\\c\nd"#)
     }
 }

@@ -185,7 +185,7 @@ import Testing
         }
         try harness.turn(until: "the node is notified of the close") { harness.handler.closes(of: 1) == 1 }
         #expect(harness.handler.events.suffix(2) == [stillReads ? "output left 1" : "output lost 1", "closed 1"])
-        #expect(harness.server.unproven.isEmpty && harness.server.arriving.isEmpty)
+        #expect(harness.server.unacknowledged.isEmpty && harness.server.awaitingAcknowledgement.isEmpty)
         client?.receive()
         if let client { #expect(client.text == "\u{7}") }
     }
@@ -330,7 +330,7 @@ import Testing
     @Test func withoutAReserveDescriptorTheListenerBacksOffAndRecovers() async {
         await #expect(processExitsWith: .success) {
             var backend = SocketBackend.Options()
-            backend.acceptRest = .milliseconds(3_600_000)
+            backend.acceptPause = .milliseconds(3_600_000)
             let harness = try Harness(backend: backend)
             close(harness.server.backend.lower.reserve)
             harness.server.backend.lower.reserve = -1

@@ -26,7 +26,7 @@ import Testing
     /// Makes the next turn request busy keepalives, then block until `isOver` or for `milliseconds`.
     private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
         harness.wish { effects in
-            harness.handler.beginPulses?(Pulse(frame: Array("p".utf8), links: [PeerLinkID(1)]))
+            harness.handler.beginBusyKeepalives?(BusyKeepaliveRequest(frame: Array("p".utf8), links: [PeerLinkID(1)]))
             harness.handler.linkOutputs[1]?.append("!")
             effects.peerOutput.append(PeerLinkID(1))
             for _ in 0..<milliseconds where !isOver() { usleep(1000) }
@@ -93,7 +93,7 @@ import Testing
 
     @Test func busyKeepalivesStopWhenATurnHangs() throws {
         var options = ServerOptions()
-        options.pulseTimeMax = .milliseconds(60)
+        options.busyKeepaliveTimeMax = .milliseconds(60)
         let (harness, _, peer) = try start(.auto, options)
         try holdUp(harness, milliseconds: 300)
         try readToMark(harness, peer)
@@ -107,16 +107,18 @@ import Testing
         let server = harness.server
         client.send("b")
         let before = SystemClock.instant()
-        for _ in 0..<2 { server.backend.doze(for: .milliseconds(20), heeding: server.peers.values, and: harness.disk.descriptor) }
+        for _ in 0..<2 {
+            server.backend.deferPolling(for: .milliseconds(20), wakingFor: server.peers.values, and: harness.disk.descriptor)
+        }
         #expect(SystemClock.instant() - before >= .milliseconds(20), "client input doesn't end the wait")
         peer.send("b")
         try harness.turn(until: "the peer has ended the wait and both inputs are read") {
             if harness.handler.events.contains("peer 1 says b") { return harness.handler.bytesFromClient[1] == 2 }
             // This is longer than the timeout of `turn(until:)`.
-            server.backend.doze(for: .milliseconds(21_000), heeding: server.peers.values, and: harness.disk.descriptor)
+            server.backend.deferPolling(for: .milliseconds(21_000), wakingFor: server.peers.values, and: harness.disk.descriptor)
             return false
         }
-        harness.handler.clientsCanWait = true
+        harness.handler.canDeferClientPolling = true
         client.send("c")
         try harness.turn(until: "a client is read while the peers are idle") { harness.handler.bytesFromClient[1] == 3 }
     }

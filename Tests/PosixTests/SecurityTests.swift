@@ -13,7 +13,7 @@ import Testing
         let output = ByteBuffer()
         let isEstablished = true
         let hasInputEnded = false
-        let otherCertificate: Certificate? = nil
+        let remoteCertificate: Certificate? = nil
         func receive(_ bytes: ByteView, into plaintext: ByteBuffer) { plaintext.append(bytes) }
         func seal(_ plaintext: ByteView) { output.append(zeros: plaintext.count + 22) }
         func endOutput() { output.append(zeros: 24) }
@@ -28,8 +28,8 @@ import Testing
             taken += count
             return buffer.isEmpty ? .sent : .blocked
         }
-        func interject(_ socket: SocketID, from buffer: ByteBuffer) { _ = send(socket, from: buffer) }
-        func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { taken - arrived <= rest }
+        func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) { _ = send(socket, from: buffer) }
+        func hasArrived(_ socket: SocketID, except rest: Int) -> Bool { taken - arrived <= rest }
         func unacknowledgedBytes(_ socket: SocketID) -> Int? { taken - arrived }
         func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
@@ -40,7 +40,7 @@ import Testing
         func setReading(_ socket: SocketID, enabled: Bool) {}
         func close(_ socket: SocketID) {}
         func closeGracefully(_ socket: SocketID, deadline: Instant) {}
-        func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {}
+        func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {}
         func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) -> Bool { false }
     }
 
@@ -77,9 +77,9 @@ import Testing
     @Test func bytesCountAsArrivedWhenTheirWholeRecordHasArrived() {
         _ = send(replies, room: 4 * record)
         wire.arrived = record - 1
-        #expect(!layer.hasArrived(socket, but: replies.passed - 10))
+        #expect(!layer.hasArrived(socket, except: replies.passed - 10))
         wire.arrived = 2 * record
-        #expect(layer.hasArrived(socket, but: replies.passed - 10))
+        #expect(layer.hasArrived(socket, except: replies.passed - 10))
     }
 
     @Test func pendingRecordsAreNotSentWhileRepliesAreHeldOrAtClose() {

@@ -44,8 +44,8 @@ final class EchoHandler: TurnHandler {
     var exitsOnShutdown = true
     var closesHalfClosed = true
     var wantsTurns = false
-    var beginPulses: ((Pulse) -> Void)?
-    var clientsCanWait = false
+    var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)?
+    var canDeferClientPolling = false
     /// The body of HTTP responses. If nil, the request's path is returned.
     var webBody: String?
 
@@ -62,7 +62,7 @@ final class EchoHandler: TurnHandler {
         case .clientInputEnded(let connection):
             events.append("input ended \(connection.rawValue)")
             if closesHalfClosed { effects.closeClients.append((connection, afterOutput: true)) }
-        case .clientOutputLeft(let connection): events.append("output left \(connection.rawValue)")
+        case .clientOutputSent(let connection): events.append("output left \(connection.rawValue)")
         case .clientAcknowledged, .memory: break
         case .clientOutputLost(let connection): events.append("output lost \(connection.rawValue)")
         case .clientClosed(let connection):
@@ -75,18 +75,18 @@ final class EchoHandler: TurnHandler {
         case .peerAccepted(let link, _):
             linkOutputs[link.rawValue] = ByteBuffer()
             events.append("accepted \(link.rawValue)")
-        case .peerProven(_, let node, let proof): events.append("node \(node) proven by \(proof)")
+        case .peerAuthenticated(_, let node, let proof): events.append("node \(node) proven by \(proof)")
         case .peerBytes(let link, let bytes): events.append("peer \(link.rawValue) says \(bytes.text)")
         case .peerClosed(let link):
             linkOutputs[link.rawValue] = nil
             events.append("link closed \(link.rawValue)")
         case .diskCompleted(let number): diskFinished.append(number)
         case .diskRefused(let number, let reason): events.append("refused \(number): \(reason)")
-        case .diskRoom: break
+        case .diskSpace: break
         case .diskRead(let number, let bytes):
             diskFinished.append(number)
             events.append("read \(bytes.count)")
-        case .asked(let request, let path):
+        case .httpRequest(let request, let path):
             events.append("asked \(path)")
             effects.answers.append((request, HTTPResponse(.ok, webBody ?? path)))
         case .usersFile: events.append("users file")

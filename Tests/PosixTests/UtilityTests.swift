@@ -49,11 +49,11 @@ import Testing
     @Test func allAddressesOfANameAreListenedOn() throws {
         let name = try HostAndPort("node.test:0")
         // 192.0.2.0/24 is reserved for documentation (RFC 5737), so no machine has this address.
-        let (sockets, passedOver) = try BoundSocket.all(
+        let (sockets, skipped) = try BoundSocket.all(
             of: name, lookUp: lookUp("127.0.0.1:0", "192.0.2.1:0", "127.0.0.2:0"))
         let port = sockets[0].address.port
         #expect(sockets.map(\.address.text) == ["127.0.0.1:\(port)", "127.0.0.2:\(port)"])
-        #expect(passedOver == [.listen(address: "192.0.2.1:\(port)", code: EADDRNOTAVAIL)])
+        #expect(skipped == [.listen(address: "192.0.2.1:\(port)", code: EADDRNOTAVAIL)])
         #expect(throws: PosixError.listen(address: "192.0.2.1:0", code: EADDRNOTAVAIL)) {
             try BoundSocket.all(of: name, lookUp: lookUp("192.0.2.1:0"))
         }
@@ -71,7 +71,7 @@ import Testing
             Issue.record("a machine has 127.0.0.1")
             return
         }
-        #expect(all.sockets.count + all.passedOver.count == 2)
+        #expect(all.sockets.count + all.skipped.count == 2)
         #expect(Set(all.sockets.map(\.address.port)).count == 1)
     }
 

@@ -90,7 +90,7 @@ import Testing
         let (_, manifest, parts) = try cut(4)
         var random = RandomGenerator(seed: 1)
         let log = LogOptions()
-        #expect(throws: StartingPointError.partsMissing([parts[0].state.run.node])) {
+        #expect(throws: StartingPointError.partsMissing([parts[0].state.nodeIncarnation.node])) {
             try StartingPoint(manifest, Array(parts.dropFirst()), log: log, random: &random)
         }
         var other = manifest

@@ -86,16 +86,17 @@ import Testing
     /// Recovery reads every segment, so a corrupt segment must be removed entirely.
     @Test func abandonedSegmentsAreRemovedAndNotRecycled() throws {
         let rig = try filled()
-        rig.log.leaveSegments()
-        #expect(rig.log.lastLeft(of: .first) == nil, "the next segment is not in use yet")
+        rig.log.abandonSegments()
+        #expect(rig.log.lastAbandonedIndex(of: .first) == nil, "the next segment is not in use yet")
         rig.settle()
         rig.append(entries: [entry(31)])
         rig.settle()
-        #expect(rig.log.lastLeft(of: .first) == LogIndex(30) && rig.log.lastLeft(of: GroupID(2)) == LogIndex(5))
-        #expect(!rig.log.trimLeft(), "their entries are needed")
+        #expect(
+            rig.log.lastAbandonedIndex(of: .first) == LogIndex(30) && rig.log.lastAbandonedIndex(of: GroupID(2)) == LogIndex(5))
+        #expect(!rig.log.trimAbandoned(), "their entries are needed")
         let left = rig.disk.files.filter { name, bytes in
             guard case .good(let header) = bytes.withView({ SegmentHeader.decode($0) }) else { return false }
-            return LogFormat.fileName(segment: header.number).text == name && header.number <= rig.log.leftThrough
+            return LogFormat.fileName(segment: header.number).text == name && header.number <= rig.log.abandonedThrough
         }
         #expect(left.count > 8)
         // Corrupts an abandoned segment. Recovery fails until the abandoned segments are removed.
@@ -103,10 +104,10 @@ import Testing
         rig.disk.files[name]?[4096 + 60] ^= 1
         rig.log.compact(group: .first, through: LogIndex(30), term: Term(1))
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(8))
-        #expect(!rig.log.trimLeft())
+        #expect(!rig.log.trimAbandoned())
         #expect(throws: StorageError.self) { try rig.recovered() }
         rig.settle()
-        #expect(rig.log.trimLeft())
+        #expect(rig.log.trimAbandoned())
         #expect(left.keys.allSatisfy { rig.disk.files[$0] == nil } && rig.disk.errors.isEmpty)
         let next = try rig.recovered()
         #expect(next.found.state.groups[0]?.entries == [entry(31)])

@@ -64,7 +64,7 @@ import Testing
             switch generator.next(below: 10) {
             case 0 where !model.isEmpty:
                 let from = next - generator.next(below: UInt64(model.count) + 1)
-                index.cut(from: from)
+                index.truncate(from: from)
                 model = model.filter { $0.key < from }
                 next = from
             case 1 where !model.isEmpty:

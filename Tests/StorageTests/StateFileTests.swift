@@ -221,7 +221,7 @@ private struct Rig {
         rig.settle()
         rig.append(entries: [entry(13, bytes: 1000)])
         rig.flush()
-        rig.log.restart(group: .first, behind: LogIndex(10), term: Term(3))
+        rig.log.restart(group: .first, after: LogIndex(10), term: Term(3))
         rig.append(entries: [entry(11, term: 3)])
         rig.settle()
         #expect(rig.disk.errors.isEmpty)
@@ -243,17 +243,17 @@ private struct Rig {
             rig.append(entries: [entry(UInt64(index), bytes: 3000)])
             rig.settle()
         }
-        let all = rig.log.bytes(behind: .zero, of: .first)
+        let all = rig.log.bytes(after: .zero, of: .first)
         #expect(all >= 30 * 3000 && all < 30 * 4096)
-        #expect(rig.log.bytes(behind: LogIndex(30), of: .first) == 0)
+        #expect(rig.log.bytes(after: LogIndex(30), of: .first) == 0)
         #expect(rig.log.lastIndex(keeping: all, of: .first) == .zero)
         for kept in stride(from: 1, to: all, by: 1777) {
             let index = rig.log.lastIndex(keeping: kept, of: .first)
-            #expect(rig.log.bytes(behind: index, of: .first) >= kept)
-            #expect(rig.log.bytes(behind: index.next, of: .first) < kept)
+            #expect(rig.log.bytes(after: index, of: .first) >= kept)
+            #expect(rig.log.bytes(after: index.next, of: .first) < kept)
         }
         rig.log.compact(group: .first, through: LogIndex(20), term: Term(1))
         rig.settle()
-        #expect(rig.log.bytes(behind: .zero, of: .first) == rig.log.bytes(behind: LogIndex(20), of: .first))
+        #expect(rig.log.bytes(after: .zero, of: .first) == rig.log.bytes(after: LogIndex(20), of: .first))
     }
 }

@@ -39,7 +39,7 @@ package struct CommandSequence: Sendable, Equatable {
         let chosen = CommandSequence.families(options, &random)
         let families = chosen + (options.newerPeer?.families ?? []).filter { newer in chosen.contains { $0.name == newer.name } }
         let generator = Generator(
-            seed: random.next(), kinds: families.flatMap(\.kinds), borders: FormBorders(limits.collectionLimits))
+            seed: random.next(), kinds: families.flatMap(\.kinds), borders: FormBoundaries(limits.collectionLimits))
         steps = []
         steps.reserveCapacity(options.length + 1)
         let kinds = options.family == nil ? BorderShapes.kinds : families.flatMap(\.kinds)

@@ -30,7 +30,7 @@ extension Generator {
         case 4: pick(["1.5", "+1", "01", "-0", " 1", "1 ", "inf"]).word
         case 5...16: "\(number(-3...12))".word
         case 17: "\(number(100...400))".word
-        case 18: "\(chance(80) ? FormBorders.drawInteger(&random) : .max)".word
+        case 18: "\(chance(80) ? FormBoundaries.drawInteger(&random) : .max)".word
         default: pick(["a", "b", "c", "d", "e", "f", "g", "h", "aa", "ab", "B"]).word
         }
     }
@@ -41,7 +41,7 @@ extension Generator {
         case 0: pick(["9223372036854775807", "-9223372036854775808", "9223372036854775806", "-9223372036854775807"]).word
         case 1: pick(Generator.invalidIntegers)
         case 2: "\(number(-1_000_000...1_000_000))".word
-        case 3: "\(FormBorders.drawInteger(&random))".word
+        case 3: "\(FormBoundaries.drawInteger(&random))".word
         default: "\(number(-10...20))".word
         }
     }

@@ -23,7 +23,7 @@ package final class Generator {
     /// The kinds of keys that this sequence prefers when any key will do.
     private let kinds: [KeyKind]
     /// The encoding thresholds in this sequence.
-    private let borders: FormBorders
+    private let borders: FormBoundaries
     /// The number of expiry times generated. All in one sequence are far apart, so GT and LT never depend on timing.
     private var expiryCount = 0
     /// The time of the newest stream entry that was drawn.
@@ -32,7 +32,7 @@ package final class Generator {
     package var pauses = false
 
     package init(
-        seed: UInt64, kinds: [KeyKind] = KeyKind.allCases, borders: FormBorders = FormBorders(CollectionLimits())
+        seed: UInt64, kinds: [KeyKind] = KeyKind.allCases, borders: FormBoundaries = FormBoundaries(CollectionLimits())
     ) {
         self.borders = borders
         random = RandomGenerator(seed: seed)

@@ -3,10 +3,10 @@ import Database
 /// Stored encodings that no sequence can produce, each with the reason. `kvsim` and `kvfuzz` cover them.
 package enum UnreachableForms {
     private static let always: [(form: StoredForm, reason: String)] = [
-        (.commandInPieces, "no generated command is split into fragments")
+        (.fragmentedCommand, "no generated command is split into fragments")
     ]
     private static let withoutFieldDeadlines = [
-        StoredForm.packedHashWithDeadlines, .hashTableWithDeadlines, .manyFieldDeadlines,
+        StoredForm.packedHashWithExpiries, .hashTableWithExpiries, .manyFieldExpiries,
     ].map { ($0, "field TTLs need Redis 7.4, which is newer than the default peer (--field-ttls)") }
 
     package static func of(_ options: SequenceOptions) -> [StoredForm] {

@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// Generates values on both sides of the encoding thresholds (`FormBorders`): one large element or many small ones. Every
+/// Generates values on both sides of the encoding thresholds (`FormBoundaries`): one large element or many small ones. Every
 /// sequence occasionally has such a command, and later commands work on the value that it created.
 enum BorderShapes {
     /// The key kinds, repeated according to their weight.
@@ -36,7 +36,7 @@ enum BorderShapes {
     private static let longKey = "long".word
 
     private static func string(_ g: Generator) -> Step {
-        let size = g.borderBytes(of: .string, most: g.chance(50) ? FormBorders.bytesMax : 300)
+        let size = g.borderBytes(of: .string, most: g.chance(50) ? FormBoundaries.bytesMax : 300)
         let key = size > 300 ? longKey : g.key(.string)
         return Step([g.pick(["set", "set", "append"]).word, key, g.bytes(size)])
     }
@@ -44,12 +44,12 @@ enum BorderShapes {
     /// One element with a size at a threshold, among small ones, or a threshold number of small elements.
     private static func elements(_ g: Generator, _ type: ValueType) -> [Word] {
         if g.chance(50) {
-            let large = g.bytes(g.borderBytes(of: type, most: FormBorders.bytesMax))
+            let large = g.bytes(g.borderBytes(of: type, most: FormBoundaries.bytesMax))
             // The large element comes first, last, in the middle or alone.
             return g.maybe(30, [g.member()]) + [large] + g.maybe(50, [g.member()])
         }
         // Thousands of elements are slow and change only the encoding of the count, so they are rare.
-        let count = g.borderCount(of: type, most: g.number(0...999) == 0 ? FormBorders.countMax : 700)
+        let count = g.borderCount(of: type, most: g.number(0...999) == 0 ? FormBoundaries.countMax : 700)
         let first = g.number(-3...200)
         let isInteger = g.chance(50)
         return (first..<(first + count)).map { isInteger ? "\($0)".word : "e\($0)".word }
@@ -66,7 +66,7 @@ enum BorderShapes {
         let isLarge = g.chance(60)
         let count = isLarge ? 1 : g.borderCount(of: .stream, most: g.chance(30) ? 700 : 30)
         return (0..<count).map { index in
-            let value = isLarge ? g.bytes(g.borderBytes(of: .stream, most: FormBorders.bytesMax)) : "\(index)".word
+            let value = isLarge ? g.bytes(g.borderBytes(of: .stream, most: FormBoundaries.bytesMax)) : "\(index)".word
             return Step(["xadd".word, key, "\(g.nextStreamTime())-*".word, "f".word, value])
         }
     }

@@ -41,7 +41,7 @@ enum SetShapes {
 
     private static func integerMember(_ g: Generator) -> Word {
         switch g.number(0...20) {
-        case 0: "\(FormBorders.drawInteger(&g.random))".word
+        case 0: "\(FormBoundaries.drawInteger(&g.random))".word
         case 1: g.pick(["9223372036854775807", "-9223372036854775808", "4611686018427387904"]).word
         case 2...6: "\(g.number(-400...400))".word
         default: "\(g.number(-3...12))".word

@@ -75,7 +75,7 @@ final class BudgetChecker: Component {
 
     /// How long a node has known no leader, by its own clock.
     private func leaderlessTime(_ machine: Machine, _ node: Node, _ raft: Raft) -> Nanoseconds {
-        guard raft.leader == nil, node.maySpeak else {
+        guard raft.leader == nil, node.isActive else {
             machine.whiteBox.budgets.leaderlessSince = nil
             return Nanoseconds(0)
         }
@@ -163,7 +163,7 @@ final class BudgetChecker: Component {
             guard let node = machine.node else { continue }
             let known = node.fileNames + [NodeIdentity.fileName]
             let strays = machine.disk.files.keys.filter { !known.contains($0) }.map(\.text).sorted()
-            guard let leftover = node.leftover ?? strays.first.map({ "an unknown file, \($0)" }) else { continue }
+            guard let leftover = node.leak ?? strays.first.map({ "an unknown file, \($0)" }) else { continue }
             world.unsettledReason = "node \(machine.id) still holds \(leftover)"
             return false
         }

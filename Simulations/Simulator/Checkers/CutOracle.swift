@@ -190,7 +190,9 @@ struct CutOracle {
         if let contradiction = manifest.contradictions.first {
             throw Violation(.cut, "snapshot \(manifest.id) contradicts itself: \(contradiction)")
         }
-        if manifest.outcome != .aborted { named += manifest.parts.map { (manifest.id, Int($0.run.node.rawValue) - 1) } }
+        if manifest.outcome != .aborted {
+            named += manifest.parts.map { (manifest.id, Int($0.nodeIncarnation.node.rawValue) - 1) }
+        }
         for part in manifest.parts { try verify(part, manifest) }
         for channel in manifest.channels { try verify(channel, manifest) }
         if manifest.isStrict { try checkRealTime(manifest) }
@@ -198,11 +200,11 @@ struct CutOracle {
 
     /// Checks the recorded contents of the channels to one node.
     private mutating func verify(_ part: SnapshotManifest.Part, _ manifest: SnapshotManifest) throws(Violation) {
-        let receiver = Int(part.run.node.rawValue) - 1
+        let receiver = Int(part.nodeIncarnation.node.rawValue) - 1
         guard let stored = parts[Place(id: manifest.id, machine: receiver)], stored.summary == part.summary else {
             throw Violation(.cut, "snapshot \(manifest.id): node \(receiver + 1) did not record the part that the manifest lists")
         }
-        for source in part.summary.sources where manifest.parts.contains(where: { $0.run.node == source.from }) {
+        for source in part.summary.sources where manifest.parts.contains(where: { $0.nodeIncarnation.node == source.from }) {
             let sender = Int(source.from.rawValue) - 1
             var found: [UInt32] = []
             var isTruncated = false
@@ -258,7 +260,7 @@ struct CutOracle {
 
     private func checkRealTime(_ manifest: SnapshotManifest) throws(Violation) {
         let places = manifest.parts.compactMap { part -> (machine: Int, order: UInt64)? in
-            let machine = Int(part.run.node.rawValue) - 1
+            let machine = Int(part.nodeIncarnation.node.rawValue) - 1
             return records[Place(id: manifest.id, machine: machine)].map { (machine, $0.order) }
         }
         let last = places.map(\.order).max() ?? 0

@@ -15,7 +15,7 @@ final class DurableContents {
     /// The most recently written term and vote.
     private(set) var hardState = HardState(term: .zero)
     /// The last known state of each peer, as most recently written by this incarnation.
-    private(set) var memories: [PeerMemory] = []
+    private(set) var knownPeers: [KnownPeerState] = []
     /// The total bytes written to the log.
     private(set) var writtenBytes = 0
 
@@ -24,7 +24,7 @@ final class DurableContents {
     /// A write has become durable.
     func written(_ block: ByteView) {
         writtenBytes += block.count
-        frames.read(block, entry: { note($0, $1) }, hardState: { note($0) }, memory: { note($0) })
+        frames.read(block, entry: { note($0, $1) }, hardState: { note($0) }, knownState: { note($0) })
     }
 
     /// Adopts the log that a restart recovered. A disk may start with a log, and a torn write may happen to be complete.
@@ -33,7 +33,7 @@ final class DurableContents {
         present = zip(runs, runs.dropFirst().map(\.first.previous) + [raft.lastIndex]).map { ($0.term, $0.first, $1) }
         for run in present { extend(run.term, to: run.last) }
         if raft.vote != nil { votes.append(HardState(term: raft.term, vote: raft.vote)) }
-        (hardState, memories) = (HardState(term: .zero), [])
+        (hardState, knownPeers) = (HardState(term: .zero), [])
     }
 
     func has(_ index: LogIndex, of term: Term) -> Bool { present.last { $0.term == term }.map { $0.last >= index } ?? false }
@@ -59,9 +59,9 @@ final class DurableContents {
         reach[place].index = max(reach[place].index, index)
     }
 
-    private func note(_ memory: PeerMemory) {
-        memories.removeAll { $0.node == memory.node }
-        memories.append(memory)
+    private func note(_ memory: KnownPeerState) {
+        knownPeers.removeAll { $0.node == memory.node }
+        knownPeers.append(memory)
     }
 
     private func note(_ state: HardState) {

@@ -123,7 +123,7 @@ final class LivenessChecker: Component {
     private func canElect(_ present: [Machine], isOverdue: Bool) -> Bool {
         // A resyncing node does not count towards a quorum. Nor does a new node that has never met the nodes that are down
         // (docs/internals/standing.md).
-        let able = present.compactMap(\.node).filter { !$0.raft.isReturning && !(isOverdue && $0.raft.awaitsAllMembers) }
+        let able = present.compactMap(\.node).filter { !$0.raft.isResyncing && !(isOverdue && $0.raft.awaitsAllMembers) }
         if !able.isEmpty, able.allSatisfy({ world.isMajority(of: $0.raft.configuration, able.map(\.id).contains) }) {
             return true
         }

@@ -50,7 +50,7 @@ final class SnapshotChecker: Component {
                 note("node \(machine.id) records for snapshot \(id)")
                 continuations.noteRecord(id, on: machine)
                 try cuts.records(machine.index, id)
-            case .partMade(let part):
+            case .partCreated(let part):
                 note("node \(machine.id) has its part of snapshot \(part.id)")
                 cuts.makes(machine.index, part)
             case .partStored(let id): try readPartBack(id, machine)
@@ -65,7 +65,7 @@ final class SnapshotChecker: Component {
         // A new incarnation has forgotten earlier snapshots. A node that depends on it without knowing could still record for one
         // of those.
         for (other, run) in zip(machines, cuts.runs[machine.index])
-        where other !== machine && node.newestRun(of: other.id).rawValue < run {
+        where other !== machine && node.newestIncarnation(of: other.id).rawValue < run {
             throw Violation(.cut, "node \(machine.id) depends on incarnation \(run) of node \(other.id) without knowing of it")
         }
     }
@@ -183,7 +183,9 @@ final class SnapshotChecker: Component {
     private func partsOnDisks(_ manifest: SnapshotManifest) throws(Violation) -> [SnapshotPartFile]? {
         var parts: [SnapshotPartFile] = []
         for listed in manifest.parts {
-            guard let part = try reportedPart(manifest.id, of: machines[Int(listed.run.node.rawValue) - 1]) else { return nil }
+            guard let part = try reportedPart(manifest.id, of: machines[Int(listed.nodeIncarnation.node.rawValue) - 1]) else {
+                return nil
+            }
             parts.append(part)
         }
         return parts

@@ -35,7 +35,7 @@ final class StateChecker: Component {
         }
         // Audit only one node, so that the others keep using the code paths for keys without observers.
         if machine.index == min(1, options.nodeCount - 1),
-            let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases)
+            let untold = ChangeAudit.unreported(node.machine, in: CommandGenerator.databases)
         {
             throw Violation(
                 .transaction, "\(untold) at node \(machine.id), but its watchers, blocked clients and caches were not notified")
@@ -85,7 +85,7 @@ final class StateChecker: Component {
     func compareFinalStates() throws(Violation) {
         for machine in machines {
             guard let node = machine.node else { continue }
-            node.machine.checkAccounts()
+            node.machine.checkAccounting()
             let digest = node.machine.digest()
             try digests.applied(machine.id, through: node.machine.appliedIndex, digest: digest.high ^ digest.low)
         }

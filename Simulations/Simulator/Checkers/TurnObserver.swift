@@ -25,7 +25,7 @@ final class TurnObserver: Component {
         #endif
         if let violation = workloads.blocking.deliveryViolation { throw violation }
         let raft = node.raft
-        if node.filesWrittenWrong > 0 {
+        if node.invalidFilesWritten > 0 {
             throw Violation(
                 .recovery, "node \(machine.id) has written a file that can't be loaded, although its disk is intact")
         }
@@ -75,18 +75,18 @@ final class TurnObserver: Component {
             if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }
             try workloads.blocking.observeWaiting(machine, node)
         }
-        noteResyncProgress(machine, node, isReturning: raft.isReturning)
+        noteResyncProgress(machine, node, isResyncing: raft.isResyncing)
         try checkers.state.noticeStateFile(machine, node)
         triggers.noticeRole(machine, raft, leads: leads)
         try scriptedFaults.advanceScenario(machine)
     }
 
     /// Records when a node has finished resyncing.
-    private func noteResyncProgress(_ machine: Machine, _ node: Node, isReturning: Bool) {
+    private func noteResyncProgress(_ machine: Machine, _ node: Node, isResyncing: Bool) {
         if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
-        if isReturning { machine.lacksVote = true } else if machine.lacksVote, node.isWholeOnDisk { machine.lacksVote = false }
+        if isResyncing { machine.lacksVote = true } else if machine.lacksVote, node.isHealthyOnDisk { machine.lacksVote = false }
         // A node cannot know what it lost until it has heard from a leader.
-        guard machine.hasLostData, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
+        guard machine.hasLostData, !isResyncing, node.isHealthyOnDisk, node.raft.leader != nil,
             node.machine.appliedIndex >= machine.lostThrough
         else { return }
         note("node \(machine.id) has finished resyncing")

@@ -7,7 +7,7 @@ struct WhiteBoxState {
     /// The term and index of a log's last entry, ordered as in an election (Raft paper, section 5.4.1).
     typealias Position = (term: Term, index: LogIndex)
 
-    var memory: RaftInvariants.Memory?
+    var memory: RaftInvariants.PreviousState?
     var hardState = HardState(term: .zero)
     var last: Position = (.zero, .zero)
     var durable: Position = (.zero, .zero)
@@ -25,7 +25,7 @@ struct WhiteBoxState {
     var hasSentToPeers = false
     var budgets = BudgetState()
     /// Whether the node is resyncing after data loss (so it may not vote), and has stored that on its disk.
-    var isReturning = false
+    var isResyncing = false
 
     mutating func noteTurn(at instant: Instant, committed: LogIndex) {
         if commits.last?.index != committed { commits.append((instant, committed)) }
@@ -51,7 +51,7 @@ final class WhiteBoxChecker: Component {
         if let memory = machine.whiteBox.memory, let broken = RaftInvariants.violation(from: memory, to: raft) {
             throw Violation(.progress, "node \(machine.id): \(broken)")
         }
-        machine.whiteBox.memory = RaftInvariants.Memory(raft)
+        machine.whiteBox.memory = RaftInvariants.PreviousState(raft)
         let durable = (term: raft.term(at: raft.durableIndex) ?? .zero, index: raft.durableIndex)
         if durable.index > raft.baseIndex, machine.disk.durable?.has(durable.index, of: durable.term) != true {
             throw Violation(
@@ -60,9 +60,9 @@ final class WhiteBoxChecker: Component {
         }
         machine.whiteBox.durable = durable
         machine.furthest = (max(machine.furthest.term, raft.term), max(machine.furthest.commit, raft.commitIndex))
-        if node.maySpeak { try checkSendingAndDeadlines(machine, raft) }
-        if node.maySpeak { machine.whiteBox.hasSentToPeers = true }
-        machine.whiteBox.isReturning = raft.isReturning && (node.maySpeak || machine.whiteBox.isReturning)
+        if node.isActive { try checkSendingAndDeadlines(machine, raft) }
+        if node.isActive { machine.whiteBox.hasSentToPeers = true }
+        machine.whiteBox.isResyncing = raft.isResyncing && (node.isActive || machine.whiteBox.isResyncing)
         try checkIsolation(machine, node, raft)
         try checkVote(machine, raft)
         if raft.role == .leader { try checkLeader(machine, raft) }
@@ -99,7 +99,7 @@ final class WhiteBoxChecker: Component {
     /// A leader that hears from no quorum must step down, so that its clients get an error.
     private func checkIsolation(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         let now = machine.clock.now(at: time).instant
-        guard raft.role == .leader, machine.seen.ledTerm == raft.term, node.maySpeak else {
+        guard raft.role == .leader, machine.seen.ledTerm == raft.term, node.isActive else {
             machine.whiteBox.leadsSince = .never
             return
         }
@@ -119,7 +119,7 @@ final class WhiteBoxChecker: Component {
         guard state != machine.whiteBox.hardState, let vote = raft.vote else { return }
         if raft.role == .candidate { machine.whiteBox.campaigns[raft.term] = last }
         // A resyncing node adopts votes that it cast earlier. Those are not new votes.
-        guard raft.leader == nil, !raft.isReturning, last == machine.whiteBox.last,
+        guard raft.leader == nil, !raft.isResyncing, last == machine.whiteBox.last,
             let other = self.machine(of: vote)?.whiteBox.campaigns[raft.term], other < last
         else { return }
         throw Violation(
@@ -195,8 +195,8 @@ final class WhiteBoxChecker: Component {
     /// A restart must recover everything that the previous incarnation made durable, unless the disk has lost data.
     func checkStart(_ machine: Machine) throws(Violation) {
         guard let node = machine.node, let contents = machine.disk.durable else { return }
-        let (raft, written, memories, durable) = (node.raft, contents.hardState, contents.memories, machine.whiteBox.durable)
-        if machine.whiteBox.isReturning, !raft.isReturning, !machine.isDiskDamaged {
+        let (raft, written, knownPeers, durable) = (node.raft, contents.hardState, contents.knownPeers, machine.whiteBox.durable)
+        if machine.whiteBox.isResyncing, !raft.isResyncing, !machine.isDiskDamaged {
             throw Violation(.vote, "node \(machine.id) was resyncing after data loss, but may vote after a restart")
         }
         contents.recovered(raft)
@@ -208,9 +208,9 @@ final class WhiteBoxChecker: Component {
             throw Violation(
                 .durability, "node \(machine.id) had written \(written), but restarts with \(machine.whiteBox.hardState)")
         }
-        for memory in memories {
-            let found = node.memory(of: memory.node)
-            if found.run >= memory.run && found.votedIn >= memory.votedIn { continue }
+        for memory in knownPeers {
+            let found = node.knownState(of: memory.node)
+            if found.incarnation >= memory.incarnation && found.votedIn >= memory.votedIn { continue }
             throw Violation(.durability, "node \(machine.id) had written \(memory), but restarts with \(found)")
         }
         // Installing a state file empties a log that had diverged.

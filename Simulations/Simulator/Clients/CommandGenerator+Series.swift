@@ -14,7 +14,7 @@ extension CommandGenerator {
         let series: [[String]]
         switch random.index(below: 4) {
         case 0: series = stream()
-        case 1: series = hashWithDeadlines()
+        case 1: series = hashWithExpiries()
         case 2: series = integers()
         default: return list()
         }
@@ -42,7 +42,7 @@ extension CommandGenerator {
     }
 
     /// A hash whose fields have long TTLs, sometimes with too many for the compact encoding.
-    private mutating func hashWithDeadlines() -> [[String]] {
+    private mutating func hashWithExpiries() -> [[String]] {
         let key = "hash:\(random.index(below: 3))"
         let names = (0..<count(of: .hash, most: random.chance(1, in: 2) ? 200 : 10)).map { "e\($0)" }
         return [

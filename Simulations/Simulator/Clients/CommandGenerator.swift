@@ -15,7 +15,7 @@ package struct CommandGenerator: Sendable {
     let families: [[Command]]
     var random: RandomGenerator
     /// The approximate maximum size of an argument.
-    package var bytesMax = FormBorders.bytesMax
+    package var bytesMax = FormBoundaries.bytesMax
     /// The remaining commands of the current sequence, in reverse order.
     private var series: [Planned] = []
 
@@ -150,7 +150,7 @@ package struct CommandGenerator: Sendable {
     // MARK: arguments
 
     /// The encoding thresholds, for the default limits and for those that KV.SET-PARAMETER sets here.
-    private static let borders = [CollectionLimits(), smallLimits].map { FormBorders($0) }
+    private static let borders = [CollectionLimits(), smallLimits].map { FormBoundaries($0) }
     private static let smallLimits: CollectionLimits = {
         var limits = CollectionLimits()
         (limits.listSize, limits.streamNodeEntries) = (8, 1)
@@ -208,7 +208,7 @@ package struct CommandGenerator: Sendable {
         case 4: return score()
         case 5: return []
         case 6: return (0..<random.index(below: 40)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-        case 7: return Array(String(FormBorders.drawInteger(&random)).utf8)
+        case 7: return Array(String(FormBoundaries.drawInteger(&random)).utf8)
         case 8:
             let type = random.choice(of: ValueType.allCases)
             let most = min(bytesMax, random.choice(of: [300, 300, 6_000]))

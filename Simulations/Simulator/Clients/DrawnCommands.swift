@@ -49,7 +49,7 @@ package final class DrawnCommands {
         let (pieces, payload) = (ByteBuffer(), ByteBuffer())
         arguments.replace(with: [Array("SET".utf8), Array("string:0".utf8), [UInt8](repeating: 0, count: 300)])
         var item = CommandBatch.LargeItem(database: 0, connection: 1, arguments: arguments)
-        item.appendPiece(arguments, bytesMax: 100, to: pieces)
+        item.appendFragment(arguments, bytesMax: 100, to: pieces)
         CommandBatch.beginPayload(time: time, seed: random.next(), to: payload)
         CommandBatch.appendBatchHeader(
             owner: NodeID(2), incarnation: Incarnation(UInt64(log.count) + 1), first: 1, count: 1, byteCount: pieces.count,

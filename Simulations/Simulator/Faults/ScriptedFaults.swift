@@ -239,7 +239,7 @@ final class ScriptedFaults: Component {
         machine.hasLostData = true
         machine.hasLostTail = false
         machine.hasLostFiles = true
-        machine.whiteBox.isReturning = false
+        machine.whiteBox.isResyncing = false
         machine.lostThrough = raftChecker.committed.lastIndex
         machine.copy = nil
     }

@@ -69,7 +69,7 @@ final class MachineFactory: Component {
         result.raft.id = machine.id
         result.log = options.log
         result.limits = options.limits
-        result.absentAfter = options.absentAfter
+        result.absenceTimeout = options.absenceTimeout
         result.cachesWithoutLeader = options.cachesWithoutLeader
         result.reverseDialTimeout = .milliseconds(1_000)
         result.scriptSlice = options.scriptSlice

@@ -151,7 +151,7 @@ final class NodeDriver: Component {
         machine.nextResourceReportAt = time + .milliseconds(250)
         let disk = machine.disk
         let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
-        node.handle(.diskRoom(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
+        node.handle(.diskSpace(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
         reportMemory(machine, node, now)
     }
 
@@ -194,7 +194,7 @@ final class NodeDriver: Component {
             bytes.withView { node.handle(.diskRead(number: number, $0), now: now, into: &machine.effects) }
         case .writable(let link, let side): flush(link, side: side, machine)
         case .outputSent(let link):
-            if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputLeft(id), now: now, into: &machine.effects) }
+            if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputSent(id), now: now, into: &machine.effects) }
         case .shutdown: node.handle(.shutdownRequested, now: now, into: &machine.effects)
         }
     }
@@ -290,7 +290,7 @@ final class NodeDriver: Component {
         // Catch up with the node's count, so that connections closed for two reasons cannot excuse later closes. An open strict
         // snapshot may still delay some closes.
         if let node = machine.node, node.openSnapshots.isEmpty, !effects.closeClients.isEmpty {
-            machine.closedForUnknown = node.clientsClosedForUnknown
+            machine.closedForUnknown = node.clientsClosedForUnknownOutcome
         }
         for id in effects.closePeers { network.close(machine.peerLinks[Int(id.rawValue) - 1], by: machine) }
         for (peer, _) in effects.addresses where !machine.addressed.contains(peer) { machine.addressed.append(peer) }
@@ -310,7 +310,7 @@ final class NodeDriver: Component {
     /// The process has exited by itself.
     private func ended(_ machine: Machine, _ code: Int32) throws(Violation) {
         note("node \(machine.id) exits with \(code)")
-        let isRenumbered = machine.hasLostData && machine.node?.endsForNewRun == true
+        let isRenumbered = machine.hasLostData && machine.node?.needsNewIncarnation == true
         // The disk was too full even to record the new incarnation.
         let isDiskFull = code == Node.diskFailed && machine.diskWasFullIn == machine.generation
         if code != 0 && !machine.isDiskDamaged && !isRenumbered && !isDiskFull {
@@ -434,7 +434,7 @@ final class NodeDriver: Component {
         if !(link.hasQuit && afterOutput) && !machine.isStopping && !checkers.members.wasRemoved(machine)
             && !hasReasonToClose(link, machine)
         {
-            guard machine.closedForUnknown < machine.node?.clientsClosedForUnknown ?? 0 else {
+            guard machine.closedForUnknown < machine.node?.clientsClosedForUnknownOutcome ?? 0 else {
                 throw Violation(
                     .droppedConnection,
                     "node \(machine.id) closes connection \(link.number) without a valid reason")

@@ -31,11 +31,11 @@ extension RunOptions {
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawHighChurn(&random)
-            absentAfter = .milliseconds(extras.choice(of: [50, 200]))
+            absenceTimeout = .milliseconds(extras.choice(of: [50, 200]))
             // In these runs, nodes are declared absent and install state files while client connections stay open.
             if extras.chance(1, in: 4) {
                 drawStatefulClients(extras.choice(of: [.blocking, [.subscribers, .caching]]))
-                (absentAfter, readOnlyCachingClientCount) = (.milliseconds(50), 4)
+                (absenceTimeout, readOnlyCachingClientCount) = (.milliseconds(50), 4)
             }
             // A high-churn run's timeouts are a quarter as long, so the run can be shorter.
             if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
@@ -129,7 +129,7 @@ extension RunOptions {
         streamPause = max(streamPause, .milliseconds(10))
         if limits.unfragmentedBytesMax > 64 || random.chance(1, in: 3) {
             largeValueBytes = 12_000
-            limits.pieceBytesMax = max(limits.pieceBytesMax, 5_000)
+            limits.fragmentBytesMax = max(limits.fragmentBytesMax, 5_000)
             capacity = max(capacity, 1 << 16)
         }
         stateFiles = RunOptions.drawStateFiles(&random)
@@ -137,7 +137,7 @@ extension RunOptions {
         stateFiles.busyTurnBytes = max(stateFiles.busyTurnBytes, 1_000)
         stateFiles.idleTurnBytes = max(stateFiles.idleTurnBytes, 4_000)
         stateFiles.busyBytesPerSecond = 32 << 20
-        stateFiles.pieceBytes = 4096
+        stateFiles.fetchChunkBytes = 4096
         if random.chance(1, in: 2) { return }
         stateFiles.logBytesMin = random.choice(of: [1 << 12, 1 << 14, 1 << 16])
         stateFiles.tailBytes = 0

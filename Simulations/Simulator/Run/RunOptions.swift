@@ -118,7 +118,7 @@ package struct RunOptions: Sendable {
     /// The number of instructions after which a script waits for a log entry that lets it continue.
     package var scriptQuota = NodeOptions.defaultScriptQuota
     /// How long a node may have no link to the leader before it is declared absent and its blocked clients are skipped.
-    package var absentAfter = Nanoseconds.milliseconds(2_000)
+    package var absenceTimeout = Nanoseconds.milliseconds(2_000)
     /// How long a node may have no leader before it invalidates its clients' caches.
     var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
     /// Whether some consumers have slow connections with a tiny window.
@@ -203,8 +203,8 @@ package struct RunOptions: Sendable {
         var pieces = RandomGenerator(seed: seed ^ 0x7069_6563_6573)
         limits.unfragmentedBytesMax = pieces.choice(of: [16, 64, 1 << 20])
         limits.proposalWindowBytes = pieces.choice(of: [200, 1000, 16 << 20])
-        limits.pieceBytesMax = pieces.choice(of: [16, 100, 256 << 10])
-        limits.pieceWindowBytes = pieces.choice(of: [2_000, 20_000, 512 << 10])
+        limits.fragmentBytesMax = pieces.choice(of: [16, 100, 256 << 10])
+        limits.fragmentWindowBytes = pieces.choice(of: [2_000, 20_000, 512 << 10])
         // Backpressure limits for clients whose input or replies are queued.
         var flow = RandomGenerator(seed: seed ^ 0x666C_6F77)
         limits.clientAheadBytesMax = flow.choice(of: [10, 200, 1 << 20])
@@ -333,7 +333,7 @@ package struct RunOptions: Sendable {
         }
         if random.chance(1, in: 3) || needed.contains(.subscribers) { subscriberCount = random.choice(of: [1, 3]) }
         transactionsOneIn = random.choice(of: [0, 4, 20])
-        absentAfter = .milliseconds(random.choice(of: [500, 2_000]))
+        absenceTimeout = .milliseconds(random.choice(of: [500, 2_000]))
         if random.chance(1, in: 3) || needed.contains(.caching) { cachingClientCount = random.choice(of: [1, 3]) }
     }
 
@@ -355,8 +355,8 @@ package struct RunOptions: Sendable {
         result.busyBytesPerSecond = random.choice(of: [100_000, 1 << 20, 32 << 20])
         result.chunkBytes = random.choice(of: [4096, 8192, 1 << 16])
         result.operationsMax = random.choice(of: [1, 4])
-        result.pieceBytes = random.choice(of: [4096, 16384, 1 << 18])
-        result.piecesMax = random.choice(of: [1, 4])
+        result.fetchChunkBytes = random.choice(of: [4096, 16384, 1 << 18])
+        result.fetchRequestsMax = random.choice(of: [1, 4])
         result.retryDelay = .milliseconds(random.choice(of: [50, 500]))
         return result
     }
@@ -371,7 +371,7 @@ package struct RunOptions: Sendable {
         raft.inFlightMax = random.choice(of: [1, 1, 2, 8])
         raft.appendBytesMax = random.choice(of: [1, 1, 200, 4096, 1 << 20])
         raft.thrifty = random.chance(1, in: 2)
-        raft.thriftyGather = random.choice(of: [2, 4, 10])
+        raft.thriftyBatchFrames = random.choice(of: [2, 4, 10])
         raft.cacheBytesMax = random.choice(of: [1, 2000, 64 << 20, 64 << 20])
         raft.uncommittedBytesMax = random.choice(of: [300, 64 << 20, 64 << 20])
         return raft

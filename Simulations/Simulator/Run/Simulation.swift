@@ -21,8 +21,8 @@ package final class Simulation {
     private let phaseController: PhaseController
     /// The number of events in this run, excluding the clusters started from its snapshots.
     private var steps: UInt64 = 0
-    /// The step at which each coverage mark was first reached, in the order of `Situation.takeMet`; nil if no fault could strike
-    /// then.
+    /// The step at which each coverage mark was first reached, in the order of `Coverage.takeReached`; nil if no fault could
+    /// strike then.
     package private(set) var markSteps: [UInt64?] = []
 
     /// If set, receives a trace line for each event.
@@ -154,7 +154,7 @@ package final class Simulation {
         steps += 1
         if Simulation.countsCoverage {
             let mayFork = activeFaults.mayInjectFault && checkers.continuations.startedCount == continued
-            while markSteps.count < Situation.count { markSteps.append(mayFork ? steps : nil) }
+            while markSteps.count < Coverage.count { markSteps.append(mayFork ? steps : nil) }
         }
         if steps == world.options.fork, world.options.variant != 0 { fork() }
     }

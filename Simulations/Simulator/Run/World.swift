@@ -56,7 +56,7 @@ final class World {
             index: index, role: role, random: randomness.generator(for: .clients, of: index),
             replyTimeout: waitsForever ? nil : options.replyTimeout)
         // With tiny fragments or a small proposal window, a large command would take the whole run.
-        let pieceBytes = min(options.limits.pieceBytesMax, options.limits.unfragmentedBytesMax)
+        let pieceBytes = min(options.limits.fragmentBytesMax, options.limits.unfragmentedBytesMax)
         if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
         if startingPoint != nil { client.tokenPrefix = "\(options.seed)/" }
         clients.append(client)

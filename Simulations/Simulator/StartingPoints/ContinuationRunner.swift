@@ -56,7 +56,7 @@ final class ContinuationRunner: Component {
 
     /// Whether the snapshot has exactly the current members. One that lacks a member of its own log may have no quorum.
     private func hasAllMembers(_ manifest: SnapshotManifest) -> Bool {
-        let nodes = manifest.parts.map(\.run.node).sorted()
+        let nodes = manifest.parts.map(\.nodeIncarnation.node).sorted()
         return machines.allSatisfy { machine in
             machine.isGone || machine.node.map { $0.raft.configuration.members == nodes } ?? true
         }
@@ -71,8 +71,8 @@ final class ContinuationRunner: Component {
         } catch {
             throw Violation(.restoration, "snapshot \(manifest.id) can't be restored: \(error)")
         }
-        note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.reach)")
-        if restoration.reach == .minority { return }
+        note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.guarantee)")
+        if restoration.guarantee == .minority { return }
         planner.noteStarted()
         world.statistics.restored += 1
         let reader = StateReader(restoration.machine)
@@ -116,7 +116,7 @@ final class ContinuationRunner: Component {
 
     private func resume(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
         var startingPointRandom = RandomGenerator(seed: planner.random.next())
-        let options = continuation(nodes: Int(parts.map(\.part.run.node.rawValue).max() ?? 1))
+        let options = continuation(nodes: Int(parts.map(\.part.nodeIncarnation.node.rawValue).max() ?? 1))
         let startingPoint: StartingPoint
         do throws(StartingPointError) {
             startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &startingPointRandom)

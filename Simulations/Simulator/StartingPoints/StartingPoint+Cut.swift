@@ -10,14 +10,14 @@ import Storage
 package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Every node's part is needed, because Raft does not allow a node to forget its vote and its log.
     case partsMissing([NodeID])
-    case notOneCut(String)
+    case inconsistentCut(String)
     case damaged(StorageError)
 
     package var description: String {
         switch self {
         case .partsMissing(let nodes):
             "every node's part is needed, and these are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
-        case .notOneCut(let problem): "the parts do not form a consistent cut: \(problem)"
+        case .inconsistentCut(let problem): "the parts do not form a consistent cut: \(problem)"
         case .damaged(let error): "\(error)"
         }
     }
@@ -33,21 +33,23 @@ extension StartingPoint {
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], log: LogOptions, random: inout RandomGenerator
     ) throws(StartingPointError) {
-        let parts = parts.sorted { $0.part.run.node < $1.part.run.node }
-        let absent = manifest.parts.map(\.run.node).filter { node in !parts.contains { $0.part.run.node == node } }
+        let parts = parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
+        let absent = manifest.parts.map(\.nodeIncarnation.node).filter { node in
+            !parts.contains { $0.part.nodeIncarnation.node == node }
+        }
         let missing = (manifest.missing.map(\.node) + absent).sorted()
         if !missing.isEmpty || parts.isEmpty { throw .partsMissing(missing) }
         for check in CutVerification(manifest, parts).checks {
-            if let problem = check.problems.first { throw .notOneCut("\(problem) (\(check.name))") }
+            if let problem = check.problems.first { throw .inconsistentCut("\(problem) (\(check.name))") }
         }
-        let nodes = parts.map(\.part.run.node)
+        let nodes = parts.map(\.part.nodeIncarnation.node)
         let numbers = (1...(nodes.last?.rawValue ?? 1)).map { NodeID($0) }
         // Machines are numbered without gaps, so removed members get machines that stay off.
         gone = numbers.filter { !nodes.contains($0) }
         identities = numbers.map { NodeIdentity(clusterID: parts[0].header.clusterID, nodeID: $0, salt: random.next()) }
         files = numbers.map { _ in [:] }
         for part in parts {
-            let place = Int(part.state.run.node.rawValue) - 1
+            let place = Int(part.state.nodeIncarnation.node.rawValue) - 1
             files[place] = try StartingPoint.directory(of: part, identities[place], log, fileID: max(1, random.next()))
         }
         let times = parts.flatMap { [$0.state.recordedAt, $0.state.time] }
@@ -61,12 +63,12 @@ extension StartingPoint {
             entryTerm = max(entryTerm, append.entries.last?.term ?? .zero)
         }
         states = parts.map {
-            State(node: $0.state.run.node, appliedIndex: $0.state.appliedIndex, digest: $0.part.summary.stateDigest)
+            State(node: $0.state.nodeIncarnation.node, appliedIndex: $0.state.appliedIndex, digest: $0.part.summary.stateDigest)
         }
-        leaders = parts.filter { $0.state.role == .leader }.map { ($0.state.run.node, $0.state.term) }
+        leaders = parts.filter { $0.state.role == .leader }.map { ($0.state.nodeIncarnation.node, $0.state.term) }
         (committedFrom, committedTerms) = StartingPoint.committed(parts)
         let best = parts.max { $0.state.commitIndex < $1.state.commitIndex }
-        (knownBy, knownIn) = (best?.state.run.node ?? nodes[0], best?.state.term ?? .zero)
+        (knownBy, knownIn) = (best?.state.nodeIncarnation.node ?? nodes[0], best?.state.term ?? .zero)
     }
 
     /// The terms of the entries known to be committed, as far back as the logs reach without a gap.
@@ -91,7 +93,7 @@ extension StartingPoint {
     /// an old response could be mistaken for a new one. Commands and state file chunks belong to their sender's incarnation.
     private static func frames(to receiver: SnapshotPartFile) -> [Frame] {
         var frames: [Frame] = []
-        let to = receiver.part.run.node
+        let to = receiver.part.nodeIncarnation.node
         for (channel, content) in zip(receiver.part.summary.incoming, receiver.part.contents) {
             for bytes in SnapshotPart.frames(of: content) {
                 guard let message = CutVerification.message(bytes, from: channel.from.node, to: to) else { continue }
@@ -141,8 +143,8 @@ extension StartingPoint {
             var visitor = NoRecords()
             log = try WriteAheadLog.recover(from: directory, identity: identity, options: options, visitor: &visitor).log
         } catch { throw .damaged(error) }
-        log.append(incarnation: state.run.incarnation)
-        if state.appliedIndex > .zero { log.restart(group: .first, behind: state.appliedIndex, term: state.appliedTerm) }
+        log.append(incarnation: state.nodeIncarnation.incarnation)
+        if state.appliedIndex > .zero { log.restart(group: .first, after: state.appliedIndex, term: state.appliedTerm) }
         let hardState = HardState(term: state.term, vote: state.vote)
         log.append(
             RaftEffects.Persist(sequence: 1, hardState: hardState, entries: state.tail, commitHint: state.commitIndex),

@@ -172,7 +172,7 @@ final class BlockingWorkload: Component {
             link.served = place
             // A moved element is still in a list.
             if source != nil { continue }
-            if let place, deliveries?.places[place].kind != .stream, !hasHandover(to: link, at: machines[machine]) {
+            if let place, deliveries?.places[place].kind != .stream, !hasPendingDelivery(to: link, at: machines[machine]) {
                 deliveries?.fail(
                     "a reply for connection \(link.number) counts as delivered before it has left node \(machine + 1)")
             }
@@ -185,9 +185,9 @@ final class BlockingWorkload: Component {
     }
 
     /// Whether the node's state has a pending delivery for the client, which would be put back if the client disconnected now.
-    private func hasHandover(to link: Link, at machine: Machine) -> Bool {
+    private func hasPendingDelivery(to link: Link, at machine: Machine) -> Bool {
         guard let node = machine.node, case .server(_, _, let id) = link.ends[1] else { return true }
-        return node.machine.hasHandover(
+        return node.machine.hasPendingDelivery(
             to: ClientReference(owner: machine.id, incarnation: node.incarnation, connection: id.rawValue))
     }
 
@@ -218,7 +218,7 @@ final class BlockingWorkload: Component {
         let newest = furthest.machine.appliedIndex > node.machine.appliedIndex ? furthest : node
         deliveries?.incarnationEnds(machine: machine.index, generation: machine.generation) { number in
             guard let index = machine.connections.firstIndex(where: { $0.number == number }) else { return false }
-            return newest.machine.hasHandover(
+            return newest.machine.hasPendingDelivery(
                 to: ClientReference(owner: machine.id, incarnation: node.incarnation, connection: UInt64(index + 1)))
         }
     }
@@ -229,7 +229,7 @@ final class BlockingWorkload: Component {
     func observeWaiting(_ machine: Machine, _ node: Node) throws(Violation) {
         guard let checker = deliveries else { return }
         // A node that is stopping has already told the cluster that its clients are gone.
-        if !machine.isStopping, let forgotten = node.forgottenClient {
+        if !machine.isStopping, let forgotten = node.unknownBlockedClient {
             let link = machine.connections[Int(forgotten.rawValue) - 1]
             throw Violation(.liveness, "connection \(link.number) is blocked at node \(machine.id), but is in no wait queue")
         }
@@ -270,7 +270,7 @@ final class BlockingWorkload: Component {
         let index = node.machine.appliedIndex
         guard let entry = node.raft.entries(from: index, through: index)?.first else { return true }
         // The encoded item: five arguments, their lengths, and the first argument (`CommandBatch.appendItem`).
-        let notice = [5, 1, 8, 8, 8, 8, Notice.nodeAbsent.rawValue]
+        let notice = [5, 1, 8, 8, 8, 8, InternalCommand.nodeAbsent.rawValue]
         return entry.payload.indices.contains { entry.payload[$0...].starts(with: notice) }
     }
 

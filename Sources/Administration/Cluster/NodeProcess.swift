@@ -10,7 +10,7 @@ package struct NodeProcess: Equatable, Sendable {
     /// The start time in clock ticks since boot: field 22 of /proc/ID/stat.
     package var startTicks: UInt64
 
-    /// What a process is doing.
+    /// The state of a process.
     package enum State: String, Sendable {
         case running
         /// Stopped by SIGSTOP.
@@ -197,7 +197,7 @@ extension ClusterDirectory {
             do throws(PosixError) { try BoundSocket(each).tryListening() } catch {
                 switch error {
                 // A node skips resolved addresses that this machine does not have, and reports it if none is left.
-                case .listen(_, let code) where BoundSocket.isAbsence(code): continue
+                case .listen(_, let code) where BoundSocket.isAddressUnavailable(code): continue
                 case .listen(_, EADDRINUSE):
                     throw Failure("\(address) (\(purpose)) is already in use; \(advice)")
                 case .listen(_, let code): throw .system("can't listen on \(address) (\(purpose))", code)

@@ -10,18 +10,18 @@ import RESP
 enum RedisCommand {
     /// An error reply goes to standard error and gives exit code 1.
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let words = values[Tool.line]
-        if let option = misplacedOption(words) {
+        let arguments = values[Tool.line]
+        if let option = misplacedOption(arguments) {
             throw .usage(
                 "'\(option)' comes after the command and would be sent to the server; put options first, as in "
-                    + "'kvctl \(option) \(words[0]) …'")
+                    + "'kvctl \(option) \(arguments[0]) …'")
         }
         let connection: Connection
         do throws(Failure) { connection = try Servers.connect(values) } catch {
             // If the command is unknown too, a typo is the more useful explanation.
-            let (isKnown, hint) = RedisCommand.look(up: words[0])
+            let (isKnown, hint) = RedisCommand.lookUpCommand(up: arguments[0])
             if isKnown { throw error }
-            throw .usage("'\(words[0])' is not a kvctl or Redis command\(hint)")
+            throw .usage("'\(arguments[0])' is not a kvctl or Redis command\(hint)")
         }
         // JSON output needs maps, which only RESP3 has.
         if values[Tool.three] || values[Tool.json] {
@@ -31,28 +31,29 @@ enum RedisCommand {
         let style: Style =
             if values[Tool.json] {
                 .json
-            } else if values[Tool.raw] || (!values[Tool.formatted] && !Console.isTerminal) || ReplyText.isText(words) {
+            } else if values[Tool.raw] || (!values[Tool.formatted] && !Console.isTerminal) || ReplyText.isText(arguments) {
                 .bare
             } else {
                 .formatted
             }
         let first: Reply
         do throws(Failure) {
-            try connection.send(words)
+            try connection.send(arguments)
             first = try RedisCommand.reply(on: connection)
         } catch {
             // SHUTDOWN has no reply: the closed connection means success.
-            guard error.isClosed, words[0].lowercased() == "shutdown" else { throw error }
+            guard error.isClosed, arguments[0].lowercased() == "shutdown" else { throw error }
             Servers.waitForExit(of: connection.address, values)
             return 0
         }
         show(first, style)
         if first.isError, first.text?.contains("unknown command") == true {
-            let hint = RedisCommand.look(up: words[0]).hint
+            let hint = RedisCommand.lookUpCommand(up: arguments[0]).hint
             if !hint.isEmpty { Console.error("kvctl has no such command either\(hint)\n") }
         }
         // These commands stream replies until the operator interrupts kvctl.
-        if ["subscribe", "psubscribe", "ssubscribe", "kv.subscribe", "monitor"].contains(words[0].lowercased()) && !first.isError
+        if ["subscribe", "psubscribe", "ssubscribe", "kv.subscribe", "monitor"].contains(arguments[0].lowercased())
+            && !first.isError
         {
             while true { show(try connection.reply(), style) }
         }
@@ -61,18 +62,20 @@ enum RedisCommand {
 
     /// Finds a `--data` or `--server` option placed after the Redis command, which would send the command to the wrong cluster.
     /// To avoid false positives, `--data` must name a cluster directory and `--server` must end the line.
-    private static func misplacedOption(_ words: [String]) -> String? {
-        for (option, value) in zip(words.dropFirst(), words.dropFirst(2)) {
+    private static func misplacedOption(_ arguments: [String]) -> String? {
+        for (option, value) in zip(arguments.dropFirst(), arguments.dropFirst(2)) {
             if option == "--data", fileExists("\(value)/cluster.json") { return "\(option) \(shellWord(value))" }
         }
-        guard words.count > 2, words[words.count - 2] == "--server", ServerList(argument: words[words.count - 1]) != nil else {
+        guard arguments.count > 2, arguments[arguments.count - 2] == "--server",
+            ServerList(argument: arguments[arguments.count - 1]) != nil
+        else {
             return nil
         }
-        return "--server \(words[words.count - 1])"
+        return "--server \(arguments[arguments.count - 1])"
     }
 
     /// Whether Redis has this command and, if not, a "Did you mean" hint.
-    private static func look(up word: String) -> (isKnown: Bool, hint: String) {
+    private static func lookUpCommand(up word: String) -> (isKnown: Bool, hint: String) {
         let isKnown = Array(word.utf8).withView { CommandTable.standard.find($0) != nil }
         if isKnown { return (true, "") }
         let actions = Tool.command.actions

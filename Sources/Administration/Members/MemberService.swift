@@ -185,7 +185,7 @@ struct MemberService {
             }
             if member.state == .voting { return true }
             bar.show(
-                words: member.isLinked
+                status: member.isLinked
                     ? "is catching up, \(counted(member.lag ?? 0, "entry", "entries")) to go" : "has not connected yet")
             if monotonicNow() >= deadline { return false }
             poll(nil, 0, 50)

@@ -17,11 +17,11 @@ struct RecoveryReportText {
 
     private var index: LogIndex { recovery.machine.appliedIndex }
     private var keys: Int { (0..<Execution.databases).reduce(0) { $0 + recovery.machine.keyCount($1) } }
-    private var entriesLeftOut: Int { Int(max(recovery.leftOut.lastIndex, index).rawValue - index.rawValue) }
+    private var excludedEntryCount: Int { Int(max(recovery.excluded.lastIndex, index).rawValue - index.rawValue) }
 
     var text: String {
         var text = "recovered cluster \(oldCluster) through entry \(index) (\(CommandText.text(recovery.machine.time))) "
-        text += "from the files of node \(recovery.source): \(counted(keys, "key"))\n" + leftOutText
+        text += "from the files of node \(recovery.source): \(counted(keys, "key"))\n" + excludedText
         if !recovery.hasQuorum {
             text += "The directories are not a quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
         }
@@ -30,26 +30,28 @@ struct RecoveryReportText {
         return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }
 
-    private var leftOutText: String {
-        let leftOut = recovery.leftOut
-        if entriesLeftOut == 0 { return "left out: nothing, the log ends there\n" }
+    private var excludedText: String {
+        let excluded = recovery.excluded
+        if excludedEntryCount == 0 { return "left out: nothing, the log ends there\n" }
         var text =
-            "left out: entries \(index.next) to \(leftOut.lastIndex), with \(counted(leftOut.commandCount, "client command"))"
-        text += (leftOut.lastTime.map { ", the last at \(CommandText.text($0))" } ?? "") + "\n"
-        for (index, time, command) in leftOut.commands { text += "  " + CommandText.line(command, index: index, time: time) }
-        if leftOut.unlistedEntries > 0 {
-            text += "  not counted: the commands of \(counted(leftOut.unlistedEntries, "entry", "entries")) that the log of node "
+            "left out: entries \(index.next) to \(excluded.lastIndex), with \(counted(excluded.commandCount, "client command"))"
+        text += (excluded.lastTime.map { ", the last at \(CommandText.text($0))" } ?? "") + "\n"
+        for (index, time, command) in excluded.commands { text += "  " + CommandText.line(command, index: index, time: time) }
+        if excluded.unlistedEntries > 0 {
+            text +=
+                "  not counted: the commands of \(counted(excluded.unlistedEntries, "entry", "entries")) that the log of node "
             text += "\(recovery.mostUpToDate) has compacted or that can't be decoded\n"
         }
         return text + "list them:  kvctl log inspect --commands --full --from-index \(index.next) \(shellWord(logPath))\n"
     }
 
     var json: String {
-        let leftOut = recovery.leftOut
-        let commands = leftOut.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
+        let excluded = recovery.excluded
+        let commands = excluded.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
         let leftOutFields: [(String, String)] = [
-            ("entries", "\(entriesLeftOut)"), ("lastIndex", "\(leftOut.lastIndex)"), ("commands", "\(leftOut.commandCount)"),
-            ("unlistedEntries", "\(leftOut.unlistedEntries)"), ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
+            ("entries", "\(excludedEntryCount)"), ("lastIndex", "\(excluded.lastIndex)"),
+            ("commands", "\(excluded.commandCount)"),
+            ("unlistedEntries", "\(excluded.unlistedEntries)"), ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
         ]
         return JSON.object([
             ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),

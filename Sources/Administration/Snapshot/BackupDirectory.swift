@@ -52,10 +52,10 @@ final class BackupDirectory {
         for name in BackupName.surplus(try names(), keep: keep, newest: newest) {
             do throws(Failure) {
                 try requireOwnSnapshot(name)
-                var going = name
-                going.isRemoving = true
-                if rename(path(of: name), path(of: going)) != 0 { throw .system("can't rename it") }
-                try removeFiles(of: going)
+                var removing = name
+                removing.isRemoving = true
+                if rename(path(of: name), path(of: removing)) != 0 { throw .system("can't rename it") }
+                try removeFiles(of: removing)
                 lines.append("removed '\(path(of: name))'")
             } catch { lines.append("did not remove '\(path(of: name))': \(error.message)") }
         }

@@ -46,7 +46,7 @@ struct SnapshotCollector {
         let total = size(of: manifest)
         var collected = Collected(manifest: manifest)
         for part in manifest.parts {
-            let node = Int(part.run.node.rawValue)
+            let node = Int(part.nodeIncarnation.node.rawValue)
             let before = collected.bytes
             do throws(Failure) {
                 collected.parts.append((node, try fetchPart(of: node, to: target, before, total)))
@@ -81,7 +81,7 @@ struct SnapshotCollector {
     private mutating func size(of manifest: SnapshotManifest) -> Int {
         var total = 0
         for part in manifest.parts {
-            if let info = try? servers[Int(part.run.node.rawValue)]?.status(id, within: .milliseconds(500)) {
+            if let info = try? servers[Int(part.nodeIncarnation.node.rawValue)]?.status(id, within: .milliseconds(500)) {
                 total += info.partBytes
             }
         }

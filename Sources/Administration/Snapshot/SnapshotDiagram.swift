@@ -28,7 +28,7 @@ enum SnapshotDiagram {
         let manifest = snapshot.manifest
         var nodes = snapshot.parts.map { file in
             SpaceTime.Node(
-                id: Int(file.state.run.node.rawValue), note: "\(file.state.role), term \(file.state.term)",
+                id: Int(file.state.nodeIncarnation.node.rawValue), note: "\(file.state.role), term \(file.state.term)",
                 recordedAt: Double(file.state.recordedAt.microseconds), heldFor: held(file))
         }
         for missing in manifest.missing {
@@ -56,7 +56,7 @@ enum SnapshotDiagram {
     private static func markers(_ file: SnapshotPartFile) -> [SpaceTime.Marker] {
         file.part.summary.sources.enumerated().map { index, source in
             SpaceTime.Marker(
-                from: Int(source.from.rawValue), to: Int(file.part.run.node.rawValue),
+                from: Int(source.from.rawValue), to: Int(file.part.nodeIncarnation.node.rawValue),
                 arrivedAfter: file.part.endedAfter.map { Double($0[index].rawValue) / 1000 }, absence: absence(source.end))
         }
     }
@@ -70,10 +70,10 @@ enum SnapshotDiagram {
         }
     }
 
-    private static func flights(_ file: SnapshotPartFile) -> [SpaceTime.Flight] {
-        let to = file.part.run.node
+    private static func flights(_ file: SnapshotPartFile) -> [SpaceTime.InFlightFrames] {
+        let to = file.part.nodeIncarnation.node
         return zip(file.part.summary.incoming, file.part.contents).filter { $0.0.inFlight > 0 }.map { channel, content in
-            SpaceTime.Flight(
+            SpaceTime.InFlightFrames(
                 from: Int(channel.from.node.rawValue), to: Int(to.rawValue), count: Int(clamping: channel.inFlight),
                 bytes: Int(clamping: channel.inFlightBytes),
                 frames: SnapshotPart.frames(of: content).map { SnapshotFrames.kind($0, from: channel.from.node, to: to) })

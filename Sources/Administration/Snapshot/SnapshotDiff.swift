@@ -29,7 +29,7 @@ enum SnapshotDiff {
         var side = SnapshotDifference.Side(
             path: snapshot.path, id: "\(manifest.id)", cluster: "\(snapshot.clusterID)",
             milliseconds: Int64(clamping: manifest.id.milliseconds), outcome: "\(manifest.outcome)", isStrict: manifest.isStrict,
-            nodes: snapshot.parts.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.run.node.rawValue),
+            nodes: snapshot.parts.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.nodeIncarnation.node.rawValue),
             index: advanced.state.appliedIndex.rawValue)
         do throws(RestorationError) {
             let restoration = try Restoration(manifest, snapshot.parts, allowsMissing: true)

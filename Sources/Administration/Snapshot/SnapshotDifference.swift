@@ -84,7 +84,7 @@ package struct SnapshotDifference: Sendable {
             let texts = [old, new].map { $0.map { "\(value($0))" } ?? "missing" }
             return texts[0] == texts[1] ? texts[0] : "\(texts[0]) -> \(texts[1])"
         }
-        var cells = ["\(node)", cell(\.run), cell(\.role), cell(\.term), cell(\.commit), cell(\.applied), cell(\.keys)]
+        var cells = ["\(node)", cell(\.incarnation), cell(\.role), cell(\.term), cell(\.commit), cell(\.applied), cell(\.keys)]
         cells.append(old == nil || new == nil ? "-" : old?.digest == new?.digest ? "same" : "differs")
         return cells
     }
@@ -99,7 +99,8 @@ package struct SnapshotDifference: Sendable {
     private static func json(_ side: Side) -> String {
         let nodes = side.nodes.map { node in
             JSON.object([
-                ("id", "\(node.node)"), ("run", "\(node.run)"), ("role", JSON.string(node.role)), ("term", "\(node.term)"),
+                ("id", "\(node.node)"), ("run", "\(node.incarnation)"), ("role", JSON.string(node.role)),
+                ("term", "\(node.term)"),
                 ("commitIndex", "\(node.commit)"), ("appliedIndex", "\(node.applied)"), ("keys", "\(node.keys)"),
                 ("digest", JSON.string(node.digest)),
             ])

@@ -61,20 +61,21 @@ struct SnapshotDirectory {
                 throw Failure(
                     "'\(file.path)' belongs to snapshot \(part.part.id), but the manifest belongs to snapshot \(manifest.id)")
             }
-            guard name == "node-\(part.part.run.node).part" else {
-                throw Failure("'\(file.path)' is the part of node \(part.part.run.node), which does not match its file name")
+            guard name == "node-\(part.part.nodeIncarnation.node).part" else {
+                throw Failure(
+                    "'\(file.path)' is the part of node \(part.part.nodeIncarnation.node), which does not match its file name")
             }
             parts.append(part)
         }
         self.path = path
         bytes = total
         self.damaged = damaged
-        self.parts = parts.sorted { $0.part.run.node < $1.part.run.node }
+        self.parts = parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
     }
 
     /// The nodes whose parts are in the manifest but not in the directory.
     var absent: [NodeID] {
-        manifest.parts.map(\.run.node).filter { node in !parts.contains { $0.part.run.node == node } }
+        manifest.parts.map(\.nodeIncarnation.node).filter { node in !parts.contains { $0.part.nodeIncarnation.node == node } }
     }
 
     /// The part with the highest applied index; nil if there are no parts.

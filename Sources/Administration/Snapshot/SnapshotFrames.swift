@@ -9,7 +9,7 @@ import Restoring
 enum SnapshotFrames {
     /// One line per in-flight frame of a channel. Empty if the receiver's part is missing.
     static func lines(_ snapshot: SnapshotDirectory, _ channel: SnapshotManifest.Channel) -> [String] {
-        guard let receiver = snapshot.parts.first(where: { $0.state.run.node == channel.to }) else { return [] }
+        guard let receiver = snapshot.parts.first(where: { $0.state.nodeIncarnation.node == channel.to }) else { return [] }
         for (incoming, content) in zip(receiver.part.summary.incoming, receiver.part.contents)
         where incoming.from == channel.from && incoming.number == channel.number {
             return SnapshotPart.frames(of: content).map { describe($0, from: channel.from.node, to: channel.to) }
@@ -40,7 +40,7 @@ enum SnapshotFrames {
         case .readIndexResponse: "read index"
         case .timeoutNow: "campaign now"
         case .installStateFile, .installStateFileResponse: "state file transfer"
-        case .standing, .readmission: "resync status"
+        case .resyncStatus, .readmission: "resync status"
         }
     }
 
@@ -63,9 +63,9 @@ enum SnapshotFrames {
                 }
                 return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
                     + "\(batch.owner), run \(batch.incarnation)"
-            case .hello, .refusal, .snapshot, .presence, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
+            case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
                 .stateFileRequest,
-                .stateFilePiece, .pulse, .challenge, .proof:
+                .stateFilePiece, .busyKeepalive, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"
             }
         }
@@ -96,7 +96,7 @@ enum SnapshotFrames {
         case .installStateFile(let index, _): return "a state file through \(index) is available"
         case .installStateFileResponse(let index, let succeeded):
             return "state file through \(index) \(succeeded ? "installed" : "not installed")"
-        case .standing(let isReturning): return isReturning ? "lost data and is resyncing" : "has its state back"
+        case .resyncStatus(let isResyncing): return isResyncing ? "lost data and is resyncing" : "has its state back"
         case .readmission(let index): return "readmitted at entry \(index)"
         }
     }

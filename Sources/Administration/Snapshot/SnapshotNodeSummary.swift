@@ -5,7 +5,7 @@ import Node
 /// One node's state in a snapshot, as printed by `show` and `diff`.
 package struct SnapshotNodeSummary: Equatable, Sendable {
     package var node: Int
-    package var run: UInt64
+    package var incarnation: UInt64
     package var role: String
     package var term: UInt64
     package var commit: UInt64
@@ -15,10 +15,10 @@ package struct SnapshotNodeSummary: Equatable, Sendable {
     package var digest: String
 
     package init(
-        node: Int, run: UInt64, role: String, term: UInt64, commit: UInt64, applied: UInt64, keys: Int, digest: String
+        node: Int, incarnation: UInt64, role: String, term: UInt64, commit: UInt64, applied: UInt64, keys: Int, digest: String
     ) {
         self.node = node
-        self.run = run
+        self.incarnation = incarnation
         self.role = role
         self.term = term
         self.commit = commit
@@ -31,7 +31,8 @@ package struct SnapshotNodeSummary: Equatable, Sendable {
         let state = file.state
         let digest = file.machine.contentDigest()
         self.init(
-            node: Int(state.run.node.rawValue), run: state.run.incarnation.rawValue, role: "\(state.role)",
+            node: Int(state.nodeIncarnation.node.rawValue), incarnation: state.nodeIncarnation.incarnation.rawValue,
+            role: "\(state.role)",
             term: state.term.rawValue, commit: state.commitIndex.rawValue, applied: state.appliedIndex.rawValue,
             keys: (0..<Execution.databases).reduce(0) { $0 + file.machine.keyCount($1) },
             digest: SnapshotNodeSummary.text(digest))

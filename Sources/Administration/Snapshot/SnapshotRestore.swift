@@ -49,7 +49,7 @@ enum SnapshotRestore {
 
     /// The size of the state in the source part, as an estimate for each new state file.
     private static func stateBytes(_ snapshot: SnapshotDirectory, _ restoration: Restoration) -> UInt64 {
-        snapshot.parts.first { $0.part.run.node == restoration.source }?.part.summary.stateBytes ?? 0
+        snapshot.parts.first { $0.part.nodeIncarnation.node == restoration.source }?.part.summary.stateBytes ?? 0
     }
 
     /// The output of a successful restore.
@@ -74,8 +74,8 @@ enum SnapshotRestore {
             keys = (0..<Execution.databases).reduce(0) { $0 + restoration.machine.keyCount($1) }
         }
 
-        private var reach: String {
-            switch restoration.reach {
+        private var guarantee: String {
+            switch restoration.guarantee {
             case .everything: "It contains every write that a node acknowledged before recording its part."
             case .majority:
                 "It contains every write acknowledged before the snapshot started. Writes that the missing nodes acknowledged during the snapshot may be lost."
@@ -91,7 +91,7 @@ enum SnapshotRestore {
             if !restoration.missing.isEmpty {
                 text += "missing: \(restoration.missing.map { "node \($0)" }.joined(separator: ", "))\n"
             }
-            text += "\(reach)\n"
+            text += "\(guarantee)\n"
             text +=
                 "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
             return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
@@ -103,7 +103,7 @@ enum SnapshotRestore {
                 ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
                 ("oldCluster", JSON.string("\(oldCluster)")), ("source", "\(restoration.source)"),
                 ("index", "\(restoration.index)"), ("term", "\(restoration.term)"), ("keys", "\(keys)"),
-                ("entriesApplied", "\(restoration.entriesApplied)"), ("reach", JSON.string("\(restoration.reach)")),
+                ("entriesApplied", "\(restoration.entriesApplied)"), ("reach", JSON.string("\(restoration.guarantee)")),
                 ("missing", "[" + restoration.missing.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(bytes)"),
             ]) + "\n"
         }

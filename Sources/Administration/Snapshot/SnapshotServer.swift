@@ -31,13 +31,13 @@ struct SnapshotServer {
     /// Sends KV.SNAPSHOT with these arguments.
     ///
     /// - Throws: on a connection failure or an error reply.
-    mutating func ask(_ words: String...) throws(Failure) -> Reply {
-        let reply = try reply(to: ["KV.SNAPSHOT"] + words, within: SnapshotServer.replyTimeout)
+    mutating func ask(_ arguments: String...) throws(Failure) -> Reply {
+        let reply = try reply(to: ["KV.SNAPSHOT"] + arguments, within: SnapshotServer.replyTimeout)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         return reply
     }
 
-    private mutating func reply(to words: [String], within limit: Nanoseconds) throws(Failure) -> Reply {
+    private mutating func reply(to arguments: [String], within limit: Nanoseconds) throws(Failure) -> Reply {
         let connection: Connection
         if let open = self.connection {
             connection = open
@@ -49,7 +49,7 @@ struct SnapshotServer {
             }
             self.connection = connection
         }
-        do throws(Failure) { return try connection.ask(words, deadline: monotonicNow() + limit) } catch {
+        do throws(Failure) { return try connection.ask(arguments, deadline: monotonicNow() + limit) } catch {
             self.connection = nil
             throw error
         }
@@ -57,10 +57,10 @@ struct SnapshotServer {
 
     /// Starts a snapshot and returns its ID.
     mutating func take(strict: Bool, whole: Bool, milliseconds: UInt64?) throws(Failure) -> SnapshotID {
-        var words = ["KV.SNAPSHOT", "TAKE", strict ? "STRICT" : "CAUSAL"]
-        if let milliseconds { words += ["TIMEOUT", "\(milliseconds)"] }
-        if whole { words.append("WHOLE") }
-        let reply = try reply(to: words, within: SnapshotServer.replyTimeout)
+        var arguments = ["KV.SNAPSHOT", "TAKE", strict ? "STRICT" : "CAUSAL"]
+        if let milliseconds { arguments += ["TIMEOUT", "\(milliseconds)"] }
+        if whole { arguments.append("WHOLE") }
+        let reply = try reply(to: arguments, within: SnapshotServer.replyTimeout)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         guard let id = reply.text.flatMap({ UInt64($0) }), id > 0 else {
             throw Failure("unexpected reply to KV.SNAPSHOT TAKE from \(node.client); is it a kvd?")

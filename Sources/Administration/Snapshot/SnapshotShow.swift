@@ -20,7 +20,8 @@ enum SnapshotShow {
         for file in snapshot.parts {
             let state = file.state
             let summary = SnapshotNodeSummary(file)
-            text += "node \(state.run.node), incarnation \(state.run.incarnation): \(state.role), term \(state.term), "
+            text +=
+                "node \(state.nodeIncarnation.node), incarnation \(state.nodeIncarnation.incarnation): \(state.role), term \(state.term), "
             text += "leader \(state.leader.map { "\($0)" } ?? "none"), log \(state.baseIndex.next) to \(state.lastIndex), "
             text += "committed \(state.commitIndex), applied \(state.appliedIndex), \(counted(summary.keys, "key")), "
             text += "digest \(summary.digest)\n"
@@ -48,7 +49,8 @@ enum SnapshotShow {
             let state = file.state
             let summary = SnapshotNodeSummary(file)
             return JSON.object([
-                ("id", "\(state.run.node)"), ("run", "\(state.run.incarnation)"), ("role", JSON.string("\(state.role)")),
+                ("id", "\(state.nodeIncarnation.node)"), ("run", "\(state.nodeIncarnation.incarnation)"),
+                ("role", JSON.string("\(state.role)")),
                 ("term", "\(state.term)"), ("leader", state.leader.map { "\($0)" } ?? "null"),
                 ("firstIndex", "\(state.baseIndex.next)"), ("lastIndex", "\(state.lastIndex)"),
                 ("commitIndex", "\(state.commitIndex)"), ("appliedIndex", "\(state.appliedIndex)"), ("keys", "\(summary.keys)"),

@@ -22,7 +22,7 @@ extension SpaceTime {
         drawCut(&drawing, layout, bottom)
         for (index, node) in nodes.enumerated() { draw(node, at: y(index), &drawing, layout) }
         drawMarkers(&drawing, layout)
-        let texts = drawFlights(&drawing, layout)
+        let texts = drawInFlightFrames(&drawing, layout)
         drawTimes(&drawing, layout)
         var below = bottom + 92
         drawLegend(&drawing, &below)
@@ -137,7 +137,7 @@ extension SpaceTime {
 
     /// Draws in-flight frames: one arrow per frame for up to three on a channel, otherwise one for all. Each channel gets a
     /// numbered badge. Returns the matching captions.
-    private func drawFlights(_ drawing: inout Drawing, _ layout: Layout) -> [String] {
+    private func drawInFlightFrames(_ drawing: inout Drawing, _ layout: Layout) -> [String] {
         var texts: [String] = []
         var departures: [Int: Int] = [:]
         for flight in flights where flight.count > 0 {

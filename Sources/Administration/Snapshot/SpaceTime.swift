@@ -39,7 +39,7 @@ package struct SpaceTime: Equatable, Sendable {
     }
 
     /// Frames that crossed the cut on one channel.
-    package struct Flight: Equatable, Sendable {
+    package struct InFlightFrames: Equatable, Sendable {
         package var from: Int
         package var to: Int
         package var count: Int
@@ -88,11 +88,13 @@ package struct SpaceTime: Equatable, Sendable {
     /// Sorted by ID.
     package var nodes: [Node]
     package var markers: [Marker]
-    package var flights: [Flight]
+    package var flights: [InFlightFrames]
     /// Notes printed below the diagram.
     package var notes: [String]
 
-    package init(title: String, subtitle: String, nodes: [Node], markers: [Marker], flights: [Flight], notes: [String] = []) {
+    package init(
+        title: String, subtitle: String, nodes: [Node], markers: [Marker], flights: [InFlightFrames], notes: [String] = []
+    ) {
         self.title = title
         self.subtitle = subtitle
         self.nodes = nodes

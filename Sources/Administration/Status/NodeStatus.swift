@@ -100,7 +100,7 @@ package struct NodeStatus: Equatable, Sendable {
         do throws(Failure) {
             let connection = try Connection(to: client, timeout: timeout)
             try take(try connection.ask(["KV.STATUS"], deadline: deadline))
-            if let said = number("id") { id = Int(said) }
+            if let reported = number("id") { id = Int(reported) }
         } catch {
             state = .unreachable
             reason = error.message

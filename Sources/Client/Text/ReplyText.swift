@@ -108,9 +108,9 @@ package enum ReplyText {
     }
 
     /// Whether the command replies with human-readable text, which is printed raw even on a terminal.
-    package static func isText(_ words: [String]) -> Bool {
-        let first = words.first?.lowercased() ?? ""
-        let second = words.count > 1 ? words[1].lowercased() : ""
+    package static func isText(_ arguments: [String]) -> Bool {
+        let first = arguments.first?.lowercased() ?? ""
+        let second = arguments.count > 1 ? arguments[1].lowercased() : ""
         return switch first {
         case "info", "lolwut": true
         case "debug": second == "htstats"

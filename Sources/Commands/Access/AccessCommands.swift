@@ -76,7 +76,7 @@ enum AccessCommands {
                 do { try rules.apply(rule, context) } catch { throw Rules.failure(error, in: rule) }
             }
             let user = execution.user(name, with: rules)
-            try execution.access.users.checkRoom(for: user)
+            try execution.access.users.checkSizeLimits(for: user)
             execution.keep(user)
             execution.reply.ok()
         } catch {
@@ -122,14 +122,14 @@ enum AccessCommands {
         guard let user = execution.access.users[name: arguments[2].array] else {
             return reply.error(text: "ERR User '\(arguments[2].text)' not found")
         }
-        let words = Arguments()
-        words.take(arguments, from: 3, count: arguments.count - 3)
-        switch execution.table.resolve(words) {
-        case .unknownCommand, .unknownSubcommand: reply.error(text: "ERR Command '\(words[0].text)' not found")
+        let commandArguments = Arguments()
+        commandArguments.take(arguments, from: 3, count: arguments.count - 3)
+        switch execution.table.resolve(commandArguments) {
+        case .unknownCommand, .unknownSubcommand: reply.error(text: "ERR Command '\(commandArguments[0].text)' not found")
         case .wrongArgumentCount(let command):
             reply.error(text: "ERR wrong number of arguments for '\(command.fullName)' command")
         case .command(let command):
-            guard let denial = user.denial(of: command, words, execution.table) else { return reply.ok() }
+            guard let denial = user.denial(of: command, commandArguments, execution.table) else { return reply.ok() }
             reply.bulk(text: denial.explanation)
         }
     }

@@ -50,23 +50,23 @@ enum BitmapCommands {
         }
         let entry = execution.lookupWrite(key)
         if let entry, !entry.isString { return execution.wrongType() }
-        let place = offset >> 3
+        let position = offset >> 3
         let mask = UInt8(0x80) >> UInt8(offset & 7)
         // Setting a bit to its current value is not a change, but the string's encoding becomes "raw", as in Redis.
-        if let entry, entry.isRaw, place < entry.bytes.count, (entry.bytes[place] & mask != 0) == (bit == 1) {
+        if let entry, entry.isRaw, position < entry.bytes.count, (entry.bytes[position] & mask != 0) == (bit == 1) {
             return execution.reply.integer(bit)
         }
         let count = entry?.stringCount ?? 0
         let isSame =
             entry.map { entry in
                 let text = execution.text(of: entry)
-                return place < text.count && (text[place] & mask != 0) == (bit == 1)
+                return position < text.count && (text[position] & mask != 0) == (bit == 1)
             } ?? false
-        if !execution.reserve(growing: entry, to: place + 1) { return }
-        let bytes = execution.mutableString(key, entry: entry, byteCount: max(count, place + 1), isChange: !isSame)
-        let old = bytes.load(fromByteOffset: place, as: UInt8.self)
-        bytes.storeBytes(of: bit == 1 ? old | mask : old & ~mask, toByteOffset: place, as: UInt8.self)
-        if place >= count || (old & mask != 0) != (bit == 1) { execution.notify(.string, "setbit", key) }
+        if !execution.reserve(growing: entry, to: position + 1) { return }
+        let bytes = execution.mutableString(key, entry: entry, byteCount: max(count, position + 1), isChange: !isSame)
+        let old = bytes.load(fromByteOffset: position, as: UInt8.self)
+        bytes.storeBytes(of: bit == 1 ? old | mask : old & ~mask, toByteOffset: position, as: UInt8.self)
+        if position >= count || (old & mask != 0) != (bit == 1) { execution.notify(.string, "setbit", key) }
         execution.reply.integer(old & mask == 0 ? 0 : 1)
     }
 
@@ -95,7 +95,7 @@ enum BitmapCommands {
         // Holds the decimal texts of integer values while views of them are in use.
         let numbers = execution.scratch
         numbers.removeAll()
-        var made: [(source: Int, start: Int, end: Int)] = []
+        var created: [(source: Int, start: Int, end: Int)] = []
         var sources: [ByteView] = []
         sources.reserveCapacity(arguments.count - 3)
         for index in 3..<arguments.count {
@@ -105,14 +105,14 @@ enum BitmapCommands {
                 if let integer = entry.integer {
                     let start = numbers.count
                     numbers.append(decimal: integer)
-                    made.append((sources.count, start, numbers.count))
+                    created.append((sources.count, start, numbers.count))
                 } else {
                     bytes = entry.bytes
                 }
             }
             sources.append(bytes)
         }
-        for (source, start, end) in made { sources[source] = numbers.view.slice(start, end - start) }
+        for (source, start, end) in created { sources[source] = numbers.view.slice(start, end - start) }
         store(operation, sources, execution)
     }
 

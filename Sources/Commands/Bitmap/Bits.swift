@@ -48,8 +48,8 @@ enum Bits {
             if index > end { return nil }
             found = view[index] ^ UInt8(truncatingIfNeeded: flip)
         }
-        let place = index * 8 + found.leadingZeroBitCount
-        return place <= range.upperBound ? place : nil
+        let position = index * 8 + found.leadingZeroBitCount
+        return position <= range.upperBound ? position : nil
     }
 
     /// The unsigned number in `bits` bits (at most 64) from bit `offset` on. Bits past the end are zero.
@@ -68,19 +68,19 @@ enum Bits {
         let last = (offset + bits - 1) >> 3
         check(last < bytes.count, "a field that is written lies inside its string")
         let below = UInt128(7 - (offset + bits - 1) & 7)
-        let place = UInt128(mask(bits)) << below
+        let position = UInt128(mask(bits)) << below
         let content = UInt128(value & mask(bits)) << below
         for index in first...last {
             let shift = UInt128(8 * (last - index))
             let old = bytes.load(fromByteOffset: index, as: UInt8.self)
-            let new = old & ~UInt8(truncatingIfNeeded: place >> shift) | UInt8(truncatingIfNeeded: content >> shift)
+            let new = old & ~UInt8(truncatingIfNeeded: position >> shift) | UInt8(truncatingIfNeeded: content >> shift)
             bytes.storeBytes(of: new, toByteOffset: index, as: UInt8.self)
         }
     }
 
     private static func mask(_ bits: Int) -> UInt64 { bits == 64 ? .max : (1 << UInt64(bits)) - 1 }
 
-    /// What BITOP does.
+    /// A BITOP operation.
     enum Operation {
         case and, or, xor, not
         /// DIFF, DIFF1 and ANDOR, which compare the first source with the union of the others.

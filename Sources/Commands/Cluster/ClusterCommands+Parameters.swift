@@ -27,13 +27,13 @@ extension ClusterCommands {
                 return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
             } else if name.equalsIgnoringCase(ClusterParameter.notification.name) {
                 guard let kinds = KeyspaceEventKinds(text) else {
-                    return execution.reply.error(text: "ERR \(KeyspaceEventKinds.objection)")
+                    return execution.reply.error(text: "ERR \(KeyspaceEventKinds.rejectionReason)")
                 }
                 values.notified = kinds
             } else if name.equalsIgnoringCase(Execution.volatileChannelsParameter) {
                 volatileChannels = text
             } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(SentinelNames.parameter) {
-                if SentinelNames.names(text) == nil { return execution.reply.error(text: "ERR \(SentinelNames.objection)") }
+                if SentinelNames.names(text) == nil { return execution.reply.error(text: "ERR \(SentinelNames.rejectionReason)") }
                 sentinelNames = text
             } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(AccessParameters.passwordHash) {
                 if !text.isEmpty && !Rules.isHash(text.array) {

@@ -5,7 +5,7 @@ import RESP
 // Redis Cluster's commands. Clients see one shard with all slots, and each node answers from its own view of the cluster. There is no
 // index of slots: the two subcommands about the keys in a slot scan the whole database, as KEYS does.
 enum RedisClusterCommands {
-    private static let says: CommandFlags = [.loading, .stale]
+    private static let sharedFlags: CommandFlags = [.loading, .stale]
 
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
@@ -29,39 +29,39 @@ enum RedisClusterCommands {
                     tips: ["nondeterministic_output"], version: .third,
                     body: .read(getKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
-                    "help", arity: 2, says, group: .cluster, since: "5.0.0", complexity: "O(1)",
+                    "help", arity: 2, sharedFlags, group: .cluster, since: "5.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
-                    "info", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(1)",
+                    "info", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(1)",
                     summary: "Returns the state of the cluster.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "keyslot", "key", arity: 3, says, group: .cluster, since: "3.0.0",
+                    "keyslot", "key", arity: 3, sharedFlags, group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N bytes of the key", summary: "Returns the hash slot of a key.", kind: .keySlot),
                 CommandDefinition(
-                    "links", arity: 2, says, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
+                    "links", arity: 2, sharedFlags, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists this node's connections to its peers.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "myid", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(1)",
+                    "myid", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(1)",
                     summary: "Returns this node's Redis Cluster ID."),
                 CommandDefinition(
-                    "myshardid", arity: 2, says, group: .cluster, since: "7.2.0", complexity: "O(1)",
+                    "myshardid", arity: 2, sharedFlags, group: .cluster, since: "7.2.0", complexity: "O(1)",
                     summary: "Returns the ID of the only shard.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "nodes", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
+                    "nodes", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists the nodes that serve clients, one per line.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "replicas", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "5.0.0",
                     complexity: "O(N) for N nodes", summary: "Lists the replicas of a node, in the format of `CLUSTER NODES`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "shards", arity: 2, says, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
+                    "shards", arity: 2, sharedFlags, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists the only shard and its nodes.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "slaves", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N nodes", summary: "An alias of `CLUSTER REPLICAS`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "slots", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
+                    "slots", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists the only slot range and its nodes.", tips: ["nondeterministic_output"]),
             ]),
         CommandDefinition(
@@ -84,17 +84,17 @@ enum RedisClusterCommands {
 
     private static func getKeys(_ execution: Execution) {
         guard let slot = slot(execution) else { return }
-        guard let most = parseInteger(execution.arguments[3]) else { return execution.notInteger() }
-        if most < 0 { return execution.reply.error("ERR Invalid number of keys") }
+        guard let maximum = parseInteger(execution.arguments[3]) else { return execution.notInteger() }
+        if maximum < 0 { return execution.reply.error("ERR Invalid number of keys") }
         let list = execution.reply.beginArray()
         var count = 0
-        if most > 0 {
+        if maximum > 0 {
             forEachKey(execution, in: slot) { key in
                 // Unlike KEYS and SCAN, this command is in no category that a restricted user is usually denied.
                 if execution.clusterVersion >= .fifth && !execution.mayList(key) { return true }
                 execution.reply.bulk(key)
                 count += 1
-                return count < most
+                return count < maximum
             }
         }
         execution.reply.end(list, count: count)

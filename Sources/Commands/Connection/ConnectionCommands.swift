@@ -131,7 +131,7 @@ enum ConnectionCommands {
         var client = execution.item.client
         client.connection = UInt64(bitPattern: number)
         guard let waiter = execution.waiters.waiter(of: client) else { return execution.reply.integer(0) }
-        execution.giveUp(waiter) {
+        execution.unblockWithoutData(waiter) {
             if isError { $0.error("UNBLOCKED client unblocked via CLIENT UNBLOCK") } else { $0.nullArray() }
         }
         execution.observersChanged()

@@ -52,10 +52,12 @@ enum GeoCommands {
             options.insert(option)
             first += 1
         }
-        let words = arguments.count - first
-        if words % 3 != 0 || words == 0 || options.contains([.onlyNew, .onlyExisting]) { return execution.syntaxError() }
+        let argumentCount = arguments.count - first
+        if argumentCount % 3 != 0 || argumentCount == 0 || options.contains([.onlyNew, .onlyExisting]) {
+            return execution.syntaxError()
+        }
         var scores: [Double] = []
-        scores.reserveCapacity(words / 3)
+        scores.reserveCapacity(argumentCount / 3)
         for index in stride(from: first, to: arguments.count, by: 3) {
             guard let position = position(execution, at: index) else { return }
             scores.append(GeoHash(position).score)

@@ -33,7 +33,7 @@ struct GeoHash: Equatable {
         self.step = step
     }
 
-    /// The cell of a position, in the grid's own latitudes or in others.
+    /// The cell of a position, within the given latitude range (by default the Web Mercator range).
     init(_ position: Position, step: Int = stepMax, latitudes: ClosedRange<Double> = latitudes) {
         check(position.isValid && step >= 1 && step <= GeoHash.stepMax, "a position lies in the grid")
         let cells = Double(1 << UInt64(step))
@@ -112,7 +112,7 @@ struct GeoHash: Equatable {
 
     // MARK: bits
 
-    /// Puts a zero in front of every bit.
+    /// Moves bit n to bit 2n, for interleaving.
     private static func spread(_ value: UInt32) -> UInt64 {
         var bits = UInt64(value)
         bits = (bits | bits << 16) & 0x0000_FFFF_0000_FFFF
@@ -122,7 +122,7 @@ struct GeoHash: Equatable {
         return (bits | bits << 1) & 0x5555_5555_5555_5555
     }
 
-    /// Takes every second bit, the lowest first.
+    /// The inverse of `spread`: moves bit 2n to bit n.
     private static func gather(_ value: UInt64) -> UInt32 {
         var bits = value & 0x5555_5555_5555_5555
         bits = (bits | bits >> 1) & 0x3333_3333_3333_3333

@@ -7,7 +7,7 @@ import Base
 enum Trigonometry {
     /// Half of pi, as a double and the remainder.
     static let halfPi = 0x1.921FB54442D18p+0
-    static let halfPiRest = 0x1.1A62633145C07p-54
+    static let halfPiLow = 0x1.1A62633145C07p-54
 
     /// Below this, sine and arcsine equal their argument: the next term is less than half a unit in the last place.
     private static let tiny = 0x1p-27
@@ -190,7 +190,7 @@ enum Trigonometry {
         let (angle, rest) = arcsineParts(root, rest: missing(of: root, half) / (2 * root))
         let high = halfPi - 2 * angle
         let low = (halfPi - high) - 2 * angle
-        return high + (low + (halfPiRest - 2 * rest))
+        return high + (low + (halfPiLow - 2 * rest))
     }
 
     /// `square - root * root`, where they differ by less than a unit in the last place or two.

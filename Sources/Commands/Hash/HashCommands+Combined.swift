@@ -47,10 +47,10 @@ extension HashCommands {
         replyValues(of: options.fields, in: found, execution) { hash, field in
             switch options.expiry ?? .keep {
             case .keep: break
-            case .remove: if hash.dropDeadline(ofField: field) { event = "hpersist" }
+            case .remove: if hash.removeExpiry(ofField: field) { event = "hpersist" }
             case .at(let time):
                 // As in Redis, the command is never refused for lack of memory.
-                if time > execution.nowMilliseconds && hash.deadline(ofField: field) == nil {
+                if time > execution.nowMilliseconds && hash.expiryTime(ofField: field) == nil {
                     execution.charge(bytes: expiryBytes(of: field))
                 }
                 event = expire(field, in: hash, at: time, execution)
@@ -58,7 +58,7 @@ extension HashCommands {
         }
         guard let event, case .value(let hash) = found else { return }
         execution.notify(.hash, event, key)
-        execution.fieldDeadlinesChanged(hash, at: key)
+        execution.fieldExpiriesChanged(hash, at: key)
     }
 
     /// Replies with the values of the fields, and calls `change` for each existing field after its value was written.
@@ -99,7 +99,7 @@ extension HashCommands {
         hash.prepare(forBytes: options.fields.reduce(0) { max($0, arguments[$1].count) }, seed: seed, limits: limits)
         for index in names {
             _ = hash.set(
-                arguments[index], to: arguments[index + 1], seed: seed, limits: limits, keepsDeadline: options.expiry == .keep)
+                arguments[index], to: arguments[index + 1], seed: seed, limits: limits, keepsExpiry: options.expiry == .keep)
         }
         store(hash, isNew: existing == nil, at: key, execution)
         execution.notify(.hash, "hset", key)
@@ -115,7 +115,7 @@ extension HashCommands {
         var event: StaticString = "hexpire"
         for index in names { event = expire(execution.arguments[index], in: hash, at: time, execution) }
         execution.notify(.hash, event, key)
-        execution.fieldDeadlinesChanged(hash, at: key)
+        execution.fieldExpiriesChanged(hash, at: key)
     }
 
     /// Sets a field's expiry time, or deletes the field if that time has passed. Returns the name of the keyspace event.
@@ -124,7 +124,7 @@ extension HashCommands {
             _ = hash.remove(field, seed: execution.seed)
             return "hdel"
         }
-        hash.setDeadline(time, ofField: field, seed: execution.seed, now: execution.nowMilliseconds)
+        hash.setExpiry(time, ofField: field, seed: execution.seed, now: execution.nowMilliseconds)
         return "hexpire"
     }
 

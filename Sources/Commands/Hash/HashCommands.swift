@@ -5,7 +5,7 @@ import RESP
 // Commands that read a hash or set whole fields.
 enum HashCommands {
     static let definitions: [CommandDefinition] =
-        .sorted(basicDefinitions, combinedDefinitions, moreDefinitions) + deadlineDefinitions
+        .sorted(basicDefinitions, combinedDefinitions, moreDefinitions) + expiryDefinitions
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -159,14 +159,14 @@ enum HashCommands {
 
     private static func hdel(_ execution: Execution) {
         let arguments = execution.arguments
-        let isThere = execution.change(HashValue.self, at: arguments[1]) { hash in
+        let exists = execution.change(HashValue.self, at: arguments[1]) { hash in
             var removed = 0
             for index in 2..<arguments.count where hash.remove(arguments[index], seed: execution.seed) { removed += 1 }
             execution.reply.integer(removed)
             if removed > 0 { execution.notify(.hash, "hdel", arguments[1]) }
             return removed > 0
         }
-        if !isThere { execution.reply.integer(0) }
+        if !exists { execution.reply.integer(0) }
     }
 
     // MARK: reading

@@ -57,7 +57,7 @@ struct HashFieldOptions {
             return index + 1
         }
         if index + 1 == execution.arguments.count { return fail("ERR missing expire time", execution) }
-        guard let time = HashCommands.deadline(execution, at: index + 1, isRelative: unit.isRelative, isSeconds: unit.isSeconds)
+        guard let time = HashCommands.expiryTime(execution, at: index + 1, isRelative: unit.isRelative, isSeconds: unit.isSeconds)
         else { return nil }
         expiry = .at(time)
         return index + 2

@@ -63,7 +63,7 @@ enum HyperLogLogCommands {
     private static func store(_ bytes: inout [UInt8], at key: ByteView, _ execution: Execution) {
         bytes.withUnsafeMutableBytes { HyperLogLog.invalidateCount($0) }
         execution.charge(bytes: bytes.count)
-        bytes.withView { execution.setString(key, $0, form: .raw, deadline: .keep) }
+        bytes.withView { execution.setString(key, $0, form: .raw, expiryTime: .keep) }
         execution.notify(.string, "pfadd", key)
     }
 
@@ -96,7 +96,7 @@ enum HyperLogLogCommands {
 
     /// The first argument from 2 on that changes a sparse value (or the number of arguments), and where the search for its
     /// register can start. Nil if the value is corrupt.
-    private static func firstChange(_ execution: Execution, _ bytes: ByteView) -> (index: Int, start: SparsePlace)? {
+    private static func firstChange(_ execution: Execution, _ bytes: ByteView) -> (index: Int, start: SparsePosition)? {
         let arguments = execution.arguments
         for index in 2..<max(2, arguments.count) {
             let (register, value) = HyperLogLog.place(of: arguments[index])
@@ -108,7 +108,7 @@ enum HyperLogLogCommands {
 
     /// Adds the elements from argument `first` on, whose register is searched for from `start` on.
     private static func add(
-        _ execution: Execution, from first: Int = 2, at start: SparsePlace = .first, to bytes: inout [UInt8]
+        _ execution: Execution, from first: Int = 2, at start: SparsePosition = .first, to bytes: inout [UInt8]
     ) -> HyperLogLog.Raised {
         var result = HyperLogLog.Raised.unchanged
         let limit = execution.limits.hyperLogLogSparseBytes
@@ -208,7 +208,7 @@ enum HyperLogLogCommands {
 
     private static func raise(_ target: inout [UInt8], to registers: [UInt8], _ execution: Execution) {
         let limit = execution.limits.hyperLogLogSparseBytes
-        var start = SparsePlace.first
+        var start = SparsePosition.first
         for register in registers.indices where registers[register] > 0 {
             let raised = HyperLogLog.raise(
                 &target, register, to: registers[register], sparseBytesMax: limit, from: &start)
@@ -257,23 +257,23 @@ enum HyperLogLogCommands {
     /// The count in the header stays as it is: the registers are the same.
     private static func replaceByDense(_ bytes: ByteView, _ dense: [UInt8], _ execution: Execution) {
         if HyperLogLog.isDense(bytes) { return }
-        dense.withView { execution.setString(execution.arguments[2], $0, form: .raw, deadline: .keep) }
+        dense.withView { execution.setString(execution.arguments[2], $0, form: .raw, expiryTime: .keep) }
     }
 
     private static func replyOpcodes(_ bytes: ByteView, _ execution: Execution) {
         if HyperLogLog.isDense(bytes) { return execution.reply.error("ERR HLL encoding is not sparse") }
         let text = ByteBuffer()
-        var place = HyperLogLog.headerBytes
-        while place < bytes.count {
-            guard let opcode = SparseOpcode(bytes, at: place) else { return replyDamaged(execution) }
-            if place > HyperLogLog.headerBytes { text.append(" ") }
+        var position = HyperLogLog.headerBytes
+        while position < bytes.count {
+            guard let opcode = SparseOpcode(bytes, at: position) else { return replyDamaged(execution) }
+            if position > HyperLogLog.headerBytes { text.append(" ") }
             text.append(opcode.value > 0 ? "v:" : opcode.bytes == 1 ? "z:" : "Z:")
             if opcode.value > 0 {
                 text.append(decimal: Int64(opcode.value))
                 text.append(",")
             }
             text.append(decimal: Int64(opcode.count))
-            place += opcode.bytes
+            position += opcode.bytes
         }
         execution.reply.bulk(text.view)
     }

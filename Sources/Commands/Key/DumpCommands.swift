@@ -39,9 +39,9 @@ enum DumpCommands {
         if !execution.allowsWork(entry.estimatedBytes) { return }
         let payload = ByteBuffer(capacity: 256)
         RDBEncoder(payload).append(entry)
-        let hasDeadlines = payload.view[0] == RDBType.hashDeadlines.byte
+        let hasExpiries = payload.view[0] == RDBType.hashExpiries.byte
         DumpPayload.appendFooter(
-            to: payload, version: hasDeadlines ? RDBFormat.versionWithFieldDeadlines : RDBFormat.versionWritten)
+            to: payload, version: hasExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten)
         execution.reply.bulk(payload.view)
     }
 
@@ -99,15 +99,15 @@ enum DumpCommands {
         }
         guard let time = execution.integerArgument(2) else { return }
         if time < 0 { return execution.reply.error("ERR Invalid TTL value, must be >= 0") }
-        let (deadline, overflow) = Int64(time).addingReportingOverflow(options.isAbsolute ? 0 : execution.nowMilliseconds)
+        let (expiryTime, overflow) = Int64(time).addingReportingOverflow(options.isAbsolute ? 0 : execution.nowMilliseconds)
         if overflow { return execution.invalidExpireTime() }
         guard let (body, version) = DumpPayload.open(execution.arguments[3]),
             !execution.isFirstReleaseEntry || FirstReleaseRules.restores(version: version)
         else {
             return execution.reply.error("ERR DUMP payload version or checksum are wrong")
         }
-        let unfoldedMax: Int = min(RDBFormat.expandedBytesMax, execution.growthBytesMax)
-        let reader = RDBReader(body, expandedBytesMax: unfoldedMax)
+        let decompressedBytesMax: Int = min(RDBFormat.expandedBytesMax, execution.growthBytesMax)
+        let reader = RDBReader(body, expandedBytesMax: decompressedBytesMax)
         // The reader owns the bytes of a decompressed string.
         withExtendedLifetime(reader) {
             do throws(RDBError) {
@@ -115,9 +115,11 @@ enum DumpCommands {
                     reader, version: version, seed: execution.keyspace.seed, limits: execution.limits,
                     isFirstRelease: execution.isFirstReleaseEntry)
                 if !execution.reserve(max(0, value.estimatedBytes - body.count)) { return }
-                put(value, at: key, deadline: time == 0 ? nil : deadline, options, execution)
+                put(value, at: key, expiryTime: time == 0 ? nil : expiryTime, options, execution)
             } catch {
-                if case .tooLarge = error, unfoldedMax < RDBFormat.expandedBytesMax, !execution.reserve(unfoldedMax + 1) {
+                if case .tooLarge = error, decompressedBytesMax < RDBFormat.expandedBytesMax,
+                    !execution.reserve(decompressedBytesMax + 1)
+                {
                     return
                 }
                 execution.reply.error("ERR Bad data format")
@@ -127,18 +129,18 @@ enum DumpCommands {
 
     /// Stores the restored value. If its expiry time has passed, it is not stored, but the old value is still deleted.
     private static func put(
-        _ value: RDBValue, at key: ByteView, deadline: Int64?, _ options: RestoreOptions, _ execution: Execution
+        _ value: RDBValue, at key: ByteView, expiryTime: Int64?, _ options: RestoreOptions, _ execution: Execution
     ) {
-        if let deadline, deadline <= execution.nowMilliseconds {
+        if let expiryTime, expiryTime <= execution.nowMilliseconds {
             execution.delete(key)
             return execution.reply.ok()
         }
-        let change: DeadlineChange = deadline.map { .at($0) } ?? .none
+        let change: ExpiryChange = expiryTime.map { .at($0) } ?? .none
         // As in Redis, where the old one is deleted first.
         if execution.peek(key) != nil { execution.notify(.new, "new", key) }
         switch value {
-        case .string(let bytes): execution.setString(key, bytes, deadline: change)
-        case .collection(let collection): execution.setCollection(key, collection, deadline: change)
+        case .string(let bytes): execution.setString(key, bytes, expiryTime: change)
+        case .collection(let collection): execution.setCollection(key, collection, expiryTime: change)
         }
         execution.notify(.generic, "restore", key)
         if let entry = execution.keyspace.find(key) {

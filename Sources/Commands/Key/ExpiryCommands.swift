@@ -54,13 +54,13 @@ enum ExpiryCommands {
             body: .read(ttl, reply: .replicated, work: .argumentsAndReply)),
     ]
 
-    private static func expire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: true) }
+    private static func expire(_ execution: Execution) { setExpiry(execution, isRelative: true, isSeconds: true) }
 
-    private static func pexpire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: false) }
+    private static func pexpire(_ execution: Execution) { setExpiry(execution, isRelative: true, isSeconds: false) }
 
-    private static func expireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: true) }
+    private static func expireat(_ execution: Execution) { setExpiry(execution, isRelative: false, isSeconds: true) }
 
-    private static func pexpireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: false) }
+    private static func pexpireat(_ execution: Execution) { setExpiry(execution, isRelative: false, isSeconds: false) }
 
     /// The options NX, XX, GT and LT.
     private struct Conditions {
@@ -102,45 +102,45 @@ enum ExpiryCommands {
         return conditions
     }
 
-    private static func setDeadline(_ execution: Execution, isRelative: Bool, isSeconds: Bool) {
+    private static func setExpiry(_ execution: Execution, isRelative: Bool, isSeconds: Bool) {
         let key = execution.arguments[1]
         guard let conditions = conditions(execution) else { return }
-        guard var deadline = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
+        guard var expiryTime = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
         if isSeconds {
-            let (milliseconds, overflow) = deadline.multipliedReportingOverflow(by: 1000)
+            let (milliseconds, overflow) = expiryTime.multipliedReportingOverflow(by: 1000)
             if overflow { return execution.invalidExpireTime() }
-            deadline = milliseconds
+            expiryTime = milliseconds
         }
         if isRelative {
-            let (sum, overflow) = deadline.addingReportingOverflow(execution.nowMilliseconds)
+            let (sum, overflow) = expiryTime.addingReportingOverflow(execution.nowMilliseconds)
             if overflow { return execution.invalidExpireTime() }
-            deadline = sum
+            expiryTime = sum
         }
-        guard let entry = execution.lookupWrite(key), allows(conditions, entry.deadline, deadline) else {
+        guard let entry = execution.lookupWrite(key), allows(conditions, entry.expiryTime, expiryTime) else {
             return execution.reply.integer(0)
         }
-        if deadline <= execution.nowMilliseconds {
+        if expiryTime <= execution.nowMilliseconds {
             execution.delete(key)
         } else {
-            execution.setDeadline(key, deadline)
+            execution.setExpiry(key, expiryTime)
             execution.notify(.generic, "expire", key)
         }
         execution.reply.integer(1)
     }
 
-    private static func allows(_ conditions: Conditions, _ current: Int64?, _ deadline: Int64) -> Bool {
+    private static func allows(_ conditions: Conditions, _ current: Int64?, _ expiryTime: Int64) -> Bool {
         if conditions.ifNone, current != nil { return false }
         if conditions.ifAny, current == nil { return false }
         // A key without an expiry time counts as having an infinite one.
-        if conditions.ifLater { return current.map { deadline > $0 } ?? false }
-        if conditions.ifEarlier { return current.map { deadline < $0 } ?? true }
+        if conditions.ifLater { return current.map { expiryTime > $0 } ?? false }
+        if conditions.ifEarlier { return current.map { expiryTime < $0 } ?? true }
         return true
     }
 
     private static func persist(_ execution: Execution) {
         let key = execution.arguments[1]
-        guard let entry = execution.lookupWrite(key), entry.deadline != nil else { return execution.reply.integer(0) }
-        execution.setDeadline(key, nil)
+        guard let entry = execution.lookupWrite(key), entry.expiryTime != nil else { return execution.reply.integer(0) }
+        execution.setExpiry(key, nil)
         execution.notify(.generic, "persist", key)
         execution.reply.integer(1)
     }
@@ -151,22 +151,22 @@ enum ExpiryCommands {
 
     private static func pttl(_ execution: Execution) { replyRemaining(execution, unit: 1) }
 
-    private static func expiretime(_ execution: Execution) { replyDeadline(execution, unit: 1000) }
+    private static func expiretime(_ execution: Execution) { replyExpiryTime(execution, unit: 1000) }
 
-    private static func pexpiretime(_ execution: Execution) { replyDeadline(execution, unit: 1) }
+    private static func pexpiretime(_ execution: Execution) { replyExpiryTime(execution, unit: 1) }
 
     /// The TTL counts from the reader's time if that is later than the log's. A key that exists always has a positive TTL.
     private static func replyRemaining(_ execution: Execution, unit: Int64) {
         guard let entry = execution.lookupUntouched(execution.arguments[1]) else { return execution.reply.integer(-2) }
-        guard let deadline = entry.deadline else { return execution.reply.integer(-1) }
-        let (left, overflow) = deadline.subtractingReportingOverflow(execution.observedTime.milliseconds)
+        guard let expiryTime = entry.expiryTime else { return execution.reply.integer(-1) }
+        let (left, overflow) = expiryTime.subtractingReportingOverflow(execution.observedTime.milliseconds)
         execution.reply.integer(rounded(max(1, overflow ? Int64.max : left), unit))
     }
 
-    private static func replyDeadline(_ execution: Execution, unit: Int64) {
+    private static func replyExpiryTime(_ execution: Execution, unit: Int64) {
         guard let entry = execution.lookupUntouched(execution.arguments[1]) else { return execution.reply.integer(-2) }
-        guard let deadline = entry.deadline else { return execution.reply.integer(-1) }
-        execution.reply.integer(rounded(deadline, unit))
+        guard let expiryTime = entry.expiryTime else { return execution.reply.integer(-1) }
+        execution.reply.integer(rounded(expiryTime, unit))
     }
 
     private static func rounded(_ milliseconds: Int64, _ unit: Int64) -> Int64 {

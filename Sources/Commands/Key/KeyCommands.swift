@@ -90,7 +90,7 @@ enum KeyCommands {
         var found = 0
         for index in 1..<execution.arguments.count {
             guard let entry = execution.lookupRead(execution.arguments[index]) else { continue }
-            execution.noteUse(entry)
+            execution.trackAccess(entry)
             found += 1
         }
         execution.reply.integer(found)

@@ -58,23 +58,23 @@ extension ListCommands {
             case .wrongType: return
             case .absent: continue
             case .value(let list):
-                execution.handOver(list, 1, end, of: key)
-                let place = end == .head ? 0 : list.count - 1
+                execution.registerDelivery(list, 1, end, of: key)
+                let position = end == .head ? 0 : list.count - 1
                 execution.reply.array(2)
                 execution.reply.bulk(key)
-                execution.reply.bulk(list.element(at: place))
-                list.remove(from: place, limits: execution.limits)
+                execution.reply.bulk(list.element(at: position))
+                list.remove(from: position, limits: execution.limits)
                 notifyPop(end, key, execution)
                 return removed(list, at: key, execution)
             }
         }
-        execution.awaitData(Execution.Wish(type: .list, keys: keys, timeout: timeout))
+        execution.blockForData(Execution.BlockRequest(type: .list, keys: keys, timeout: timeout))
     }
 
     private static func blmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 2), let timeout = execution.timeoutArgument(1) else { return }
         if !pop(request, execution) {
-            execution.awaitData(Execution.Wish(type: .list, keys: request.keys, timeout: timeout))
+            execution.blockForData(Execution.BlockRequest(type: .list, keys: request.keys, timeout: timeout))
         }
     }
 
@@ -90,7 +90,7 @@ extension ListCommands {
         switch execution.write(ListValue.self, at: execution.arguments[1]) {
         case .wrongType: return
         case .absent:
-            return execution.awaitData(Execution.Wish(type: .list, keys: 1..<2, timeout: timeout)) { $0.null() }
+            return execution.blockForData(Execution.BlockRequest(type: .list, keys: 1..<2, timeout: timeout)) { $0.null() }
         // No pending delivery is needed: the element is in the destination list, where the client finds it.
         case .value: move(execution, from: from, to: to)
         }

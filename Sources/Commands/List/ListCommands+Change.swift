@@ -55,10 +55,10 @@ extension ListCommands {
         let found = execution.write(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.error("ERR no such key") }) else { return }
         guard let index = execution.integerArgument(2) else { return }
-        let place = index < 0 ? index + list.count : index
-        if place < 0 || place >= list.count { return execution.reply.error("ERR index out of range") }
+        let position = index < 0 ? index + list.count : index
+        if position < 0 || position >= list.count { return execution.reply.error("ERR index out of range") }
         list.prepare(forElements: 1, bytes: arguments[3].count, limits: execution.limits)
-        list.set(place, to: PackedElement(arguments[3]), limits: execution.limits)
+        list.set(position, to: PackedElement(arguments[3]), limits: execution.limits)
         execution.notify(.list, "lset", arguments[1])
         removed(list, at: arguments[1], execution)
         execution.reply.ok()
@@ -87,18 +87,18 @@ extension ListCommands {
         guard let wanted = execution.integerArgument(2) else { return }
         let limits = execution.limits
         let element = PackedElement(arguments[3])
-        let most = wanted == 0 ? Int.max : Int(clamping: wanted.magnitude)
-        let isThere = execution.change(ListValue.self, at: arguments[1]) { list in
+        let maximum = wanted == 0 ? Int.max : Int(clamping: wanted.magnitude)
+        let exists = execution.change(ListValue.self, at: arguments[1]) { list in
             let removed: Int
-            if most == 1 {
+            if maximum == 1 {
                 // Removing one element needs no list of indexes.
                 let place = place(of: element, in: list, backwards: wanted < 0)
                 execution.scriptMeter.passed(elements: place.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
                 if let place { list.remove(from: place, limits: limits) }
                 removed = place == nil ? 0 : 1
             } else {
-                let places = places(of: element, in: list, backwards: wanted < 0, most: most)
-                let last = places.count == most ? places.last : nil
+                let places = places(of: element, in: list, backwards: wanted < 0, most: maximum)
+                let last = places.count == maximum ? places.last : nil
                 execution.scriptMeter.passed(elements: last.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
                 // Remove from the back, so that the remaining indexes stay valid.
                 let descending = wanted < 0 ? places : places.reversed()
@@ -111,7 +111,7 @@ extension ListCommands {
             execution.notify(.list, "lrem", arguments[1])
             return true
         }
-        if !isThere { execution.reply.integer(0) }
+        if !exists { execution.reply.integer(0) }
     }
 
     /// Index of the first element equal to `element`, in the order of the search.

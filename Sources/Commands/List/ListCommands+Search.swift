@@ -21,7 +21,7 @@ extension ListCommands {
         /// nil: one match, not in an array. 0: all.
         var count: Int?
         /// The maximum number of elements to compare; 0 for all.
-        var looks = 0
+        var probeCount = 0
     }
 
     private static func lpos(_ execution: Execution) {
@@ -36,13 +36,13 @@ extension ListCommands {
         var index = search.isBackwards ? list.count - 1 : 0
         if search.isBackwards {
             list.forEachReversed(from: index) { here in
-                if matches.look(here) { reply.integer(index) }
+                if matches.probe(here) { reply.integer(index) }
                 index -= 1
                 return !matches.isDone
             }
         } else {
             list.forEach { here in
-                if matches.look(here) { reply.integer(index) }
+                if matches.probe(here) { reply.integer(index) }
                 index += 1
                 return !matches.isDone
             }
@@ -57,7 +57,7 @@ extension ListCommands {
         private let element: PackedElement
         private let most: Int
         private var skip: Int
-        private var looks: Int
+        private var probeCount: Int
         /// The matches so far, without the skipped ones.
         private(set) var count = 0
 
@@ -65,16 +65,16 @@ extension ListCommands {
             self.element = element
             most = search.count == 0 ? Int.max : search.count ?? 1
             skip = search.skip
-            looks = search.looks == 0 ? Int.max : search.looks
+            probeCount = search.probeCount == 0 ? Int.max : search.probeCount
         }
 
         /// Whether the search is over.
-        @inline(__always) var isDone: Bool { count >= most || looks <= 0 }
+        @inline(__always) var isDone: Bool { count >= most || probeCount <= 0 }
 
         /// Whether the next element is a match to report.
         @inline(__always)
-        mutating func look(_ here: PackedElement) -> Bool {
-            looks -= 1
+        mutating func probe(_ here: PackedElement) -> Bool {
+            probeCount -= 1
             if !here.equals(element) { return false }
             if skip > 0 {
                 skip -= 1
@@ -110,9 +110,9 @@ extension ListCommands {
                 else { return nil }
                 search.count = count
             } else if word.equalsIgnoringCase("maxlen") {
-                guard let looks = execution.integerArgument(index + 1, in: 0 ... .max, error: "ERR MAXLEN can't be negative")
+                guard let probeCount = execution.integerArgument(index + 1, in: 0 ... .max, error: "ERR MAXLEN can't be negative")
                 else { return nil }
-                search.looks = looks
+                search.probeCount = probeCount
             } else {
                 execution.syntaxError()
                 return nil

@@ -88,13 +88,13 @@ enum ListCommands {
     private static func push(_ execution: Execution, _ end: ListValue.End, onlyExisting: Bool) {
         let arguments = execution.arguments
         let limits = execution.limits
-        let isThere = execution.change(ListValue.self, at: arguments[1]) { list in
+        let exists = execution.change(ListValue.self, at: arguments[1]) { list in
             push(arguments, to: list, end, limits: limits)
             execution.reply.integer(list.count)
             notifyPush(end, arguments[1], execution)
             return true
         }
-        if isThere { return }
+        if exists { return }
         if onlyExisting { return execution.reply.integer(0) }
         let list = ListValue()
         push(arguments, to: list, end, limits: limits)
@@ -230,7 +230,7 @@ enum ListCommands {
             case .absent: continue
             case .value(let list):
                 let count = min(request.count, list.count)
-                if execution.command.flags.contains(.blocking) { execution.handOver(list, count, request.end, of: key) }
+                if execution.command.flags.contains(.blocking) { execution.registerDelivery(list, count, request.end, of: key) }
                 execution.reply.array(2)
                 execution.reply.bulk(key)
                 popAndReply(list, count, request.end, at: key, execution)
@@ -253,9 +253,9 @@ enum ListCommands {
         let found = execution.read(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.null() }) else { return }
         guard let index = execution.integerArgument(2) else { return }
-        let place = index < 0 ? index + list.count : index
-        if place < 0 || place >= list.count { return execution.reply.null() }
-        execution.reply.bulk(list.element(at: place))
+        let position = index < 0 ? index + list.count : index
+        if position < 0 || position >= list.count { return execution.reply.null() }
+        execution.reply.bulk(list.element(at: position))
     }
 
     /// Resolves a range whose indexes may be negative, for a list of `count` elements. The result may be empty.

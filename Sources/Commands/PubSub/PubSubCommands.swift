@@ -3,19 +3,19 @@ import Database
 import RESP
 
 enum PubSubCommands {
-    private static let listens: CommandFlags = [.pubsub, .noScript, .loading, .stale]
-    private static let asks: CommandFlags = [.pubsub, .loading, .stale]
+    private static let subscribeFlags: CommandFlags = [.pubsub, .noScript, .loading, .stale]
+    private static let introspectionFlags: CommandFlags = [.pubsub, .loading, .stale]
 
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "kv.subscribe", "channel [FROM offset:i]",
-            arity: -2, listens, group: .coracle, since: "0.2.0",
+            arity: -2, subscribeFlags, group: .coracle, since: "0.2.0",
             complexity: "O(N) for N messages replayed",
             summary: "Subscribes to a channel and replays retained messages from a given position.", access: .channel,
             body: .write(subscribeFrom, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "psubscribe", "pattern:p...",
-            arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
+            arity: -2, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
             summary: "Subscribes to all channels that match the given patterns.", access: .patterns,
             body: .write(subscribeToPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
@@ -30,7 +30,7 @@ enum PubSubCommands {
             subcommands: [
                 CommandDefinition(
                     "channels", "[pattern:p]",
-                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels",
+                    arity: -2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels",
                     summary: "Lists the channels that have subscribers.",
                     body: .read(channels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
@@ -38,28 +38,28 @@ enum PubSubCommands {
                     summary: "Lists the subcommands.", kind: .help,
                     body: .read(help, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "numpat", arity: 2, asks, group: .pubsub, since: "2.8.0", complexity: "O(1)",
+                    "numpat", arity: 2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(1)",
                     summary: "Counts the patterns that have subscribers.",
                     body: .read(patternCount, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "numsub", "[channel...]",
-                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels requested",
+                    arity: -2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels requested",
                     summary: "Counts the subscribers of each given channel, excluding pattern subscribers.",
                     body: .read(channelSubscribers, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "shardchannels", "[pattern:p]",
-                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N shard channels",
+                    arity: -2, introspectionFlags, group: .pubsub, since: "7.0.0", complexity: "O(N) for N shard channels",
                     summary: "Lists the shard channels that have subscribers.",
                     body: .read(shardChannels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
                     "shardnumsub", "[shardchannel...]",
-                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels requested",
+                    arity: -2, introspectionFlags, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels requested",
                     summary: "Counts the subscribers of each given shard channel.",
                     body: .read(shardSubscribers, reply: .replicated, work: .argumentsAndReply)),
             ]),
         CommandDefinition(
             "punsubscribe", "[pattern:p...]",
-            arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
+            arity: -1, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
             summary: "Unsubscribes from patterns.", access: .plain,
             body: .write(unsubscribeFromPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
@@ -71,22 +71,22 @@ enum PubSubCommands {
             body: .write(publishToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "ssubscribe", "shardchannel...",
-            arity: -2, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
+            arity: -2, subscribeFlags, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
             complexity: "O(N) for N channels", summary: "Subscribes to shard channels.", access: .channels,
             body: .write(subscribeToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "subscribe", "channel...",
-            arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
+            arity: -2, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
             summary: "Subscribes to channels.", access: .channels,
             body: .write(subscribe, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "sunsubscribe", "[shardchannel...]",
-            arity: -1, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
+            arity: -1, subscribeFlags, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
             complexity: "O(N) for N channels", summary: "Unsubscribes from shard channels.", access: .plain,
             body: .write(unsubscribeFromShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "unsubscribe", "[channel...]",
-            arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
+            arity: -1, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
             summary: "Unsubscribes from channels.", access: .plain,
             body: .write(unsubscribe, reply: .short, work: .argumentsAndReply)),
     ]
@@ -101,19 +101,21 @@ enum PubSubCommands {
         execution.reply.integer(receivers)
     }
 
-    private static func subscribe(_ execution: Execution) { listen(execution, .channel, "subscribe") }
-    private static func subscribeToPatterns(_ execution: Execution) { listen(execution, .pattern, "psubscribe") }
-    private static func subscribeToShard(_ execution: Execution) { listen(execution, .shard, "ssubscribe") }
-    private static func unsubscribe(_ execution: Execution) { stopListening(execution, .channel, "unsubscribe") }
-    private static func unsubscribeFromPatterns(_ execution: Execution) { stopListening(execution, .pattern, "punsubscribe") }
-    private static func unsubscribeFromShard(_ execution: Execution) { stopListening(execution, .shard, "sunsubscribe") }
+    private static func subscribe(_ execution: Execution) { addSubscription(execution, .channel, "subscribe") }
+    private static func subscribeToPatterns(_ execution: Execution) { addSubscription(execution, .pattern, "psubscribe") }
+    private static func subscribeToShard(_ execution: Execution) { addSubscription(execution, .shard, "ssubscribe") }
+    private static func unsubscribe(_ execution: Execution) { removeSubscription(execution, .channel, "unsubscribe") }
+    private static func unsubscribeFromPatterns(_ execution: Execution) {
+        removeSubscription(execution, .pattern, "punsubscribe")
+    }
+    private static func unsubscribeFromShard(_ execution: Execution) { removeSubscription(execution, .shard, "sunsubscribe") }
 
-    private static func listen(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
+    private static func addSubscription(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
         let (client, arguments) = (execution.item.client, execution.arguments)
         if refuses(execution, kind, 1..<arguments.count) { return }
         var missed: [MissedMessages] = []
         for index in 1..<arguments.count {
-            if execution.listen(kind, arguments[index], client),
+            if execution.addSubscription(kind, arguments[index], client),
                 let one = execution.resumeSubscription(kind, arguments[index], client)
             {
                 missed.append(one)
@@ -133,26 +135,26 @@ enum PubSubCommands {
             return execution.reply.error("ERR no messages are kept, so they have no offsets (pubsub-history-messages)")
         }
         let name = arguments[1]
-        var place: (missed: MissedMessages?, next: UInt64) = (nil, execution.nextOffset(.channel, name))
+        var position: (missed: MissedMessages?, next: UInt64) = (nil, execution.nextOffset(.channel, name))
         if arguments.count == 4 {
             guard let offset = parseInteger(arguments[3]), let offset = UInt64(exactly: offset) else {
                 return execution.notInteger()
             }
             guard let found = execution.missed(of: name, from: offset) else {
-                return execution.reply.error(text: "ERR the next message of this channel has the offset \(place.next)")
+                return execution.reply.error(text: "ERR the next message of this channel has the offset \(position.next)")
             }
-            place = found
+            position = found
         }
         if refuses(execution, .channel, 1..<2) { return }
         // An explicit offset takes precedence over the position stored for the client's name.
-        if execution.listen(.channel, name, client) { _ = execution.resumeSubscription(.channel, name, client) }
+        if execution.addSubscription(.channel, name, client) { _ = execution.resumeSubscription(.channel, name, client) }
         let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: client))
         reply.push(4)
         reply.bulk("subscribe")
         reply.bulk(name)
         reply.integer(counts.channels + counts.patterns)
-        reply.integer(Int64(clamping: place.next))
-        if let missed = place.missed { execution.send([missed], to: client) }
+        reply.integer(Int64(clamping: position.next))
+        if let missed = position.missed { execution.send([missed], to: client) }
     }
 
     /// Replies with an error if subscribing to these arguments would exceed a limit.
@@ -187,11 +189,11 @@ enum PubSubCommands {
         return false
     }
 
-    private static func stopListening(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
+    private static func removeSubscription(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
         let (client, arguments) = (execution.item.client, execution.arguments)
         if arguments.count > 1 {
             for index in 1..<arguments.count {
-                execution.stopListening(kind, arguments[index], client)
+                execution.removeSubscription(kind, arguments[index], client)
                 confirm(execution, word, arguments[index], kind)
             }
             return
@@ -200,7 +202,7 @@ enum PubSubCommands {
         if names.isEmpty { return confirm(execution, word, nil, kind) }
         for name in names {
             name.withView {
-                execution.stopListening(kind, $0, client)
+                execution.removeSubscription(kind, $0, client)
                 confirm(execution, word, $0, kind)
             }
         }

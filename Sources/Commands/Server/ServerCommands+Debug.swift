@@ -175,7 +175,7 @@ extension ServerCommands {
             }
             var digest = execution.keyspace.content(entry, ByteBuffer(capacity: 32))
             digest.append(UInt64(entry.type.rawValue))
-            digest.append(entry.deadline == nil ? 0 : 1)
+            digest.append(entry.expiryTime == nil ? 0 : 1)
             replyDigest(execution, digest)
         }
     }

@@ -35,19 +35,19 @@ enum ServerCommands {
             body: .read(time, reply: .replicated, work: .argumentsAndReply)),
     ]
 
-    private static func dbsize(_ execution: Execution) { execution.reply.integer(execution.countOfLiving()) }
+    private static func dbsize(_ execution: Execution) { execution.reply.integer(execution.unexpiredKeyCount()) }
 
     private static func flushdb(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
         execution.flush(execution.keyspace)
-        execution.forgetHandovers(from: execution.database)
+        execution.removePendingDeliveries(from: execution.database)
         execution.reply.ok()
     }
 
     private static func flushall(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
         for keyspace in execution.databases { execution.flush(keyspace) }
-        for database in 0..<Execution.databases { execution.forgetHandovers(from: database) }
+        for database in 0..<Execution.databases { execution.removePendingDeliveries(from: database) }
         execution.reply.ok()
     }
 

@@ -117,10 +117,10 @@ extension SetCommands {
         }
         if ordered.count < 8 {
             for index in 1..<max(1, ordered.count) {
-                var place = index
-                while place > 0, ordered[place].count < ordered[place - 1].count {
-                    ordered.swapAt(place, place - 1)
-                    place -= 1
+                var position = index
+                while position > 0, ordered[position].count < ordered[position - 1].count {
+                    ordered.swapAt(position, position - 1)
+                    position -= 1
                 }
             }
             return ordered
@@ -184,7 +184,7 @@ extension SetCommands {
             _ = result.add(member, seed: seed, limits: limits)
             return true
         }
-        result.becomeIntegersIfPossible(limits: limits)
+        result.convertToIntegersIfPossible(limits: limits)
         store(result, "sinterstore", execution)
     }
 
@@ -236,7 +236,7 @@ extension SetCommands {
 
     /// Whether to look up each member of the first set in the others. The alternative, removing their members from a copy, is
     /// cheaper if the first set is large and the others are small.
-    private static func asksOthers(_ first: SetContent, _ others: [SetContent]) -> Bool {
+    private static func probesOtherSets(_ first: SetContent, _ others: [SetContent]) -> Bool {
         var removing = first.count
         for other in others { removing += other.count }
         return first.count * (others.count + 1) / 2 <= removing
@@ -244,7 +244,7 @@ extension SetCommands {
 
     /// Calls `body` with the members of the first set that no other has, in its order.
     @inline(__always)
-    private static func forEachLeft(
+    private static func forEachInDifference(
         _ first: SetContent, _ others: [SetContent], seed: UInt64, _ body: (PackedElement) -> Void
     ) {
         others.withUnsafeBufferPointer { others in
@@ -260,8 +260,8 @@ extension SetCommands {
         let (seed, limits) = (execution.seed, execution.limits)
         let result = SetValue(.intset)
         guard let (first, others) = minuend(sets) else { return result }
-        if asksOthers(first, others) {
-            forEachLeft(first, others, seed: seed) { _ = result.add($0, seed: seed, limits: limits) }
+        if probesOtherSets(first, others) {
+            forEachInDifference(first, others, seed: seed) { _ = result.add($0, seed: seed, limits: limits) }
         } else {
             first.forEach { member in
                 _ = result.add(member, seed: seed, limits: limits)
@@ -281,13 +281,13 @@ extension SetCommands {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
         let reply = execution.reply
         guard let (first, others) = minuend(sets) else { return reply.set(0) }
-        if !asksOthers(first, others) {
+        if !probesOtherSets(first, others) {
             if execution.allowsWork(first.estimatedBytes) { replyAll(difference(sets, execution), reply) }
             return
         }
         let set = reply.beginSet()
         var count = 0
-        forEachLeft(first, others, seed: execution.seed) { member in
+        forEachInDifference(first, others, seed: execution.seed) { member in
             reply.bulk(member)
             count += 1
         }

@@ -76,14 +76,14 @@ enum SetCommands {
     private static func sadd(_ execution: Execution) {
         let arguments = execution.arguments
         let (seed, limits) = (execution.seed, execution.limits)
-        let isThere = execution.change(SetValue.self, at: arguments[1]) { set in
+        let exists = execution.change(SetValue.self, at: arguments[1]) { set in
             set.prepare(sizeHint: arguments.count - 2, seed: seed, limits: limits)
             let added = add(arguments, to: set, seed: seed, limits: limits)
             execution.reply.integer(added)
             if added > 0 { execution.notify(.set, "sadd", arguments[1]) }
             return added > 0
         }
-        if isThere { return }
+        if exists { return }
         let set = SetValue(for: arguments[2], sizeHint: arguments.count - 2, limits: limits)
         let added = add(arguments, to: set, seed: seed, limits: limits)
         execution.setCollection(arguments[1], set)
@@ -103,7 +103,7 @@ enum SetCommands {
 
     private static func srem(_ execution: Execution) {
         let arguments = execution.arguments
-        let isThere = execution.change(SetValue.self, at: arguments[1]) { set in
+        let exists = execution.change(SetValue.self, at: arguments[1]) { set in
             var removed = 0
             for index in 2..<arguments.count where set.remove(PackedElement(raw: arguments[index]), seed: execution.seed) {
                 removed += 1
@@ -112,7 +112,7 @@ enum SetCommands {
             if removed > 0 { execution.notify(.set, "srem", arguments[1]) }
             return removed > 0
         }
-        if !isThere { execution.reply.integer(0) }
+        if !exists { execution.reply.integer(0) }
     }
 
     private static func smove(_ execution: Execution) {

@@ -188,11 +188,11 @@ enum SortCommands {
                 return true
             }
         case let set as SetValue:
-            var place = 0
+            var position = 0
             set.forEach { member in
-                if range.contains(place) { elements.append(member) }
-                place += 1
-                return place < range.upperBound
+                if range.contains(position) { elements.append(member) }
+                position += 1
+                return position < range.upperBound
             }
         default:
             unreachable("only lists, sets and sorted sets are sorted")

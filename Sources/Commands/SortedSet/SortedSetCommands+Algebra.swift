@@ -195,26 +195,26 @@ extension SortedSetCommands {
     // MARK: parsing
 
     private static func request(
-        _ execution: Execution, _ operation: Operation, keysAt place: Int, countsOnly: Bool
+        _ execution: Execution, _ operation: Operation, keysAt position: Int, countsOnly: Bool
     ) -> Request? {
         let arguments = execution.arguments
-        guard let keys = execution.integerArgument(place) else { return nil }
+        guard let keys = execution.integerArgument(position) else { return nil }
         if keys < 1 {
             execution.reply.error(text: "ERR at least 1 input key is needed for '\(execution.command.fullName)' command")
             return nil
         }
-        if keys > arguments.count - place - 1 {
+        if keys > arguments.count - position - 1 {
             execution.syntaxError()
             return nil
         }
         var request = Request()
         request.sources.reserveCapacity(keys)
-        for index in (place + 1)...(place + keys) {
+        for index in (position + 1)...(position + keys) {
             guard let source = source(execution, arguments[index], &request.owners) else { return nil }
             request.sources.append(source)
         }
         let allowsWeights = operation != .difference && !countsOnly
-        var index = place + 1 + keys
+        var index = position + 1 + keys
         while index < arguments.count {
             let word = arguments[index]
             let left = arguments.count - index
@@ -234,7 +234,7 @@ extension SortedSetCommands {
                 }
                 request.aggregate = aggregate
                 index += 2
-            } else if place == 1 && !countsOnly && word.equalsIgnoringCase("withscores") {
+            } else if position == 1 && !countsOnly && word.equalsIgnoringCase("withscores") {
                 request.withScores = true
                 index += 1
             } else if countsOnly && left > 1 && word.equalsIgnoringCase("limit") {

@@ -43,19 +43,19 @@ extension SortedSetCommands {
             case .wrongType: return
             case .absent: continue
             case .value(let value):
-                execution.handOver(value, 1, highest: highest, of: key)
+                execution.registerDelivery(value, 1, highest: highest, of: key)
                 execution.reply.array(3)
                 execution.reply.bulk(key)
                 return popAndReply(value, 1, highest: highest, .flat, at: key, execution)
             }
         }
-        execution.awaitData(Execution.Wish(type: .sortedSet, keys: keys, timeout: timeout))
+        execution.blockForData(Execution.BlockRequest(type: .sortedSet, keys: keys, timeout: timeout))
     }
 
     private static func bzmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 2), let timeout = execution.timeoutArgument(1) else { return }
         if !pop(request, execution) {
-            execution.awaitData(Execution.Wish(type: .sortedSet, keys: request.keys, timeout: timeout))
+            execution.blockForData(Execution.BlockRequest(type: .sortedSet, keys: request.keys, timeout: timeout))
         }
     }
 }

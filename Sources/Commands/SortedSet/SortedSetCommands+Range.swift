@@ -294,7 +294,7 @@ extension SortedSetCommands {
             case .value(let value):
                 let count = min(request.count, value.count)
                 if execution.command.flags.contains(.blocking) {
-                    execution.handOver(value, count, highest: request.highest, of: key)
+                    execution.registerDelivery(value, count, highest: request.highest, of: key)
                 }
                 execution.reply.array(2)
                 execution.reply.bulk(key)

@@ -105,7 +105,7 @@ enum SortedSetCommands {
         static let increments = AddOptions(rawValue: 32)
     }
 
-    /// What adding one member did.
+    /// The result of adding one member.
     private enum Added {
         case added(Double)
         case updated(Double)
@@ -166,9 +166,9 @@ enum SortedSetCommands {
     /// Adds the pairs of score and member from argument `first` on.
     private static func add(_ execution: Execution, from first: Int, _ options: AddOptions) {
         let arguments = execution.arguments
-        let words = arguments.count - first
-        if words == 0 || words % 2 == 1 { return execution.syntaxError() }
-        if !isConsistent(options, pairs: words / 2, execution) { return }
+        let argumentCount = arguments.count - first
+        if argumentCount == 0 || argumentCount % 2 == 1 { return execution.syntaxError() }
+        if !isConsistent(options, pairs: argumentCount / 2, execution) { return }
         // All scores are read before anything is changed.
         for index in stride(from: first, to: arguments.count, by: 2) where parseDouble(arguments[index]) == nil {
             return execution.notFloat()
@@ -178,7 +178,7 @@ enum SortedSetCommands {
         switch execution.write(SortedSetValue.self, at: arguments[1]) {
         case .wrongType: return
         case .value(let found):
-            found.prepare(sizeHint: words / 2, memberBytesMax: 0, seed: seed, limits: limits)
+            found.prepare(sizeHint: argumentCount / 2, memberBytesMax: 0, seed: seed, limits: limits)
             value = found
         case .absent: break
         }
@@ -188,7 +188,7 @@ enum SortedSetCommands {
         }
         let firstBytes = arguments[first + 1].count
         let target =
-            value ?? SortedSetValue(sizeHint: words / 2, memberBytesMax: firstBytes, seed: seed, limits: limits)
+            value ?? SortedSetValue(sizeHint: argumentCount / 2, memberBytesMax: firstBytes, seed: seed, limits: limits)
         var (added, updated) = (0, 0)
         var result: Double?
         for index in stride(from: first, to: arguments.count, by: 2) {

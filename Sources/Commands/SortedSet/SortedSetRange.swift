@@ -78,7 +78,7 @@ struct MemberRange {
         }
     }
 
-    /// The only member that can be in the range, where there is one.
+    /// The only member that can be in the range, if there is one.
     @inline(__always)
     var single: ByteView? {
         guard case .member(let low, false) = lower, case .member(let high, false) = upper, low.equals(high) else { return nil }

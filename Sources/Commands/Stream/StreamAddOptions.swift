@@ -5,7 +5,7 @@ import RESP
 /// The options of XADD and XTRIM.
 struct StreamAddOptions {
     /// The ID that XADD asks for.
-    enum WantedID: Equatable {
+    enum RequestedID: Equatable {
         /// `*`
         case automatic
         /// `milliseconds-*`
@@ -13,7 +13,7 @@ struct StreamAddOptions {
         case given(StreamID)
     }
 
-    var id = WantedID.automatic
+    var id = RequestedID.automatic
     var makesNoStream = false
     /// Nil: nothing is trimmed.
     var goal: StreamTree.TrimGoal?

@@ -71,7 +71,7 @@ extension StreamCommands {
         reply.end(begun, count: claimed)
         group.put(consumer, named: arguments[3])
         value.finish(edit)
-        execution.changedAside(value, at: arguments[1])
+        execution.metadataChanged(value, at: arguments[1])
     }
 
     /// The delivery time that a claim sets. An implausible time becomes now, because the client's clock may differ.
@@ -179,7 +179,7 @@ extension StreamCommands {
         }
         group.put(consumer, named: arguments[3])
         value.finish(edit)
-        execution.changedAside(value, at: arguments[1])
+        execution.metadataChanged(value, at: arguments[1])
         let reply = execution.reply
         reply.array(3)
         reply.streamID(next?.id ?? .zero)

@@ -65,7 +65,7 @@ extension StreamCommands {
             execution.changed(stream, at: key)
             execution.notify(.stream, "xdel", key)
         } else if hasAcknowledged || references.hasChangedGroups {
-            execution.changedAside(stream, at: key)
+            execution.metadataChanged(stream, at: key)
         }
     }
 

@@ -67,7 +67,7 @@ extension StreamCommands {
         }
         let stream = value ?? StreamValue()
         stream.addGroup(arguments[3], lastID: id, entriesRead: execution.entriesRead(options.entriesRead, of: stream))
-        if value == nil { execution.setCollection(key, stream) } else { execution.changedAside(stream, at: key) }
+        if value == nil { execution.setCollection(key, stream) } else { execution.metadataChanged(stream, at: key) }
         execution.notify(.stream, "xgroup-create", key)
         execution.reply.ok()
     }
@@ -99,9 +99,9 @@ extension StreamCommands {
         let found = execution.write(StreamValue.self, at: arguments[2])
         guard case .value(let value) = execution.found(found, { _ in requiresKey(execution) }) else { return }
         guard let remains = value.removeGroup(arguments[3]) else { return execution.reply.integer(0) }
-        execution.lazyFreeQueue.bury(remains)
-        execution.changedAside(value, at: arguments[2])
-        execution.noteGroupGone(arguments[2])
+        execution.lazyFreeQueue.enqueueForFreeing(remains)
+        execution.metadataChanged(value, at: arguments[2])
+        execution.noteGroupDestroyed(arguments[2])
         execution.notify(.stream, "xgroup-destroy", arguments[2])
         execution.reply.integer(1)
     }
@@ -190,7 +190,7 @@ extension StreamCommands {
 
     private static func finish(_ edit: StreamGroupTree.Edit, _ value: StreamValue, _ execution: Execution) {
         value.finish(edit)
-        execution.changedAside(value, at: execution.arguments[2])
+        execution.metadataChanged(value, at: execution.arguments[2])
     }
 
     private static func isDollar(_ word: ByteView) -> Bool { word.count == 1 && word[0] == UInt8(ascii: "$") }

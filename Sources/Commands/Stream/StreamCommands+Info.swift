@@ -36,11 +36,11 @@ extension StreamCommands {
 
     private static func xinfoStream(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
-        guard let value = informedStream(execution) else { return }
+        guard let value = streamForInfo(execution) else { return }
         let options = arguments.count - 3
         if options == 0 {
             reply.map(10)
-            replyFacts(value, reply)
+            replyCommonFields(value, reply)
             reply.bulk("groups")
             reply.integer(value.groups.count)
             reply.bulk("first-entry")
@@ -60,17 +60,17 @@ extension StreamCommands {
         }
         let limit = count == 0 ? Int.max : Int(count)
         reply.map(9)
-        replyFacts(value, reply)
+        replyCommonFields(value, reply)
         reply.bulk("entries")
         replyEntries(value, count: limit, reply)
         reply.bulk("groups")
         reply.array(value.groups.count)
-        value.forEachGroup { replyWhole($0, of: value, limit: limit, reply) }
+        value.forEachGroup { replyFull($0, of: value, limit: limit, reply) }
     }
 
     private static func xinfoGroups(_ execution: Execution) {
         let reply = execution.reply
-        guard let value = informedStream(execution) else { return }
+        guard let value = streamForInfo(execution) else { return }
         reply.array(value.groups.count)
         value.forEachGroup { group in
             reply.map(6)
@@ -86,7 +86,7 @@ extension StreamCommands {
 
     private static func xinfoConsumers(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
-        guard let value = informedStream(execution) else { return }
+        guard let value = streamForInfo(execution) else { return }
         guard let group = value.group(arguments[3]) else {
             return noSuchGroup(execution, arguments[3], key: arguments[2])
         }
@@ -117,7 +117,7 @@ extension StreamCommands {
     // MARK: helpers
 
     /// The stream at argument 2. Returns nil after replying with an error.
-    private static func informedStream(_ execution: Execution) -> StreamValue? {
+    private static func streamForInfo(_ execution: Execution) -> StreamValue? {
         let found = execution.read(StreamValue.self, at: execution.arguments[2])
         guard case .value(let value) = execution.found(found, { $0.error("ERR no such key") }) else { return nil }
         return value
@@ -125,7 +125,7 @@ extension StreamCommands {
 
     /// Replies with seven fields. Redis counts the nodes of its radix tree; here that is the tree's pages plus one for the
     /// stream.
-    private static func replyFacts(_ value: StreamValue, _ reply: ReplyWriter) {
+    private static func replyCommonFields(_ value: StreamValue, _ reply: ReplyWriter) {
         let position = value.position
         reply.bulk("length")
         reply.integer(value.count)
@@ -165,7 +165,7 @@ extension StreamCommands {
     }
 
     /// A group with its consumers and up to `limit` of the pending entries of each.
-    private static func replyWhole(_ group: StreamGroup, of value: StreamValue, limit: Int, _ reply: ReplyWriter) {
+    private static func replyFull(_ group: StreamGroup, of value: StreamValue, limit: Int, _ reply: ReplyWriter) {
         reply.map(7)
         reply.bulk("name")
         reply.bulk(group.name)
@@ -186,10 +186,10 @@ extension StreamCommands {
         }
         reply.bulk("consumers")
         reply.array(group.consumerCount)
-        group.forEachConsumer { replyWhole($0, $1, of: group, limit: limit, reply) }
+        group.forEachConsumer { replyFull($0, $1, of: group, limit: limit, reply) }
     }
 
-    private static func replyWhole(
+    private static func replyFull(
         _ name: ByteView, _ consumer: StreamConsumer, of group: StreamGroup, limit: Int, _ reply: ReplyWriter
     ) {
         let pendingCount = group.pendingCount(of: consumer)

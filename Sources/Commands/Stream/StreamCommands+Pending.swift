@@ -36,7 +36,7 @@ extension StreamCommands {
             execution.reply.integer(acknowledged)
         }
         value.finish(edit)
-        if acknowledged > 0 { execution.changedAside(value, at: arguments[1]) }
+        if acknowledged > 0 { execution.metadataChanged(value, at: arguments[1]) }
     }
 
     /// The arguments of the extended form of XPENDING.

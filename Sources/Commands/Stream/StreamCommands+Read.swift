@@ -40,7 +40,7 @@ extension StreamCommands {
         for index in 0..<request.streams {
             let start = request.start(index)
             let key = arguments[request.keys + index]
-            guard case .behind(let last) = start, case .value(let value) = execution.read(StreamValue.self, at: key),
+            guard case .after(let last) = start, case .value(let value) = execution.read(StreamValue.self, at: key),
                 value.position.lastID > last, let newest = value.entries.lastID, newest > last, let first = last.next
             else { continue }
             beginStream(key, reply)
@@ -53,7 +53,7 @@ extension StreamCommands {
     private static func xreadgroup(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
         // A blocked consumer is recorded only on its first attempt.
-        if execution.isRetry && !hasNews(execution, request, group: names) { return wait(execution, request) }
+        if execution.isRetry && !canReply(execution, request, group: names) { return wait(execution, request) }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
         var streams = 0
@@ -67,9 +67,9 @@ extension StreamCommands {
             let now = execution.nowMilliseconds
             var consumer = consumer(named: arguments[names + 1], in: edit.group, now: now, of: key, execution)
             switch start {
-            case .behind(let last):
+            case .after(let last):
                 beginStream(key, reply)
-                replyHistory(value, edit.group, consumer, behind: last, request, execution)
+                replyHistory(value, edit.group, consumer, after: last, request, execution)
                 streams += 1
             case .undelivered:
                 if value.position.lastID > edit.group.lastID, let newest = value.entries.lastID, newest > edit.group.lastID {
@@ -80,14 +80,14 @@ extension StreamCommands {
             }
             edit.group.put(consumer, named: arguments[names + 1])
             value.finish(edit)
-            execution.changedAside(value, at: key)
+            execution.metadataChanged(value, at: key)
         }
         end(execution, request, begun, streams)
     }
 
     /// Whether the command can reply: the group has undelivered entries, or the request is for pending entries, which replies
     /// even if there are none.
-    private static func hasNews(_ execution: Execution, _ request: StreamReadRequest, group: Int) -> Bool {
+    private static func canReply(_ execution: Execution, _ request: StreamReadRequest, group: Int) -> Bool {
         for index in 0..<request.streams {
             guard case .undelivered = request.start(index),
                 case .value(let value) = execution.write(StreamValue.self, at: execution.arguments[request.keys + index]),
@@ -100,15 +100,17 @@ extension StreamCommands {
 
     /// Blocks for new entries. `$` is resolved to an ID now.
     private static func wait(_ execution: Execution, _ request: StreamReadRequest) {
-        var wish = Execution.Wish(
+        var blockRequest = Execution.BlockRequest(
             type: .stream, keys: request.keys..<(request.keys + request.streams), timeout: request.timeout,
-            needsKey: request.group != nil)
+            unblocksOnDelete: request.group != nil)
         for index in 0..<request.streams where request.group == nil {
-            let place = request.keys + request.streams + index
-            guard execution.arguments[place].equals(ByteView("$")), case .behind(let id) = request.start(index) else { continue }
-            wish.fixed[place] = Array("\(id.milliseconds)-\(id.sequence)".utf8)
+            let position = request.keys + request.streams + index
+            guard execution.arguments[position].equals(ByteView("$")), case .after(let id) = request.start(index) else {
+                continue
+            }
+            blockRequest.fixed[position] = Array("\(id.milliseconds)-\(id.sequence)".utf8)
         }
-        execution.awaitData(wish)
+        execution.blockForData(blockRequest)
     }
 
     // MARK: replies
@@ -180,7 +182,7 @@ extension StreamCommands {
     /// Replies with the consumer's pending entries, and counts a delivery for each. An entry that was deleted from the stream has
     /// no fields.
     private static func replyHistory(
-        _ value: StreamValue, _ group: StreamGroup, _ consumer: StreamConsumer, behind last: StreamID,
+        _ value: StreamValue, _ group: StreamGroup, _ consumer: StreamConsumer, after last: StreamID,
         _ request: StreamReadRequest, _ execution: Execution
     ) {
         let (reply, now) = (execution.reply, execution.nowMilliseconds)

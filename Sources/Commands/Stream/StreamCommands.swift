@@ -150,7 +150,7 @@ enum StreamCommands {
             value = StreamValue()
             isNew = true
         }
-        guard let id = nextID(options.id, behind: value.position.lastID, execution) else { return }
+        guard let id = nextID(options.id, after: value.position.lastID, execution) else { return }
         if isTooLarge(arguments, from: first) { return execution.reply.error("ERR Elements are too large to be stored") }
         value.append(id, arguments, from: first, limits: execution.limits)
         let trimmed: Int = options.trim(value, execution)
@@ -163,7 +163,7 @@ enum StreamCommands {
     /// The ID of the next entry. Returns nil after replying with an error.
     @inline(__always)
     private static func nextID(
-        _ wanted: StreamAddOptions.WantedID, behind last: StreamID, _ execution: Execution
+        _ wanted: StreamAddOptions.RequestedID, after last: StreamID, _ execution: Execution
     ) -> StreamID? {
         guard let next = last.next else {
             execution.reply.error("ERR The stream has exhausted the last possible ID, unable to add more items")
@@ -267,7 +267,7 @@ enum StreamCommands {
         }
         if let entriesAdded, !execution.isFirstReleaseEntry { value.limitEntriesRead(entriesAdded) }
         value.setPosition(lastID: id, entriesAdded: entriesAdded.map { UInt64($0) }, maxDeletedID: maxDeletedID)
-        execution.changedAside(value, at: key)
+        execution.metadataChanged(value, at: key)
         execution.notify(.stream, "xsetid", key)
         execution.reply.ok()
     }

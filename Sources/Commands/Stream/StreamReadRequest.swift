@@ -7,7 +7,7 @@ struct StreamReadRequest {
     /// Where reading starts in a stream.
     enum Start {
         /// After this ID, in the stream or in the consumer's pending entries.
-        case behind(StreamID)
+        case after(StreamID)
         /// `>`: the entries that were never delivered to the group.
         case undelivered
     }
@@ -146,9 +146,9 @@ struct StreamReadRequest {
         let word = arguments[index]
         let wantsLastEntry: Bool = word.count == 1 && word[0] == UInt8(ascii: "+") && execution.clusterVersion >= .fifth
         // `+` stays in a blocked command, which therefore gets the last entry at the time when it wakes.
-        if wantsLastEntry && group == nil { return .behind(value?.entries.lastID?.previous ?? .zero) }
+        if wantsLastEntry && group == nil { return .after(value?.entries.lastID?.previous ?? .zero) }
         if wantsLastEntry || word.count == 1 && word[0] == UInt8(ascii: "$") {
-            if group == nil { return .behind(value?.position.lastID ?? .zero) }
+            if group == nil { return .after(value?.position.lastID ?? .zero) }
             let sign: String = word.text
             reply.error(
                 text: """
@@ -167,6 +167,6 @@ struct StreamReadRequest {
         guard let id = execution.streamID(index) else { return nil }
         // Redis's mark for `>`.
         if group != nil && id == .last { return .undelivered }
-        return .behind(id)
+        return .after(id)
     }
 }

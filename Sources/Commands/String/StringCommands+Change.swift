@@ -169,7 +169,7 @@ extension StringCommands {
         let text = ByteBuffer(capacity: 64)
         sum.appendText(to: text)
         execution.charge(bytes: text.count)
-        execution.setString(key, text.view, form: .plain, deadline: .keep)
+        execution.setString(key, text.view, form: .plain, expiryTime: .keep)
         execution.notify(.string, "incrbyfloat", key)
         execution.reply.bulk(text.view)
     }

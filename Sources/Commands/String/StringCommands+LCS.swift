@@ -64,11 +64,11 @@ extension StringCommands {
             } else if word.equalsIgnoringCase("withmatchlen") {
                 options.wantsMatchLengths = true
             } else if word.equalsIgnoringCase("minmatchlen"), index + 1 < arguments.count {
-                guard let least = parseInteger(arguments[index + 1]) else {
+                guard let minimum = parseInteger(arguments[index + 1]) else {
                     execution.notInteger()
                     return nil
                 }
-                options.matchLengthMin = max(0, least)
+                options.matchLengthMin = max(0, minimum)
                 index += 1
             } else {
                 execution.syntaxError()

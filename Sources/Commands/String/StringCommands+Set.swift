@@ -5,18 +5,18 @@ import RESP
 /// The options of SET, MSETEX and GETEX.
 private struct SetOptions {
     /// The options that take no value.
-    struct Words: OptionSet {
+    struct Keywords: OptionSet {
         let rawValue: UInt8
-        static let onlyIfAbsent = Words(rawValue: 1)
-        static let onlyIfPresent = Words(rawValue: 2)
-        static let returnsOld = Words(rawValue: 4)
-        static let keepsDeadline = Words(rawValue: 8)
-        static let persists = Words(rawValue: 16)
+        static let onlyIfAbsent = Keywords(rawValue: 1)
+        static let onlyIfPresent = Keywords(rawValue: 2)
+        static let returnsOld = Keywords(rawValue: 4)
+        static let keepsExpiry = Keywords(rawValue: 8)
+        static let persists = Keywords(rawValue: 16)
     }
-    var words: Words = []
+    var words: Keywords = []
     var unit: ExpiryUnit?
     /// The argument that holds the expiry time or TTL.
-    var deadlineIndex = 0
+    var expiryIndex = 0
     var condition: ValueCondition?
     /// The argument that `condition` compares with.
     var operandIndex: Int = 0
@@ -27,14 +27,14 @@ private struct SetOptions {
         while index < arguments.count {
             let text = arguments[index]
             if let unit = ExpiryUnit(text) {
-                if index + 1 == arguments.count || !words.isDisjoint(with: [.keepsDeadline, .persists]) { return nil }
+                if index + 1 == arguments.count || !words.isDisjoint(with: [.keepsExpiry, .persists]) { return nil }
                 if let before = self.unit, before != unit { return nil }
                 self.unit = unit
-                deadlineIndex = index + 1
+                expiryIndex = index + 1
                 index += 2
                 continue
             }
-            guard let word = isSet ? SetOptions.setWord(text) : SetOptions.getexWord(text) else {
+            guard let word = isSet ? SetOptions.setOption(text) : SetOptions.getexOption(text) else {
                 guard allowsCondition, index + 1 < arguments.count, let given = ValueCondition(text) else { return nil }
                 if let condition, condition != given { return nil }
                 (condition, operandIndex) = (given, index + 1)
@@ -43,21 +43,21 @@ private struct SetOptions {
             }
             words.insert(word)
             if words.isSuperset(of: [.onlyIfAbsent, .onlyIfPresent]) { return nil }
-            if unit != nil, !words.isDisjoint(with: [.keepsDeadline, .persists]) { return nil }
+            if unit != nil, !words.isDisjoint(with: [.keepsExpiry, .persists]) { return nil }
             index += 1
         }
         if condition != nil, !words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent]) { return nil }
     }
 
-    private static func setWord(_ text: ByteView) -> Words? {
+    private static func setOption(_ text: ByteView) -> Keywords? {
         if text.equalsIgnoringCase("nx") { return .onlyIfAbsent }
         if text.equalsIgnoringCase("xx") { return .onlyIfPresent }
         if text.equalsIgnoringCase("get") { return .returnsOld }
-        if text.equalsIgnoringCase("keepttl") { return .keepsDeadline }
+        if text.equalsIgnoringCase("keepttl") { return .keepsExpiry }
         return nil
     }
 
-    private static func getexWord(_ text: ByteView) -> Words? { text.equalsIgnoringCase("persist") ? .persists : nil }
+    private static func getexOption(_ text: ByteView) -> Keywords? { text.equalsIgnoringCase("persist") ? .persists : nil }
 }
 
 extension StringCommands {
@@ -108,10 +108,10 @@ extension StringCommands {
         }
         guard let options = SetOptions(arguments, from: 3, isSet: true, allowsCondition: execution.clusterVersion >= .fifth)
         else { return execution.syntaxError() }
-        var deadline: DeadlineChange = options.words.contains(.keepsDeadline) ? .keep : .none
+        var expiryTime: ExpiryChange = options.words.contains(.keepsExpiry) ? .keep : .none
         if let unit = options.unit {
-            guard let time = absoluteDeadline(execution, arguments[options.deadlineIndex], unit) else { return }
-            deadline = .at(time)
+            guard let time = absoluteExpiryTime(execution, arguments[options.expiryIndex], unit) else { return }
+            expiryTime = .at(time)
         }
         let returnsOld = options.words.contains(.returnsOld)
         var isMet: Bool = true
@@ -124,14 +124,14 @@ extension StringCommands {
             if !returnsOld { execution.reply.null() }
             return
         }
-        if options.words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent, .keepsDeadline]) == false {
+        if options.words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent, .keepsExpiry]) == false {
             let found = execution.lookupWrite(arguments[1]) != nil
             if options.words.contains(found ? .onlyIfAbsent : .onlyIfPresent) {
                 if !returnsOld { execution.reply.null() }
                 return
             }
         }
-        execution.setString(arguments[1], arguments[2], deadline: deadline)
+        execution.setString(arguments[1], arguments[2], expiryTime: expiryTime)
         execution.notify(.string, "set", arguments[1])
         if options.unit != nil { execution.notify(.generic, "expire", arguments[1]) }
         if !returnsOld { execution.reply.ok() }
@@ -166,10 +166,10 @@ extension StringCommands {
         guard let options = SetOptions(arguments, from: end, isSet: true), !options.words.contains(.returnsOld) else {
             return execution.syntaxError()
         }
-        var deadline: DeadlineChange = options.words.contains(.keepsDeadline) ? .keep : .none
+        var expiryTime: ExpiryChange = options.words.contains(.keepsExpiry) ? .keep : .none
         if let unit = options.unit {
-            guard let time = absoluteDeadline(execution, arguments[options.deadlineIndex], unit) else { return }
-            deadline = .at(time)
+            guard let time = absoluteExpiryTime(execution, arguments[options.expiryIndex], unit) else { return }
+            expiryTime = .at(time)
         }
         let keys: StrideTo<Int> = stride(from: 2, to: end, by: 2)
         // For KEEPTTL, the lookup removes expired keys, whose expiry time must not be kept.
@@ -178,7 +178,7 @@ extension StringCommands {
             if options.words.contains(exists ? .onlyIfAbsent : .onlyIfPresent) { return execution.reply.integer(0) }
         }
         for index in keys {
-            execution.setString(arguments[index], arguments[index + 1], deadline: deadline)
+            execution.setString(arguments[index], arguments[index + 1], expiryTime: expiryTime)
             execution.notify(.string, "set", arguments[index])
             if options.unit != nil { execution.notify(.generic, "expire", arguments[index]) }
         }
@@ -192,14 +192,14 @@ extension StringCommands {
         execution.reply.integer(1)
     }
 
-    private static func setex(_ execution: Execution) { setWithDeadline(execution, .seconds) }
+    private static func setex(_ execution: Execution) { setWithExpiry(execution, .seconds) }
 
-    private static func psetex(_ execution: Execution) { setWithDeadline(execution, .milliseconds) }
+    private static func psetex(_ execution: Execution) { setWithExpiry(execution, .milliseconds) }
 
-    private static func setWithDeadline(_ execution: Execution, _ unit: ExpiryUnit) {
+    private static func setWithExpiry(_ execution: Execution, _ unit: ExpiryUnit) {
         let arguments = execution.arguments
-        guard let deadline = absoluteDeadline(execution, arguments[2], unit) else { return }
-        execution.setString(arguments[1], arguments[3], deadline: .at(deadline))
+        guard let expiryTime = absoluteExpiryTime(execution, arguments[2], unit) else { return }
+        execution.setString(arguments[1], arguments[3], expiryTime: .at(expiryTime))
         execution.notify(.string, "set", arguments[1])
         execution.notify(.generic, "expire", arguments[1])
         execution.reply.ok()
@@ -211,27 +211,27 @@ extension StringCommands {
         guard let options = SetOptions(arguments, from: 2, isSet: false) else { return execution.syntaxError() }
         guard let entry = execution.lookupRead(key) else { return execution.reply.null() }
         if !entry.isString { return execution.wrongType() }
-        var deadline: Int64?
+        var expiryTime: Int64?
         if let unit = options.unit {
-            deadline = absoluteDeadline(execution, arguments[options.deadlineIndex], unit)
-            if deadline == nil { return }
+            expiryTime = absoluteExpiryTime(execution, arguments[options.expiryIndex], unit)
+            if expiryTime == nil { return }
         }
         execution.replyString(entry)
-        if let deadline {
-            if deadline <= execution.nowMilliseconds {
+        if let expiryTime {
+            if expiryTime <= execution.nowMilliseconds {
                 execution.delete(key)
             } else {
-                execution.setDeadline(key, deadline)
+                execution.setExpiry(key, expiryTime)
                 execution.notify(.generic, "expire", key)
             }
-        } else if options.words.contains(.persists), entry.deadline != nil {
-            execution.setDeadline(key, nil)
+        } else if options.words.contains(.persists), entry.expiryTime != nil {
+            execution.setExpiry(key, nil)
             execution.notify(.generic, "persist", key)
         }
     }
 
     /// The expiry time, in milliseconds since 1970, that an argument specifies. Returns nil after replying with an error.
-    private static func absoluteDeadline(
+    private static func absoluteExpiryTime(
         _ execution: Execution, _ argument: ByteView, _ unit: ExpiryUnit
     ) -> Int64? {
         guard var value = parseInteger(argument) else {

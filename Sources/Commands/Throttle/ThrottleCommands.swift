@@ -24,7 +24,7 @@ struct CellRate {
         /// The new theoretical arrival time.
         var arrival: Int128
         /// Whether the key exceeded a full bucket, because it was used with other limits, and the excess was dropped.
-        var isForgiven: Bool
+        var wasClamped: Bool
     }
 
     /// - Parameters:
@@ -42,10 +42,10 @@ struct CellRate {
     ///
     /// Under one rate a key is never further ahead than the tolerance. If it is, the limits have changed, and it counts as one full
     /// bucket under the new limits.
-    func request(_ quantity: Int64, arrival: Int128?, now: Int128, forgives: Bool = true) -> Outcome {
+    func request(_ quantity: Int64, arrival: Int128?, now: Int128, clampsExcess: Bool = true) -> Outcome {
         let full = now + tolerance
-        let isForgiven = forgives && arrival.map { $0 > full } ?? false
-        let known = isForgiven ? full : max(arrival ?? now, now)
+        let wasClamped = clampsExcess && arrival.map { $0 > full } ?? false
+        let known = wasClamped ? full : max(arrival ?? now, now)
         let increment = emissionInterval * Int128(quantity)
         let next = known + increment
         let wait = next - tolerance - now
@@ -55,7 +55,7 @@ struct CellRate {
         return Outcome(
             isLimited: isLimited, remaining: room > 0 ? Int64(clamping: room / emissionInterval) : 0,
             retryAfter: isLimited && increment <= tolerance ? wait : nil, resetAfter: ahead,
-            arrival: isLimited ? known : next, isForgiven: isForgiven)
+            arrival: isLimited ? known : next, wasClamped: wasClamped)
     }
 }
 
@@ -84,12 +84,12 @@ enum ThrottleCommands {
             arrival = Int128(number)
         }
         let now = Int128(execution.now.microseconds) * 1000
-        let outcome = rate.request(quantity, arrival: arrival, now: now, forgives: !execution.isFirstReleaseEntry)
+        let outcome = rate.request(quantity, arrival: arrival, now: now, clampsExcess: !execution.isFirstReleaseEntry)
         // Store a dropped excess even if the request is refused, so that time counts from now.
-        if outcome.isForgiven || !outcome.isLimited && quantity > 0 {
+        if outcome.wasClamped || !outcome.isLimited && quantity > 0 {
             guard let value = Int64(exactly: outcome.arrival) else { return execution.reply.error(tooFar) }
             // The key expires when it is equivalent to an absent one.
-            execution.setInteger(key, value, deadline: .at((value + 999_999) / 1_000_000))
+            execution.setInteger(key, value, expiryTime: .at((value + 999_999) / 1_000_000))
             execution.notify(.string, "set", key)
             execution.notify(.generic, "expire", key)
         }

@@ -45,5 +45,5 @@ enum TransactionCommands {
     }
 
     /// KV.ONCE id command [argument …]
-    private static func once(_ execution: Execution) { execution.carryOutOnce() }
+    private static func once(_ execution: Execution) { execution.executeOnce() }
 }

@@ -57,16 +57,16 @@ package struct ClusterInvariants: Sendable {
     /// Where two logs have the same term at an index, they are equal up to there.
     package static func logMatchingViolation(_ a: Raft, _ b: Raft) -> String? {
         let base = max(a.log.baseIndex, b.log.baseIndex)
-        var meeting = min(a.lastIndex, b.lastIndex)
-        while meeting > base, a.term(at: meeting) != b.term(at: meeting) { meeting = meeting.previous }
+        var lastCommon = min(a.lastIndex, b.lastIndex)
+        while lastCommon > base, a.term(at: lastCommon) != b.term(at: lastCommon) { lastCommon = lastCommon.previous }
         do throws(InvariantViolation) {
             try LogMatching.compare(a, of: a.options.id, b, of: b.options.id, above: base)
         } catch {
             return "\(error)"
         }
         let first = max(a.firstCachedIndex, b.firstCachedIndex)
-        guard first <= meeting, let left = a.entries(from: first, through: meeting),
-            let right = b.entries(from: first, through: meeting)
+        guard first <= lastCommon, let left = a.entries(from: first, through: lastCommon),
+            let right = b.entries(from: first, through: lastCommon)
         else { return nil }
         for (one, other) in zip(left, right) where one != other {
             return "log matching: \(a.options.id) and \(b.options.id) have different entries \(one.index)"

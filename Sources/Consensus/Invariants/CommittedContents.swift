@@ -33,7 +33,7 @@ package struct CommittedContents: Sendable {
         guard entry.kind == .configuration, let next = Configuration(payload: entry.payload) else { return }
         defer { configuration = next }
         guard let last = configuration else { return }
-        if next.votersApart(from: last) > 1 {
+        if next.voterDifferenceCount(from: last) > 1 {
             throw InvariantViolation(.membership, "entry \(entry.index) changes more than one voter")
         }
         if next.newestID < last.newestID { throw InvariantViolation(.membership, "entry \(entry.index) reuses a node id") }

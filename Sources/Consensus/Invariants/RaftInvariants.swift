@@ -34,9 +34,9 @@ package enum RaftInvariants {
 
     private static func logViolation(_ raft: Raft) -> String? {
         let log = raft.log
-        if raft.appliedIndex > raft.handedIndex { return "applied \(raft.appliedIndex) was never emitted for applying" }
-        if raft.handedIndex > raft.commitIndex {
-            return "entry \(raft.handedIndex) was emitted for applying but is not committed"
+        if raft.appliedIndex > raft.emittedIndex { return "applied \(raft.appliedIndex) was never emitted for applying" }
+        if raft.emittedIndex > raft.commitIndex {
+            return "entry \(raft.emittedIndex) was emitted for applying but is not committed"
         }
         if raft.commitIndex > log.lastIndex { return "commit index \(raft.commitIndex) lies beyond the log" }
         if log.lastTerm > raft.term { return "an entry of term \(log.lastTerm) in term \(raft.term)" }
@@ -62,12 +62,13 @@ package enum RaftInvariants {
         where next.sequence != write.sequence + 1 || next.lastIndex < write.lastIndex {
             return "writes in flight are out of order"
         }
-        for (promise, next) in zip(raft.promises, raft.promises.dropFirst()) where next.sequence < promise.sequence {
+        for (deferred, next) in zip(raft.deferredMessages, raft.deferredMessages.dropFirst())
+        where next.sequence < deferred.sequence {
             return "deferred messages are out of order"
         }
-        for promise in raft.promises
-        where promise.sequence <= raft.durableSequence || promise.sequence > raft.lastSequence + 1 {
-            return "a deferred message waits for write \(promise.sequence), which it must not"
+        for deferred in raft.deferredMessages
+        where deferred.sequence <= raft.durableSequence || deferred.sequence > raft.lastSequence + 1 {
+            return "a deferred message waits for write \(deferred.sequence), which it must not"
         }
         return nil
     }
@@ -80,7 +81,7 @@ package enum RaftInvariants {
             if raft.vote != id { return "a leader did not vote for itself" }
             if raft.lastTerm != raft.term { return "a leader's log has no entry of its term" }
             if raft.termStart > raft.lastIndex { return "a leader's first entry is not in its log" }
-            if !raft.reads.isFlying, !raft.reads.flying.isEmpty { return "reads wait for a round that ended" }
+            if !raft.reads.isRoundInFlight, !raft.reads.inFlight.isEmpty { return "reads wait for a round that ended" }
         case .candidate:
             if raft.vote != id { return "a candidate did not vote for itself" }
             if raft.leader != nil { return "a candidate knows a leader" }
@@ -89,9 +90,9 @@ package enum RaftInvariants {
         case .follower:
             if raft.leader == id { return "a follower follows itself" }
         }
-        if raft.isReturning, raft.role != .follower { return "a resyncing member is not a follower" }
+        if raft.isResyncing, raft.role != .follower { return "a resyncing member is not a follower" }
         if raft.role != .leader {
-            if raft.reads.isFlying || !raft.reads.gathering.isEmpty { return "a read round without leadership" }
+            if raft.reads.isRoundInFlight || !raft.reads.waiting.isEmpty { return "a read round without leadership" }
             if raft.transfer != nil { return "a leadership transfer without leadership" }
         } else if !raft.reads.forwarded.isEmpty {
             return "a leader waits for another leader's read index"
@@ -134,7 +135,7 @@ package enum RaftInvariants {
     }
 
     /// The parts of a state that the next state is compared with.
-    package struct Memory: Sendable {
+    package struct PreviousState: Sendable {
         var term: Term
         var vote: NodeID?
         var role: Role
@@ -168,12 +169,12 @@ package enum RaftInvariants {
             durableSequence = raft.durableSequence
             round = raft.reads.round
             (electionDeadline, leaderHeard) = (raft.electionDeadline, raft.leaderHeard)
-            hasSentTimeoutNow = raft.transfer?.isTold == true
+            hasSentTimeoutNow = raft.transfer?.hasSentTimeoutNow == true
         }
     }
 
     /// The first invariant that this state change violates, within one incarnation.
-    package static func violation(from old: Memory, to raft: Raft) -> String? {
+    package static func violation(from old: PreviousState, to raft: Raft) -> String? {
         if raft.term < old.term { return "the term went back from \(old.term) to \(raft.term)" }
         if raft.term == old.term {
             if let vote = old.vote, raft.vote != vote { return "the vote of term \(raft.term) changed" }
@@ -199,7 +200,7 @@ package enum RaftInvariants {
         }
         if raft.appliedIndex < old.appliedIndex { return "the applied index went back" }
         if raft.durableSequence < old.durableSequence { return "a durable write is not durable any more" }
-        if !old.hasSentTimeoutNow, let transfer = raft.transfer, transfer.isTold,
+        if !old.hasSentTimeoutNow, let transfer = raft.transfer, transfer.hasSentTimeoutNow,
             raft.progress.contains(where: { $0.peer == transfer.target && $0.matchIndex < old.lastIndex })
         {
             return "TimeoutNow was sent to a peer that lacks entries"
@@ -210,7 +211,7 @@ package enum RaftInvariants {
 
     /// Only a leader, a granted vote or the member's own write may reset the election timer (paper, Figure 2). A granted pre-vote
     /// may delay it briefly.
-    private static func isElectionTimerReset(since old: Memory, _ raft: Raft) -> Bool {
+    private static func isElectionTimerReset(since old: PreviousState, _ raft: Raft) -> Bool {
         guard raft.electionDeadline > old.electionDeadline, old.electionDeadline > raft.clock,
             raft.leaderHeard == old.leaderHeard,
             raft.term == old.term, raft.role == old.role, raft.durableSequence == old.durableSequence,

@@ -56,13 +56,13 @@ extension StateMachine {
         }
     }
 
-    /// `Notice.firstUsers` and `Notice.usersLoaded`: replaces all users with those in the argument.
-    func takeUsers(areFirst: Bool, _ reply: ReplyWriter) {
+    /// `InternalCommand.firstUsers` and `InternalCommand.usersLoaded`: replaces all users with those in the argument.
+    func applyUsers(areInitial: Bool, _ reply: ReplyWriter) {
         guard arguments.count == 2, let load = table.find("acl", "load") else {
             return reply.error("ERR users can be set when all nodes run a release that has them")
         }
-        if areFirst && users.wereSet { return }
-        if !areFirst && execution.refuses(load, arguments, .toplevel, reply) { return }
+        if areInitial && users.wereSet { return }
+        if !areInitial && execution.refuses(load, arguments, .toplevel, reply) { return }
         do {
             let loaded = try Users(text: arguments[1], path: "users", table: table, version: clusterVersion)
             for user in users.all where user.id != 0 { execution.removeUser(user.name) }

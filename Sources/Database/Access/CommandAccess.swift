@@ -20,49 +20,55 @@ package enum CommandAccess: UInt8, Sendable {
 extension Command {
     /// The keys that need permissions, parsed as the command's body parses them. Invalid arguments yield no keys; the body
     /// rejects them.
-    func guardedKeys(in words: Arguments) -> [(index: Int, flags: KeyFlags)] {
+    func keysToAuthorize(in arguments: Arguments) -> [(index: Int, flags: KeyFlags)] {
         switch access {
         case .sort:
             return [(1, .access)]
-                + Command.values(of: ["store"], in: words, from: 2, others: ["limit": 2, "get": 1, "by": 1]).map { ($0, .update) }
+                + Command.values(of: ["store"], in: arguments, from: 2, others: ["limit": 2, "get": 1, "by": 1]).map {
+                    ($0, .update)
+                }
         case .radius, .radiusByMember:
-            let targets = Command.values(of: ["store", "storedist"], in: words, from: access == .radius ? 6 : 5, others: [:])
+            let targets = Command.values(of: ["store", "storedist"], in: arguments, from: access == .radius ? 6 : 5, others: [:])
             return [(1, .access)] + targets.map { ($0, .update) }
         case .streams:
-            guard let first = Command.values(of: ["streams"], in: words, from: 1, others: ["group": 2]).first else { return [] }
-            return (first..<first + (words.count - first) / 2).map { ($0, .access) }
+            guard let first = Command.values(of: ["streams"], in: arguments, from: 1, others: ["group": 2]).first else {
+                return []
+            }
+            return (first..<first + (arguments.count - first) / 2).map { ($0, .access) }
         case .migrate:
-            let first = Command.values(of: ["keys"], in: words, from: 6, others: ["auth": 1, "auth2": 2]).first
-            return (first.map { $0..<words.count } ?? 3..<4).map { ($0, [.access, .delete]) }
+            let first = Command.values(of: ["keys"], in: arguments, from: 6, others: ["auth": 1, "auth2": 2]).first
+            return (first.map { $0..<arguments.count } ?? 3..<4).map { ($0, [.access, .delete]) }
         default:
             var keys: [(index: Int, flags: KeyFlags)] = []
             for specification in definition.keys where !specification.flags.contains(.notKey) {
-                _ = specification.appendKeys(of: words, to: &keys)
+                _ = specification.appendKeys(of: arguments, to: &keys)
             }
-            if let variable = definition.variableKeyFlags?(words) {
-                for place in keys.indices where keys[place].flags.contains(.variableFlags) { keys[place].flags = variable }
+            if let variable = definition.variableKeyFlags?(arguments) {
+                for position in keys.indices where keys[position].flags.contains(.variableFlags) {
+                    keys[position].flags = variable
+                }
             }
             return keys
         }
     }
 
     /// The indexes of the channels or channel patterns that need permissions.
-    func guardedChannels(in words: Arguments) -> Range<Int> {
+    func channelsToAuthorize(in arguments: Arguments) -> Range<Int> {
         switch access {
         case .channel: 1..<2
-        case .channels, .patterns: 1..<words.count
+        case .channels, .patterns: 1..<arguments.count
         default: 0..<0
         }
     }
 
     /// The index after each occurrence of one of `options`. `others` gives the number of values that other options take.
     private static func values(
-        of options: [StaticString], in words: Arguments, from first: Int, others: KeyValuePairs<StaticString, Int>
+        of options: [StaticString], in arguments: Arguments, from first: Int, others: KeyValuePairs<StaticString, Int>
     ) -> [Int] {
         var found: [Int] = []
         var index = first
-        while index + 1 < words.count {
-            let word = words[index]
+        while index + 1 < arguments.count {
+            let word = arguments[index]
             if options.contains(where: { word.equalsIgnoringCase($0) }) {
                 found.append(index + 1)
                 index += 2

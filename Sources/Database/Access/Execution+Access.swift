@@ -4,20 +4,20 @@ import RESP
 /// Permission checks at execution time. Each log item names its user, so all nodes reach the same decision.
 extension Execution {
     /// False if the running command needs no check, as in a cluster without ACL users.
-    @inline(__always) package var checksRights: Bool { item.user != 0 || access.restrictsDefault }
+    @inline(__always) package var checksPermissions: Bool { item.user != 0 || access.restrictsDefault }
 
     /// Why the current item's user may not run a command; nil if it may.
-    package func denial(of command: Command, _ words: Arguments) -> Denial? {
+    package func denial(of command: Command, _ arguments: Arguments) -> Denial? {
         guard let user = access.users[id: item.user] else {
             return Array(command.fullName.utf8).withView { Denial(.command, $0, user: Array("(deleted)".utf8)) }
         }
-        return user.denial(of: command, words, table)
+        return user.denial(of: command, arguments, table)
     }
 
     /// If the user may not run a command, replies with the error, reports it to the client's node and returns true.
     @inline(never)
-    package func refuses(_ command: Command, _ words: Arguments, _ context: Denial.Context, _ reply: ReplyWriter) -> Bool {
-        guard let denial = denial(of: command, words) else { return false }
+    package func refuses(_ command: Command, _ arguments: Arguments, _ context: Denial.Context, _ reply: ReplyWriter) -> Bool {
+        guard let denial = denial(of: command, arguments) else { return false }
         switch context {
         case .toplevel: reply.error(text: "NOPERM \(denial.message)")
         case .multi: reply.error(text: denial.errorInTransaction)
@@ -28,7 +28,7 @@ extension Execution {
     }
 
     private func report(_ denial: Denial, _ command: Command, _ context: Denial.Context) {
-        if isRead || deliveries.reaches(item.client) { deliveries.denied(denial, command, context, to: item.connection) }
+        if isRead || deliveries.isLocal(item.client) { deliveries.denied(denial, command, context, to: item.connection) }
     }
 
     /// Fails the blocked command in `waitingArguments` if its permissions were revoked meanwhile. Its KV.ONCE id stays unused.
@@ -36,7 +36,7 @@ extension Execution {
         guard case .command(let command) = table.resolve(indexes.storedArguments),
             let denial = denial(of: command, indexes.storedArguments)
         else { return false }
-        forget(waiter)
+        removeWaiter(waiter)
         deliveries.reply(to: waiter.client, version: waiter.version) {
             $0.error(text: "NOPERM \(denial.message)")
             return 0
@@ -48,18 +48,20 @@ extension Execution {
     /// For SORT options that read keys not named in the arguments: replies with an error unless the user may read all keys with
     /// SORT.
     package func refusesSortOption(_ option: StaticString) -> Bool {
-        if !checksRights { return false }
-        let words = Arguments()
-        words.take(arguments, from: 0, count: arguments.count)
+        if !checksPermissions { return false }
+        let commandArguments = Arguments()
+        commandArguments.take(arguments, from: 0, count: arguments.count)
         let selectors = access.users[id: item.user]?.rules.selectors ?? []
-        if selectors.contains(where: { $0.readsAllKeys && $0.objection(to: command, words) == nil }) { return false }
+        if selectors.contains(where: { $0.readsAllKeys && $0.rejectionReason(to: command, commandArguments) == nil }) {
+            return false
+        }
         reply.error(text: "ERR \(option) option of SORT denied due to insufficient ACL permissions.")
         return true
     }
 
     /// For a command that lists keys without naming them: whether the user may read a key with the running command.
     package func mayList(_ key: ByteView) -> Bool {
-        if !checksRights { return true }
+        if !checksPermissions { return true }
         return access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.allows(reading: key) } ?? false
     }
 
@@ -79,7 +81,7 @@ extension Execution {
     /// Stores a user, replacing any user of the same name.
     package func keep(_ user: User) {
         if !access.users.wereSet && user.id != 0 { keep(access.users.standard) }
-        let value = UserRecords.value(of: user)
+        let value = UserSystemTable.value(of: user)
         withExtendedLifetime(value) { user.name.withView { setSystemKey(.user, $0, value.view) } }
         access.insert(user)
         deliveries.accessChanged()
@@ -87,7 +89,7 @@ extension Execution {
 
     /// Deletes a user.
     package func removeUser(_ name: [UInt8]) {
-        name.withView { _ = removeRecord(.user, $0) }
+        name.withView { _ = removeSystemKey(.user, $0) }
         access.users.remove(name)
         deliveries.accessChanged()
     }

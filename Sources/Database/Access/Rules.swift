@@ -4,9 +4,9 @@ import Base
 package enum RuleError: String, Error {
     case syntax = "Syntax error"
     case unknownName = "Unknown command or category name in ACL"
-    case keyBehindAll =
+    case keyAfterWildcard =
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns"
-    case channelBehindAll =
+    case channelAfterWildcard =
         "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels"
     case noSuchPassword = "The password you are trying to remove from the user does not exist"
     case badHash = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
@@ -64,10 +64,10 @@ package enum Rules {
     }
 
     /// Joins the arguments of each parenthesized selector into one rule.
-    package static func grouped(_ words: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
+    package static func grouped(_ arguments: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
         var rules: [[UInt8]] = []
         var opening: [UInt8]?
-        for word in words {
+        for word in arguments {
             if opening == nil {
                 rules.append(word)
                 if word.first == UInt8(ascii: "(") { opening = word }
@@ -95,10 +95,10 @@ package enum Rules {
     /// The arguments of ACL SETUSER for the log, with passwords replaced by their hashes.
     ///
     /// - Throws: for a rule that is invalid for any user. It may be a password without its `>` prefix, so it must not be logged.
-    package static func concealed(_ words: [[UInt8]], table: CommandTable) throws(AccessError) -> [[UInt8]] {
-        try checkName(words[2])
-        try checkSize(Array(words[3...]))
-        var rules = try grouped(Array(words[3...]))
+    package static func withHashedPasswords(_ arguments: [[UInt8]], table: CommandTable) throws(AccessError) -> [[UInt8]] {
+        try checkName(arguments[2])
+        try checkSize(Array(arguments[3...]))
+        var rules = try grouped(Array(arguments[3...]))
         let context = Context(table: table)
         for (place, rule) in rules.enumerated() {
             if rule.first == UInt8(ascii: ">") || rule.first == UInt8(ascii: "<") {
@@ -110,7 +110,7 @@ package enum Rules {
             do { try trial.apply(rule, context) } catch { if error != .noSuchPassword { throw failure(error, in: rule) } }
         }
         try checkSize(rules)
-        return words[..<3] + rules
+        return arguments[..<3] + rules
     }
 }
 

@@ -62,7 +62,7 @@ package struct Selector: Sendable {
                 Array(rest[(letters.count + 1)...]), reads: letters.contains(UInt8(ascii: "r")),
                 writes: letters.contains(UInt8(ascii: "w")))
         case (_, "&"):
-            guard let isKnown = channels?.contains(rest) else { throw .channelBehindAll }
+            guard let isKnown = channels?.contains(rest) else { throw .channelAfterWildcard }
             if !isKnown { channels?.append(rest) }
         case (_, "+"), (_, "-"):
             let (name, allows) = (rest.map(lowercased), sign == UInt8(ascii: "+"))
@@ -76,13 +76,13 @@ package struct Selector: Sendable {
     }
 
     private mutating func addKeys(_ pattern: [UInt8], reads: Bool, writes: Bool) throws(RuleError) {
-        guard var known = keys.take() else { throw .keyBehindAll }
-        let place = known.firstIndex { $0.pattern == pattern } ?? known.count
-        if place == known.count { known.append(KeyPattern(pattern: pattern, reads: false, writes: false)) }
-        if reads { known[place].reads = true }
-        if writes { known[place].writes = true }
+        guard var known = keys.take() else { throw .keyAfterWildcard }
+        let position = known.firstIndex { $0.pattern == pattern } ?? known.count
+        if position == known.count { known.append(KeyPattern(pattern: pattern, reads: false, writes: false)) }
+        if reads { known[position].reads = true }
+        if writes { known[position].writes = true }
         // This is written as `~*`, and a pattern after `~*` could not be parsed again.
-        keys = pattern == Selector.star && known[place].reads && known[place].writes ? nil : known
+        keys = pattern == Selector.star && known[position].reads && known[position].writes ? nil : known
     }
 
     private static func subject(_ name: [UInt8], allows: Bool, in context: Rules.Context) throws(RuleError) -> CommandRule.Subject
@@ -174,25 +174,25 @@ package struct Selector: Sendable {
     }
 
     /// Why this selector rejects a command, and the index of the offending argument; nil if it allows it.
-    func objection(to command: Command, _ words: Arguments) -> (reason: Denial.Reason, index: Int)? {
+    func rejectionReason(to command: Command, _ arguments: Arguments) -> (reason: Denial.Reason, index: Int)? {
         if !allows(command) {
-            guard words.count > 1, let known = firstArguments[command.index],
-                known.contains(where: { $0.elementsEqual(words[1].rawBuffer) { $0 == lowercased($1) } })
+            guard arguments.count > 1, let known = firstArguments[command.index],
+                known.contains(where: { $0.elementsEqual(arguments[1].rawBuffer) { $0 == lowercased($1) } })
             else { return (.command, 0) }
         }
         if let keys {
-            for (index, flags) in command.guardedKeys(in: words) {
+            for (index, flags) in command.keysToAuthorize(in: arguments) {
                 let (reads, writes) = (
                     flags.contains(.access), flags.contains(.insert) || flags.contains(.update) || flags.contains(.delete)
                 )
                 let isAllowed = keys.contains { key in
-                    (key.reads || !reads) && (key.writes || !writes) && key.pattern.withView { globMatch($0, words[index]) }
+                    (key.reads || !reads) && (key.writes || !writes) && key.pattern.withView { globMatch($0, arguments[index]) }
                 }
                 if !isAllowed { return (.key, index) }
             }
         }
-        for index in command.guardedChannels(in: words)
-        where !allows(channel: words[index], isPattern: command.access == .patterns) {
+        for index in command.channelsToAuthorize(in: arguments)
+        where !allows(channel: arguments[index], isPattern: command.access == .patterns) {
             return (.channel, index)
         }
         return nil

@@ -34,10 +34,10 @@ package struct UserRules: Sendable {
             if !passwords.contains(hash) { passwords.append(hash) }
             needsPassword = true
         case (_, "<"), (_, "!"):
-            guard let place = passwords.firstIndex(of: try UserRules.hash(rule, isPlain: sign == "<")) else {
+            guard let position = passwords.firstIndex(of: try UserRules.hash(rule, isPlain: sign == "<")) else {
                 throw .noSuchPassword
             }
-            passwords.remove(at: place)
+            passwords.remove(at: position)
         case (_, "(") where rule.last == UInt8(ascii: ")"):
             var selector = Selector(context)
             for word in rule.dropFirst().dropLast().split(separator: 0x20) {
@@ -95,7 +95,7 @@ package final class User: Sendable {
 
     init(id: UInt64, name: [UInt8], _ rules: UserRules, _ table: CommandTable) {
         var rules = rules
-        for place in rules.selectors.indices { rules.selectors[place].compile(table) }
+        for position in rules.selectors.indices { rules.selectors[position].compile(table) }
         self.id = id
         self.name = name
         self.rules = rules
@@ -123,25 +123,25 @@ package final class User: Sendable {
     }
 
     /// Why it may not run a command with these arguments, which must fit the arity; nil if it may.
-    package func denial(of command: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
+    package func denial(of command: Command, _ arguments: Arguments, _ table: CommandTable) -> Denial? {
         if !isRestricted { return nil }
-        if let denial = ownDenial(of: command, words, table) { return denial }
+        if let denial = ownDenial(of: command, arguments, table) { return denial }
         if command.access != .once { return nil }
         let inner = Arguments()
-        inner.take(words.views, from: 2, count: words.count - 2)
+        inner.take(arguments.views, from: 2, count: arguments.count - 2)
         guard case .command(let command) = table.resolve(inner) else { return nil }
         // No need to recurse: a nested KV.ONCE executes nothing.
         return ownDenial(of: command, inner, table)
     }
 
-    private func ownDenial(of given: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
+    private func ownDenial(of given: Command, _ arguments: Arguments, _ table: CommandTable) -> Denial? {
         let command = given.access == .setParameter ? table.find("config", "set") ?? given : given
         var worst = (reason: Denial.Reason.command, index: 0)
         for selector in rules.selectors {
-            guard let found = selector.objection(to: command, words) else { return nil }
+            guard let found = selector.rejectionReason(to: command, arguments) else { return nil }
             if (found.reason.rawValue, found.index) > (worst.reason.rawValue, worst.index) { worst = found }
         }
-        if worst.reason != .command { return Denial(worst.reason, words[worst.index], user: name) }
+        if worst.reason != .command { return Denial(worst.reason, arguments[worst.index], user: name) }
         return Array(command.fullName.utf8).withView { Denial(.command, $0, user: name) }
     }
 }

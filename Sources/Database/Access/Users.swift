@@ -34,7 +34,7 @@ package struct Users: Sendable {
     package var all: [User] { byName.values.ordered { $0.name.lexicographicallyPrecedes($1.name) } }
 
     /// Throws if adding or replacing this user would exceed the size limits.
-    package func checkRoom(for user: User) throws(AccessError) {
+    package func checkSizeLimits(for user: User) throws(AccessError) {
         try Rules.checkSize(user.rules.words)
         let growth = user.line.count - (byName[user.name]?.line.count ?? -1)
         if growth > 0 && byteCount + growth > Users.bytesMax {
@@ -77,7 +77,7 @@ package struct Users: Sendable {
             do throws(AccessError) {
                 let user = try Users.user(words, id: UInt64(place + 1), context)
                 if !named.insert(user.name).inserted { throw AccessError("Duplicate user '\(user.name.text)' found") }
-                try checkRoom(for: user)
+                try checkSizeLimits(for: user)
                 insert(user)
             } catch {
                 throw AccessError("\(path):\(place + 1): \(error)")
@@ -85,15 +85,17 @@ package struct Users: Sendable {
         }
     }
 
-    private static func user(_ words: [[UInt8]], id: UInt64, _ context: Rules.Context) throws(AccessError) -> User {
-        if words.count < 2 || words[0].keyword != "user" { throw AccessError("a line begins with 'user' and the user's name") }
-        try Rules.checkName(words[1])
-        try Rules.checkSize(Array(words[2...]))
-        guard let grouped = try? Rules.grouped(Array(words[2...])) else { throw AccessError("Unmatched parenthesis") }
+    private static func user(_ arguments: [[UInt8]], id: UInt64, _ context: Rules.Context) throws(AccessError) -> User {
+        if arguments.count < 2 || arguments[0].keyword != "user" {
+            throw AccessError("a line begins with 'user' and the user's name")
+        }
+        try Rules.checkName(arguments[1])
+        try Rules.checkSize(Array(arguments[2...]))
+        guard let grouped = try? Rules.grouped(Array(arguments[2...])) else { throw AccessError("Unmatched parenthesis") }
         var rules = UserRules(context)
         for (place, rule) in grouped.enumerated() {
             do { try rules.apply(rule, context) } catch { throw AccessError("rule \(place + 1): \(error.rawValue)") }
         }
-        return User(id: words[1] == User.defaultName ? 0 : id, name: words[1], rules, context.table)
+        return User(id: arguments[1] == User.defaultName ? 0 : id, name: arguments[1], rules, context.table)
     }
 }

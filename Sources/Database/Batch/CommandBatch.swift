@@ -12,7 +12,7 @@ import RESP
 ///
 /// An item from a user other than `default` begins with UInt8 0x60 | varint `User.id`. Such users exist from cluster version 3.
 ///
-/// A large command is encoded as one item and then split into fragments, each an item of its own (`CommandBatch+Pieces`).
+/// A large command is encoded as one item and then split into fragments, each an item of its own (`CommandBatch+Fragments`).
 ///
 /// A batch holds consecutively numbered items from one incarnation of one node. Each node builds its own batches, and the leader
 /// concatenates them after one header. This format is stored in logs: a change needs a new version, and old versions must stay
@@ -31,18 +31,18 @@ package enum CommandBatch {
         /// One command with its arguments.
         case command = 0
         /// The first fragment of a large command. Two arguments: the total size (UInt64) and the fragment.
-        case firstPiece = 1
+        case firstFragment = 1
         /// A middle fragment. One argument.
-        case piece = 2
+        case fragment = 2
         /// The last fragment, which executes the command.
-        case lastPiece = 3
+        case lastFragment = 3
         /// Several commands that execute atomically (`TransactionItem`).
         case transaction = 4
-        /// An internal command that a node proposes (`Notice`). No client waits for it.
-        case notice = 5
+        /// An internal command that a node proposes (`InternalCommand`). No client waits for it.
+        case internalCommand = 5
 
         /// Whether the item is complete, and not a fragment.
-        @inline(__always) var isWhole: Bool { self == .command || self == .transaction || self == .notice }
+        @inline(__always) var isUnfragmented: Bool { self == .command || self == .transaction || self == .internalCommand }
     }
 
     /// Set in an item's first byte if the connection uses RESP3.
@@ -91,11 +91,11 @@ package enum CommandBatch {
         to buffer: ByteBuffer
     ) {
         check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
-        check(kind.isWhole, "fragments are appended by their own function, not as complete items")
+        check(kind.isUnfragmented, "fragments are appended by their own function, not as complete items")
         appendItemHeader(
             kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
-        let words = arguments.views
-        for index in 0..<words.count { buffer.append(words[index]) }
+        let views = arguments.views
+        for index in 0..<views.count { buffer.append(views[index]) }
     }
 
     /// Appends the part of an item that precedes the arguments' bytes.
@@ -114,8 +114,8 @@ package enum CommandBatch {
         buffer.append(byte: versionBit | kind.rawValue << 4 | UInt8(database))
         buffer.append(variable: connection)
         buffer.append(variable: UInt64(arguments.count))
-        let words = arguments.views
-        for index in 0..<words.count { buffer.append(variable: UInt64(words[index].count)) }
+        let views = arguments.views
+        for index in 0..<views.count { buffer.append(variable: UInt64(views[index].count)) }
     }
 
     // MARK: reading

@@ -11,9 +11,9 @@ package struct CommandLister {
     }
 
     private let shortens: Bool
-    private let words: Arguments = Arguments()
+    private let arguments: Arguments = Arguments()
     private var seen: [NodeID: Seen] = [:]
-    private var pieces: FragmentTable = FragmentTable()
+    private var fragments: FragmentTable = FragmentTable()
 
     /// - Parameter shortens: whether long arguments and long argument lists are cut.
     package init(shortens: Bool) { self.shortens = shortens }
@@ -22,7 +22,7 @@ package struct CommandLister {
     /// apply more entries.
     package init(after machine: StateMachine) {
         shortens = true
-        swap(&pieces, &machine.pieces)
+        swap(&fragments, &machine.fragments)
         for session in machine.sessions.sessions {
             seen[session.node] = Seen(incarnation: session.incarnation, numbers: 0...session.lastApplied)
         }
@@ -38,8 +38,8 @@ package struct CommandLister {
             guard let batch = CommandBatch.batchHeader(&reader) else { return nil }
             let end = reader.offset + batch.byteCount
             for number in batch.first..<batch.first + UInt64(batch.count) {
-                words.removeAll(over: payload)
-                guard let item = CommandBatch.item(&reader, end: end, arguments: words) else { return nil }
+                arguments.removeAll(over: payload)
+                guard let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { return nil }
                 let isRepeat = note(number, of: batch)
                 for var command in describe(item, of: batch.owner, isRepeat: isRepeat) {
                     command.isRepeat = isRepeat
@@ -63,11 +63,11 @@ package struct CommandLister {
     }
 
     private mutating func describe(_ item: CommandBatch.Item, of node: NodeID, isRepeat: Bool) -> [LoggedCommand] {
-        if item.kind.isWhole { return LoggedCommand.commands(of: item, node: node, words, shortens: shortens) }
-        let byteCount = words[words.count - 1].count
-        defer { pieces.executed() }
-        if !isRepeat, let whole = pieces.take(item.kind, of: node, words) {
-            return LoggedCommand.commands(of: whole, node: node, words, shortens: shortens)
+        if item.kind.isUnfragmented { return LoggedCommand.commands(of: item, node: node, arguments, shortens: shortens) }
+        let byteCount = arguments[arguments.count - 1].count
+        defer { fragments.executed() }
+        if !isRepeat, let whole = fragments.take(item.kind, of: node, arguments) {
+            return LoggedCommand.commands(of: whole, node: node, arguments, shortens: shortens)
         }
         return [
             LoggedCommand(

@@ -8,7 +8,7 @@ package struct LoggedCommand: Equatable, Sendable {
         case command
         /// One of the commands of a transaction.
         case transaction
-        /// A command that a node proposed by itself (`Notice`).
+        /// A command that a node proposed by itself (`InternalCommand`).
         case `internal`
         /// A fragment of a large command. The command is listed at its last fragment, where it executes.
         case fragment
@@ -39,41 +39,41 @@ package struct LoggedCommand: Equatable, Sendable {
     }
 
     /// The commands of an unfragmented item: one, or those of a transaction.
-    static func commands(of item: CommandBatch.Item, node: NodeID, _ words: Arguments, shortens: Bool) -> [LoggedCommand] {
+    static func commands(of item: CommandBatch.Item, node: NodeID, _ arguments: Arguments, shortens: Bool) -> [LoggedCommand] {
         var command = LoggedCommand(node: node, connection: item.connection, database: item.database, kind: .command)
-        if item.kind == .notice {
+        if item.kind == .internalCommand {
             command.kind = .internal
-            command.appendNotice(words, shortens: shortens)
+            command.appendInternalCommand(arguments, shortens: shortens)
             return [command]
         }
         guard item.kind == .transaction else {
-            command.appendCommand(words, 0..<words.count, shortens: shortens)
+            command.appendCommand(arguments, 0..<arguments.count, shortens: shortens)
             return [command]
         }
         command.kind = .transaction
-        guard var reader = TransactionItem.Reader(words) else { return [] }
+        guard var reader = TransactionItem.Reader(arguments) else { return [] }
         var first = 0
         return (0..<reader.commands).map { _ in
             var inner = command
             let count = reader.next()
-            inner.appendCommand(words, first..<first + count, shortens: shortens)
+            inner.appendCommand(arguments, first..<first + count, shortens: shortens)
             first += count
             return inner
         }
     }
 
-    private mutating func appendCommand(_ words: Arguments, _ range: Range<Int>, shortens: Bool) {
-        let firstSecret = LoggedCommand.firstSecret(words, range)
-        append(words, range.lowerBound..<firstSecret, shortens: shortens)
+    private mutating func appendCommand(_ commandArguments: Arguments, _ range: Range<Int>, shortens: Bool) {
+        let firstSecret = LoggedCommand.firstSecret(commandArguments, range)
+        append(commandArguments, range.lowerBound..<firstSecret, shortens: shortens)
         if firstSecret < range.upperBound { arguments.append(LoggedCommand.redacted) }
     }
 
     /// The first argument that may be a password or a password's hash; the end of `range` if there is none. This goes by names, not by the
     /// command table, so that it also covers malformed commands and those of other releases.
-    private static func firstSecret(_ words: Arguments, _ range: Range<Int>) -> Int {
+    private static func firstSecret(_ arguments: Arguments, _ range: Range<Int>) -> Int {
         var name = range.lowerBound
-        while name + 2 < range.upperBound, words[name].equalsIgnoringCase("kv.once") { name += 2 }
-        func matches(_ index: Int, _ names: [StaticString]) -> Bool { names.contains { words[index].equalsIgnoringCase($0) } }
+        while name + 2 < range.upperBound, arguments[name].equalsIgnoringCase("kv.once") { name += 2 }
+        func matches(_ index: Int, _ names: [StaticString]) -> Bool { names.contains { arguments[index].equalsIgnoringCase($0) } }
         if matches(name, ["auth", "hello", "migrate"]) { return name + 1 }
         if matches(name, ["acl"]) { return min(name + 2, range.upperBound) }
         guard matches(name, ["config", "kv.set-parameter"]) else { return range.upperBound }
@@ -81,29 +81,31 @@ package struct LoggedCommand: Equatable, Sendable {
         return (name..<range.upperBound).first { matches($0, secrets) }.map { $0 + 1 } ?? range.upperBound
     }
 
-    private mutating func appendNotice(_ words: Arguments, shortens: Bool) {
-        let rest = 1..<words.count
-        guard words[0].count == 1, let notice = Notice(rawValue: words[0][0]) else {
+    private mutating func appendInternalCommand(_ commandArguments: Arguments, shortens: Bool) {
+        let rest = 1..<commandArguments.count
+        guard commandArguments[0].count == 1, let internalCommand = InternalCommand(rawValue: commandArguments[0][0]) else {
             // Its arguments may be secrets.
-            arguments = ["unknown-\(words[0].isEmpty ? 0 : words[0][0])"]
+            arguments = ["unknown-\(commandArguments[0].isEmpty ? 0 : commandArguments[0][0])"]
             isTruncated = !rest.isEmpty
             return
         }
-        arguments = ["\(notice)"]
-        if notice == .firstUsers || notice == .usersLoaded {
+        arguments = [internalCommand.listedName]
+        if internalCommand == .firstUsers || internalCommand == .usersLoaded {
             arguments.append(LoggedCommand.redacted)
-        } else if rest.count < LoggedCommand.argumentsMax, rest.allSatisfy({ words[$0].count == 8 }), notice != .listenerNamed {
-            arguments += rest.map { "\(words[$0].integer(at: 0, as: UInt64.self))" }
+        } else if rest.count < LoggedCommand.argumentsMax, rest.allSatisfy({ commandArguments[$0].count == 8 }),
+            internalCommand != .subscriberNamed
+        {
+            arguments += rest.map { "\(commandArguments[$0].integer(at: 0, as: UInt64.self))" }
         } else {
-            append(words, rest, shortens: shortens)
+            append(commandArguments, rest, shortens: shortens)
         }
     }
 
-    private mutating func append(_ words: Arguments, _ range: Range<Int>, shortens: Bool) {
+    private mutating func append(_ commandArguments: Arguments, _ range: Range<Int>, shortens: Bool) {
         let shown = shortens ? range.prefix(LoggedCommand.argumentsMax) : range
         let quoted = ByteBuffer(capacity: 256)
         for index in shown {
-            let word = words[index]
+            let word = commandArguments[index]
             let count = shortens ? min(word.count, LoggedCommand.argumentBytesMax) : word.count
             quoted.truncate(to: 0)
             quoted.append(quoted: word.slice(0, count))

@@ -3,7 +3,7 @@ struct BlockingState {
     /// True for a client's own command; false inside a transaction or script, in a read, and in a retry.
     var mayBlock: Bool = false
     /// The sequence number of the pending delivery that the last command created; 0 if none.
-    var handover: UInt64 = 0
+    var pendingDelivery: UInt64 = 0
     /// Whether the command of the current log item has blocked.
     private(set) var isBlocked: Bool = false
     /// Whether the running command is the retry of a blocked one.
@@ -16,7 +16,7 @@ struct BlockingState {
     @inline(__always)
     mutating func beginItem() {
         isBlocked = false
-        handover = 0
+        pendingDelivery = 0
     }
 
     /// Notes that the running command found no data and waits for it.

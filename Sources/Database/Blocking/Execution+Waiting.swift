@@ -16,36 +16,36 @@ extension Execution {
     package static let waiterBytesMax = 64 << 20
 
     /// What a command blocks on.
-    package struct Wish {
+    package struct BlockRequest {
         var type: ValueType
         /// The indexes of the key arguments.
         var keys: Range<Int>
         /// In milliseconds; 0 means no timeout.
         var timeout: Int64
         /// Whether the command fails if a key is deleted.
-        var needsKey: Bool
+        var unblocksOnDelete: Bool
         /// Replacements, by index, for arguments whose meaning would change on a retry (`$`).
         package var fixed: [Int: [UInt8]] = [:]
 
-        package init(type: ValueType, keys: Range<Int>, timeout: Int64, needsKey: Bool = false) {
-            (self.type, self.keys, self.timeout, self.needsKey) = (type, keys, timeout, needsKey)
+        package init(type: ValueType, keys: Range<Int>, timeout: Int64, unblocksOnDelete: Bool = false) {
+            (self.type, self.keys, self.timeout, self.unblocksOnDelete) = (type, keys, timeout, unblocksOnDelete)
         }
     }
 
-    /// Whether the running command must register a pending delivery for what it pops (`handOver`), because the client may
+    /// Whether the running command must register a pending delivery for what it pops (`registerDelivery`), because the client may
     /// disconnect before it gets the reply. KV.ONCE needs none: it stores the reply for the client's retry.
-    var handsOver: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceRunning }
+    var needsPendingDelivery: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceRunning }
 
     /// Called by a command that found no data: blocks the client, or keeps it blocked.
     ///
-    /// - Parameter replyNothing: writes the reply if blocking is not allowed, as in a transaction or script.
-    package func awaitData(_ wish: Wish, _ replyNothing: (ReplyWriter) -> Void = { $0.nullArray() }) {
+    /// - Parameter replyEmpty: writes the reply if blocking is not allowed, as in a transaction or script.
+    package func blockForData(_ blockRequest: BlockRequest, _ replyEmpty: (ReplyWriter) -> Void = { $0.nullArray() }) {
         if blocking.isRetry {
             blocking.block()
         } else if blocking.mayBlock {
-            beginWaiting(wish)
+            blockClient(blockRequest)
         } else {
-            replyNothing(reply)
+            replyEmpty(reply)
         }
     }
 
@@ -76,33 +76,35 @@ extension Execution {
         return number.isNegative ? -magnitude : magnitude
     }
 
-    private func beginWaiting(_ wish: Wish) {
+    private func blockClient(_ blockRequest: BlockRequest) {
         check(
             !isRead && waiters.waiter(of: item.client) == nil, "a client blocks on at most one command, and only on a logged one")
         check(command.flags.contains(.blocking), "only a command with the blocking flag blocks")
-        let words = arguments
-        let record = systemKeys.emptyBuffer(for: .waiter)
-        WaiterRecord(
-            client: item.client, item: item.number, database: database, version: item.version, type: wish.type,
-            needsKey: wish.needsKey, keys: wish.keys, once: onceCapture.running, user: item.user
-        ).append(to: record)
-        RecordedWords.append(count: words.count, to: record)
-        for index in 0..<words.count {
-            if let other = wish.fixed[index] {
-                other.withView { RecordedWords.append($0, to: record) }
+        let commandArguments = arguments
+        let value = systemKeys.emptyBuffer(for: .waiter)
+        WaiterHeader(
+            client: item.client, item: item.number, database: database, version: item.version, type: blockRequest.type,
+            unblocksOnDelete: blockRequest.unblocksOnDelete, keys: blockRequest.keys, once: onceCapture.running, user: item.user
+        ).append(to: value)
+        StoredArguments.append(count: commandArguments.count, to: value)
+        for index in 0..<commandArguments.count {
+            if let other = blockRequest.fixed[index] {
+                other.withView { StoredArguments.append($0, to: value) }
             } else {
-                RecordedWords.append(words[index], to: record)
+                StoredArguments.append(commandArguments[index], to: value)
             }
         }
-        if let objection = objectionToWaiting(keys: wish.keys.count, bytes: record.count) { return reply.error(text: objection) }
+        if let rejectionReason = blockingRejectionReason(keys: blockRequest.keys.count, bytes: value.count) {
+            return reply.error(text: rejectionReason)
+        }
         let sequence = changes + 1
-        let deadline = wish.timeout == 0 ? nil : nowMilliseconds + wish.timeout
-        setSystemKey(.waiter, sequenceKey(sequence), record.view, deadline: deadline)
-        index(sequence: sequence, record.view, deadline: deadline)
+        let expiryTime = blockRequest.timeout == 0 ? nil : nowMilliseconds + blockRequest.timeout
+        setSystemKey(.waiter, sequenceKey(sequence), value.view, expiryTime: expiryTime)
+        index(sequence: sequence, value.view, expiryTime: expiryTime)
         blocking.block()
     }
 
-    private func objectionToWaiting(keys: Int, bytes: Int) -> String? {
+    private func blockingRejectionReason(keys: Int, bytes: Int) -> String? {
         if keys > Execution.keysPerWaiterMax {
             return "ERR a command may wait for \(Execution.keysPerWaiterMax) keys at most, not for \(keys)"
         }
@@ -117,16 +119,17 @@ extension Execution {
     }
 
     /// Adds a stored blocked command to the in-memory index.
-    func index(sequence: UInt64, _ record: ByteView, deadline: Int64?) {
+    func index(sequence: UInt64, _ record: ByteView, expiryTime: Int64?) {
         var reader = ByteReader(record)
-        let words = Arguments()
-        guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: words), head.keys.upperBound <= words.count
+        let arguments = Arguments()
+        guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments),
+            head.keys.upperBound <= arguments.count
         else {
             unreachable("a blocked command's system key can be decoded")
         }
-        let group = head.needsKey ? Execution.group(in: words, before: head.keys.lowerBound) : nil
-        let waiter = Waiter(head, group: group, sequence: sequence, deadline: deadline, byteCount: record.count)
-        waiters.add(waiter, keys: head.keys.map { words[$0] })
+        let group = head.unblocksOnDelete ? Execution.group(in: arguments, before: head.keys.lowerBound) : nil
+        let waiter = Waiter(head, group: group, sequence: sequence, expiryTime: expiryTime, byteCount: record.count)
+        waiters.add(waiter, keys: head.keys.map { arguments[$0] })
         observersChanged()
     }
 
@@ -140,64 +143,64 @@ extension Execution {
     /// Retries the blocked commands whose keys have changed.
     @inline(never)
     func serveWaiters() {
-        let (outerItem, outerDatabase, outerHandover) = (item, database, blocking.handover)
+        let (outerItem, outerDatabase, outerPendingDelivery) = (item, database, blocking.pendingDelivery)
         while let line = waiters.takeReady() { serve(line) }
         origin.setItem(outerItem)
-        blocking.handover = outerHandover
+        blocking.pendingDelivery = outerPendingDelivery
         select(outerDatabase)
         observersChanged()
     }
 
-    private func serve(_ line: WaitingLine) {
+    private func serve(_ line: KeyWaitList) {
         var walk = line.walk
         while let (sequence, queue) = walk.step() {
             // The waiter may already be answered, along with an earlier one that has the same KV.ONCE id.
             if let waiter = waiters[sequence] {
                 select(line.database)
-                let isThere = line.key.withView { peek($0)?.holds(line.type) ?? false }
+                let exists = line.key.withView { peek($0)?.holds(line.type) ?? false }
                 // If the key has nothing for this waiter, it has nothing for the rest. But XREADGROUP must learn that its stream
                 // is gone.
-                if !isThere && line.type != .stream { return }
-                if !isThere && !waiter.needsKey { continue }
-                if !tryAgain(waiter) && queue.group != nil && clusterVersion >= .second { continue }
+                if !exists && line.type != .stream { return }
+                if !exists && !waiter.unblocksOnDelete { continue }
+                if !retryBlocked(waiter) && queue.group != nil && clusterVersion >= .second { continue }
             }
-            walk.goOn(in: queue, behind: sequence)
+            walk.advance(in: queue, after: sequence)
         }
     }
 
     /// Retries a blocked command. Returns false if it stays blocked.
-    private func tryAgain(_ waiter: Waiter) -> Bool {
-        if let deadline = waiter.deadline, deadline <= nowMilliseconds {
-            giveUp(waiter) { $0.nullArray() }
+    private func retryBlocked(_ waiter: Waiter) -> Bool {
+        if let expiryTime = waiter.expiryTime, expiryTime <= nowMilliseconds {
+            unblockWithoutData(waiter) { $0.nullArray() }
             return true
         }
-        guard let record = record(.waiter, sequenceKey(waiter.sequence)) else {
+        guard let record = systemValue(.waiter, sequenceKey(waiter.sequence)) else {
             unreachable("a blocked client has a system key")
         }
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .waiter)
         copy.append(record)
         var reader = ByteReader(copy.view)
-        guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: indexes.storedArguments) else {
+        guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: indexes.storedArguments) else {
             unreachable("a blocked command's system key can be decoded")
         }
         let retried = StateMachine.Item(
             kind: .command, owner: waiter.client.owner, incarnation: waiter.client.incarnation, number: waiter.item,
             connection: waiter.client.connection, database: waiter.database, version: waiter.version, user: head.user)
         origin.setItem(retried)
-        if checksRights && refuses(waiter) { return true }
+        if checksPermissions && refuses(waiter) { return true }
         select(waiter.database)
         statistics.waitersTried += 1
         blocking.beginRetry()
-        executeAgain(waiter)
+        executeBlockedCommand(waiter)
         if !blocking.endRetry() { return false }
-        forget(waiter)
-        if let once = waiter.once { answerOthers(with: once) }
+        removeWaiter(waiter)
+        if let once = waiter.once { replyToDuplicates(with: once) }
         return true
     }
 
     /// Executes the command in `waitingArguments` on behalf of the waiter.
-    private func executeAgain(_ waiter: Waiter) {
-        let carryOut: (ReplyWriter) -> Void = { [self] writer in
+    private func executeBlockedCommand(_ waiter: Waiter) {
+        let runCommands: (ReplyWriter) -> Void = { [self] writer in
             if case .command(let command) = table.resolve(indexes.storedArguments) {
                 call(command, indexes.storedArguments.views, reply: writer)
             } else {
@@ -212,32 +215,32 @@ extension Execution {
             bytesMax = budget.workBytes / 2
         }
         deliveries.reply(to: waiter.client, version: waiter.version, bytesMax: bytesMax) { writer in
-            blocking.handover = 0
-            if let id = waiter.once { once(id, writer, carryOut) } else { carryOut(writer) }
-            return blocking.handover
+            blocking.pendingDelivery = 0
+            if let id = waiter.once { once(id, writer, runCommands) } else { runCommands(writer) }
+            return blocking.pendingDelivery
         }
-        blocking.handover = 0
+        blocking.pendingDelivery = 0
     }
 
     /// Unblocks a client without data.
-    package func giveUp(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
-        forget(waiter)
+    package func unblockWithoutData(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
+        removeWaiter(waiter)
         answer(waiter, reply)
     }
 
     /// Replies to a client that is no longer blocked.
     private func answer(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
         deliveries.reply(to: waiter.client, version: waiter.version) {
-            if let once = waiter.once { onceGaveUp(once, waiter.version, $0, reply) } else { reply($0) }
+            if let once = waiter.once { onceUnblockedWithoutData(once, waiter.version, $0, reply) } else { reply($0) }
             return 0
         }
-        if let once = waiter.once { answerOthers(with: once) }
+        if let once = waiter.once { replyToDuplicates(with: once) }
     }
 
     /// Removes a waiter and its system key.
-    func forget(_ waiter: Waiter) {
+    func removeWaiter(_ waiter: Waiter) {
         waiters.remove(waiter)
-        removeRecord(.waiter, sequenceKey(waiter.sequence))
+        removeSystemKey(.waiter, sequenceKey(waiter.sequence))
     }
 
     /// Called after a blocked command's system key has expired: the command timed out.
@@ -251,7 +254,7 @@ extension Execution {
     }
 
     /// Schedules a retry of the stream's blocked readers, after a consumer group was destroyed.
-    package func noteGroupGone(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
+    package func noteGroupDestroyed(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
 }
 
 extension StateMachine {
@@ -264,28 +267,28 @@ extension StateMachine {
     }
 
     /// Whether a client has a pending delivery.
-    package func hasHandover(to client: ClientReference) -> Bool { execution.indexes.handovers.has(client) }
+    package func hasPendingDelivery(to client: ClientReference) -> Bool { execution.indexes.pendingDeliveries.has(client) }
 
     /// The number of keys that clients are blocked on, in the whole cluster.
-    package var awaitedKeys: Int { execution.waiters.keyCount }
+    package var blockingKeyCount: Int { execution.waiters.keyCount }
     /// How many of those keys have a client that is also unblocked by the key's deletion.
-    package var awaitedKeysThatAreNeeded: Int { execution.waiters.keysThatAreNeeded }
+    package var unblockOnDeleteKeyCount: Int { execution.waiters.unblockOnDeleteKeyCount }
     /// The number of a node's blocked clients that have a timeout.
-    package func waitingWithDeadline(at node: NodeID) -> Int { execution.waiters.countWithDeadline(of: node) }
+    package func blockedWithTimeoutCount(at node: NodeID) -> Int { execution.waiters.countWithTimeout(of: node) }
     /// The number of blocked commands in the whole cluster.
     package var waitingCommands: Int { execution.waiters.count }
 }
 
 extension Execution {
     /// Extracts the group name from a valid XREADGROUP command whose keys start at index `keys`.
-    private static func group(in words: Arguments, before keys: Int) -> [UInt8]? {
+    private static func group(in arguments: Arguments, before keys: Int) -> [UInt8]? {
         var (index, group) = (1, [UInt8]?.none)
         while index < keys - 1 {
-            if words[index].equalsIgnoringCase("group") {
-                group = words[index + 1].array
+            if arguments[index].equalsIgnoringCase("group") {
+                group = arguments[index + 1].array
                 index += 3
             } else {
-                index += words[index].equalsIgnoringCase("noack") ? 1 : 2
+                index += arguments[index].equalsIgnoringCase("noack") ? 1 : 2
             }
         }
         return group

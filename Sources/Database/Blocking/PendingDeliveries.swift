@@ -5,35 +5,36 @@ import RESP
 ///
 /// BLPOP removes an element on all nodes before the client's node writes the reply. If the client or its node is gone by then,
 /// the element would be lost. So a system key holds the commands that undo the pop, until the node confirms that it sent the
-/// reply (`Notice.handedOver`). If the connection closes or the node's incarnation ends first, the element is put back.
+/// reply (`InternalCommand.deliveriesConfirmed`). If the connection closes or the node's incarnation ends first, the element is
+/// put back.
 extension Execution {
     /// Stores the commands that undo the running command's pop. They execute if the client does not get the reply.
     ///
-    /// - Parameter commands: how many commands `write` appends, each with `RecordedWords`. If the first changes nothing, the rest
-    ///   are skipped.
-    private func handOver(commands: Int, _ write: (ByteBuffer) -> Void) {
-        let record = systemKeys.emptyBuffer(for: .handover)
-        item.client.append(to: record)
-        record.append(integer: origin.entryIndex.rawValue)
-        record.append(byte: UInt8(database))
-        record.append(byte: UInt8(commands))
-        write(record)
+    /// - Parameter commands: how many commands `write` appends, each with `StoredArguments`. If the first changes nothing, the
+    ///   rest are skipped.
+    private func registerDelivery(commands: Int, _ write: (ByteBuffer) -> Void) {
+        let value = systemKeys.emptyBuffer(for: .pendingDelivery)
+        item.client.append(to: value)
+        value.append(integer: origin.entryIndex.rawValue)
+        value.append(byte: UInt8(database))
+        value.append(byte: UInt8(commands))
+        write(value)
         let sequence = changes + 1
-        setSystemKey(.handover, sequenceKey(sequence), record.view)
-        indexes.handovers.add(sequence, of: item.client)
-        blocking.handover = sequence
+        setSystemKey(.pendingDelivery, sequenceKey(sequence), value.view)
+        indexes.pendingDeliveries.add(sequence, of: item.client)
+        blocking.pendingDelivery = sequence
     }
 
     /// Call before popping `count` elements from one end of a list.
-    package func handOver(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
-        if !handsOver { return }
-        handOver(commands: 1) { record in
-            RecordedWords.append(count: 2 + count, to: record)
-            RecordedWords.append(ByteView(end == .head ? "lpush" : "rpush"), to: record)
-            RecordedWords.append(key, to: record)
+    package func registerDelivery(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
+        if !needsPendingDelivery { return }
+        registerDelivery(commands: 1) { record in
+            StoredArguments.append(count: 2 + count, to: record)
+            StoredArguments.append(ByteView(end == .head ? "lpush" : "rpush"), to: record)
+            StoredArguments.append(key, to: record)
             // Push in the reverse order of popping.
             let append: (PackedElement) -> Bool = { element in
-                element.withBytes { RecordedWords.append($0, to: record) }
+                element.withBytes { StoredArguments.append($0, to: record) }
                 return true
             }
             if end == .head {
@@ -45,16 +46,16 @@ extension Execution {
     }
 
     /// Call before popping `count` members from a sorted set. If a member is added again before the undo, it keeps its new score.
-    package func handOver(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
-        if !handsOver { return }
-        handOver(commands: 1) { record in
-            RecordedWords.append(count: 3 + 2 * count, to: record)
-            RecordedWords.append(ByteView("zadd"), to: record)
-            RecordedWords.append(key, to: record)
-            RecordedWords.append(ByteView("nx"), to: record)
+    package func registerDelivery(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
+        if !needsPendingDelivery { return }
+        registerDelivery(commands: 1) { record in
+            StoredArguments.append(count: 3 + 2 * count, to: record)
+            StoredArguments.append(ByteView("zadd"), to: record)
+            StoredArguments.append(key, to: record)
+            StoredArguments.append(ByteView("nx"), to: record)
             let append: (PackedElement, Double) -> Bool = { member, score in
-                Array(formatDouble(score).utf8).withView { RecordedWords.append($0, to: record) }
-                member.withBytes { RecordedWords.append($0, to: record) }
+                Array(formatDouble(score).utf8).withView { StoredArguments.append($0, to: record) }
+                member.withBytes { StoredArguments.append($0, to: record) }
                 return true
             }
             if highest {
@@ -68,25 +69,27 @@ extension Execution {
     // MARK: confirming and undoing
 
     /// The node has sent the reply, so the pop is final. Does nothing if the pop was already undone.
-    func confirmHandover(_ sequence: UInt64, by owner: NodeID, _ incarnation: Incarnation) {
-        guard let client = handoverClient(sequence), client.owner == owner, client.incarnation == incarnation else { return }
-        indexes.handovers.remove(sequence, of: client)
-        removeRecord(.handover, sequenceKey(sequence))
+    func confirmDelivery(_ sequence: UInt64, by owner: NodeID, _ incarnation: Incarnation) {
+        guard let client = pendingDeliveryClient(sequence), client.owner == owner, client.incarnation == incarnation else {
+            return
+        }
+        indexes.pendingDeliveries.remove(sequence, of: client)
+        removeSystemKey(.pendingDelivery, sequenceKey(sequence))
     }
 
     /// Whether this delivery to the client is still pending.
-    func isHandover(_ sequence: UInt64, to client: ClientReference) -> Bool { handoverClient(sequence) == client }
+    func isPendingDelivery(_ sequence: UInt64, to client: ClientReference) -> Bool { pendingDeliveryClient(sequence) == client }
 
-    private func handoverClient(_ sequence: UInt64) -> ClientReference? {
-        guard let record = record(.handover, sequenceKey(sequence)) else { return nil }
+    private func pendingDeliveryClient(_ sequence: UInt64) -> ClientReference? {
+        guard let record = systemValue(.pendingDelivery, sequenceKey(sequence)) else { return nil }
         var reader = ByteReader(record)
         return ClientReference(&reader)
     }
 
     /// Called when a database is flushed. Its pending deliveries stay valid, but undoing one no longer puts anything back.
-    package func forgetHandovers(from database: Int) {
-        if clusterVersion < .second { return dropHandovers(from: database) }
-        rewriteHandovers { place, record in
+    package func removePendingDeliveries(from database: Int) {
+        if clusterVersion < .second { return dropPendingDeliveries(from: database) }
+        rewritePendingDeliveries { place, record in
             if record.view[place] != UInt8(database) || record.view[place + 1] == 0 { return false }
             record.truncate(to: place + 1)
             record.append(byte: 0)
@@ -95,9 +98,9 @@ extension Execution {
     }
 
     /// Called for SWAPDB, so that an undo puts elements back into the database that now has their list.
-    func swapHandovers(_ first: Int, _ second: Int) {
+    func swapPendingDeliveries(_ first: Int, _ second: Int) {
         if clusterVersion < .second { return }
-        rewriteHandovers { place, record in
+        rewritePendingDeliveries { place, record in
             let other: Int
             switch Int(record.view[place]) {
             case first: other = second
@@ -109,50 +112,50 @@ extension Execution {
         }
     }
 
-    /// The behaviour of `forgetHandovers` in cluster version 1: unconfirmed deliveries are dropped, and so count as lost.
-    private func dropHandovers(from database: Int) {
-        for (sequence, client) in indexes.handovers.newestFirst() {
-            guard let record = record(.handover, sequenceKey(sequence)) else { continue }
+    /// The behaviour of `removePendingDeliveries` in cluster version 1: unconfirmed deliveries are dropped, and so count as lost.
+    private func dropPendingDeliveries(from database: Int) {
+        for (sequence, client) in indexes.pendingDeliveries.newestFirst() {
+            guard let record = systemValue(.pendingDelivery, sequenceKey(sequence)) else { continue }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil,
                 reader.integer(UInt8.self) == UInt8(database)
             else { continue }
-            indexes.handovers.remove(sequence, of: client)
-            removeRecord(.handover, sequenceKey(sequence))
+            indexes.pendingDeliveries.remove(sequence, of: client)
+            removeSystemKey(.pendingDelivery, sequenceKey(sequence))
         }
     }
 
     /// - Parameter change: gets the offset of the database byte (the command count follows it) and the stored value. Returns
     ///   whether it changed the value.
-    private func rewriteHandovers(_ change: (Int, ByteBuffer) -> Bool) {
-        if indexes.handovers.isEmpty { return }
-        for (sequence, _) in indexes.handovers.newestFirst() {
-            guard let record = record(.handover, sequenceKey(sequence)) else {
+    private func rewritePendingDeliveries(_ change: (Int, ByteBuffer) -> Bool) {
+        if indexes.pendingDeliveries.isEmpty { return }
+        for (sequence, _) in indexes.pendingDeliveries.newestFirst() {
+            guard let record = systemValue(.pendingDelivery, sequenceKey(sequence)) else {
                 unreachable("every pending delivery has a system key")
             }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil else {
                 unreachable("a stored pending delivery can be decoded")
             }
-            let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
+            let copy: ByteBuffer = systemKeys.emptyBuffer(for: .pendingDelivery)
             copy.append(record)
-            if change(reader.offset, copy) { setSystemKey(.handover, sequenceKey(sequence), copy.view) }
+            if change(reader.offset, copy) { setSystemKey(.pendingDelivery, sequenceKey(sequence), copy.view) }
         }
     }
 
     /// Undoes pending deliveries. Pass the newest first, which restores the original order of elements.
     ///
     /// - Parameter entry: only pops by entries after this index are undone.
-    func takeBack(_ pending: [PendingDeliveries.Pending], behind entry: LogIndex = .zero) {
+    func undoDeliveries(_ pending: [PendingDeliveries.Pending], after entry: LogIndex = .zero) {
         if pending.isEmpty { return }
         let (outerItem, outerDatabase) = (item, database)
-        for (sequence, client) in pending { takeBack(sequence, of: client, behind: entry) }
+        for (sequence, client) in pending { undoDeliveries(sequence, of: client, after: entry) }
         origin.setItem(outerItem)
         select(outerDatabase)
     }
 
-    private func takeBack(_ sequence: UInt64, of client: ClientReference, behind entry: LogIndex) {
-        guard let record = record(.handover, sequenceKey(sequence)) else {
+    private func undoDeliveries(_ sequence: UInt64, of client: ClientReference, after entry: LogIndex) {
+        guard let record = systemValue(.pendingDelivery, sequenceKey(sequence)) else {
             unreachable("every pending delivery has a system key")
         }
         var reader = ByteReader(record)
@@ -160,16 +163,16 @@ extension Execution {
             let commands = reader.integer(UInt8.self)
         else { unreachable("a stored pending delivery can be decoded") }
         if index <= entry.rawValue { return }
-        let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
+        let copy: ByteBuffer = systemKeys.emptyBuffer(for: .pendingDelivery)
         copy.append(record.dropFirst(reader.offset))
-        indexes.handovers.remove(sequence, of: client)
-        removeRecord(.handover, sequenceKey(sequence))
+        indexes.pendingDeliveries.remove(sequence, of: client)
+        removeSystemKey(.pendingDelivery, sequenceKey(sequence))
         origin.setClient(client)
         select(Int(database))
         reader = ByteReader(copy.view)
         let answer = ByteBuffer(capacity: 64)
         for _ in 0..<commands {
-            guard RecordedWords.read(&reader, into: indexes.storedArguments),
+            guard StoredArguments.read(&reader, into: indexes.storedArguments),
                 case .command(let command) = table.resolve(indexes.storedArguments)
             else { unreachable("a pending delivery's undo command is valid") }
             answer.removeAll()

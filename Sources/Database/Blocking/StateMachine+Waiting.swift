@@ -13,7 +13,7 @@ extension StateMachine {
     }
 
     /// Whether a node has pending deliveries.
-    package func hasPendingDeliveries(_ node: NodeID) -> Bool { execution.indexes.handovers.hasAny(of: node) }
+    package func hasPendingDeliveries(_ node: NodeID) -> Bool { execution.indexes.pendingDeliveries.hasAny(of: node) }
 
     /// Marks a node as unreachable. Its blocked clients are skipped until it returns, and pops that they can't have received are
     /// undone.
@@ -25,6 +25,6 @@ extension StateMachine {
     func nodeAbsent(_ node: NodeID, _ incarnation: Incarnation, lastItem item: UInt64, through entry: LogIndex) {
         guard let session = sessions[node], session.incarnation == incarnation, session.lastApplied == item else { return }
         execution.setAbsent(node, true)
-        execution.takeBack(execution.indexes.handovers.newestFirst(of: node), behind: entry)
+        execution.undoDeliveries(execution.indexes.pendingDeliveries.newestFirst(of: node), after: entry)
     }
 }

@@ -14,29 +14,29 @@ package final class Waiter {
     /// The command is retried when a key holds a value of this type.
     let type: ValueType
     /// Whether the command is also retried, and then fails, when a key is deleted or changes type (XREADGROUP).
-    let needsKey: Bool
+    let unblocksOnDelete: Bool
     /// The consumer group of an XREADGROUP.
     let group: [UInt8]?
     /// The KV.ONCE id, if the command has one.
     let once: OnceID?
     /// When the command times out, in milliseconds since 1970.
-    let deadline: Int64?
+    let expiryTime: Int64?
     /// The size of its stored value.
     let byteCount: Int
     /// The lines it belongs to, one per key.
-    var lines: [WaitingLine] = []
+    var lines: [KeyWaitList] = []
 
-    init(_ head: WaiterRecord, group: [UInt8]?, sequence: UInt64, deadline: Int64?, byteCount: Int) {
+    init(_ head: WaiterHeader, group: [UInt8]?, sequence: UInt64, expiryTime: Int64?, byteCount: Int) {
         self.sequence = sequence
         client = head.client
         item = head.item
         database = head.database
         version = head.version
         type = head.type
-        needsKey = head.needsKey
+        unblocksOnDelete = head.unblocksOnDelete
         self.group = group
         once = head.once
-        self.deadline = deadline
+        self.expiryTime = expiryTime
         self.byteCount = byteCount
     }
 }
@@ -47,20 +47,20 @@ package final class Waiter {
 ///     varint first key | varint keys | with the third flag: varint user
 ///     with the second flag: UInt64 UInt64 digest, varint length, id of KV.ONCE
 ///     varint argument count | for each: varint length, bytes
-struct WaiterRecord {
+struct WaiterHeader {
     var client: ClientReference
     var item: UInt64
     var database: Int
     var version: RESPVersion
     var type: ValueType
-    var needsKey: Bool
+    var unblocksOnDelete: Bool
     /// The indexes of the key arguments.
     var keys: Range<Int>
     var once: OnceID?
     /// `User.id`.
     var user: UInt64
 
-    private static let needsKeyFlag: UInt8 = 1
+    private static let unblocksOnDeleteFlag: UInt8 = 1
     private static let onceFlag: UInt8 = 2
     private static let userFlag: UInt8 = 4
 
@@ -70,15 +70,15 @@ struct WaiterRecord {
         buffer.append(byte: UInt8(database))
         buffer.append(byte: version == .three ? 3 : 2)
         buffer.append(byte: type.rawValue)
-        let flags = (needsKey ? WaiterRecord.needsKeyFlag : 0) | (once == nil ? 0 : WaiterRecord.onceFlag)
-        buffer.append(byte: user == 0 ? flags : flags | WaiterRecord.userFlag)
+        let flags = (unblocksOnDelete ? WaiterHeader.unblocksOnDeleteFlag : 0) | (once == nil ? 0 : WaiterHeader.onceFlag)
+        buffer.append(byte: user == 0 ? flags : flags | WaiterHeader.userFlag)
         buffer.append(variable: UInt64(keys.lowerBound))
         buffer.append(variable: UInt64(keys.count))
         if user != 0 { buffer.append(variable: user) }
         guard let once else { return }
         buffer.append(integer: once.digest.high)
         buffer.append(integer: once.digest.low)
-        once.id.withView { RecordedWords.append($0, to: buffer) }
+        once.id.withView { StoredArguments.append($0, to: buffer) }
     }
 
     /// Reads what `append(to:)` wrote; the arguments follow.
@@ -91,12 +91,12 @@ struct WaiterRecord {
         else { return nil }
         self.init(
             client: client, item: item, database: Int(database), version: version == 3 ? .three : .two, type: type,
-            needsKey: flags & WaiterRecord.needsKeyFlag != 0, keys: Int(first)..<Int(first + count))
-        if flags & WaiterRecord.userFlag != 0 {
+            unblocksOnDelete: flags & WaiterHeader.unblocksOnDeleteFlag != 0, keys: Int(first)..<Int(first + count))
+        if flags & WaiterHeader.userFlag != 0 {
             guard let user = reader.variable() else { return nil }
             self.user = user
         }
-        if flags & WaiterRecord.onceFlag == 0 { return }
+        if flags & WaiterHeader.onceFlag == 0 { return }
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), let length = reader.variable(),
             length <= UInt64(reader.remaining)
         else { return nil }
@@ -106,7 +106,7 @@ struct WaiterRecord {
     }
 
     init(
-        client: ClientReference, item: UInt64, database: Int, version: RESPVersion, type: ValueType, needsKey: Bool,
+        client: ClientReference, item: UInt64, database: Int, version: RESPVersion, type: ValueType, unblocksOnDelete: Bool,
         keys: Range<Int>, once: OnceID? = nil, user: UInt64 = 0
     ) {
         self.client = client
@@ -114,7 +114,7 @@ struct WaiterRecord {
         self.database = database
         self.version = version
         self.type = type
-        self.needsKey = needsKey
+        self.unblocksOnDelete = unblocksOnDelete
         self.keys = keys
         self.once = once
         self.user = user
@@ -122,7 +122,7 @@ struct WaiterRecord {
 }
 
 /// The encoding of stored arguments: a count, then each argument's length and bytes.
-enum RecordedWords {
+enum StoredArguments {
     static func append(count: Int, to buffer: ByteBuffer) { buffer.append(variable: UInt64(count)) }
 
     static func append(_ word: ByteView, to buffer: ByteBuffer) {

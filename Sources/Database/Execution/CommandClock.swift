@@ -8,13 +8,13 @@ package struct CommandClock {
     private var nextInLog: Int64 = 0
     /// The earliest time for this node's next read. Not replicated.
     private var nextRead: Int64 = 0
-    /// The time of the running script, once it has asked.
+    /// The running script's time, fixed by its first TIME call.
     private var scriptTime: Int64?
-    /// Whether a read got a time that the log doesn't know about yet.
+    /// Whether a read returned a time that this node has not proposed to the log yet.
     package private(set) var hasUnannouncedRead: Bool = false
 
     /// The name of `nextInLog` in a serialized state.
-    static let recordedName: StaticString = "next-command-time"
+    static let serializedName: StaticString = "next-command-time"
 
     /// A script keeps one time from its start to its end.
     mutating func scriptBegins() { scriptTime = nil }
@@ -34,23 +34,24 @@ package struct CommandClock {
         return time
     }
 
-    /// The number for `Notice.readTime`, which the node proposes ahead of its next write so that the write gets a later time than its reads.
+    /// The argument of `InternalCommand.readTime`, which the node proposes ahead of its next write so that the write gets a later
+    /// time than its reads.
     package mutating func announceReads() -> UInt64 {
         hasUnannouncedRead = false
         return UInt64(nextRead)
     }
 
-    /// Gives no later command in the log a time before `floor`. False for a number that can't be a time.
+    /// Ensures that later commands in the log get a time of at least `floor`. Returns false if `floor` is out of range.
     @discardableResult mutating func raise(to floor: UInt64) -> Bool {
-        if floor >= StateLoader.countEnd { return false }
+        if floor >= StateLoader.counterLimit { return false }
         nextInLog = max(nextInLog, Int64(floor))
         return true
     }
 
     /// The value that a serialized state must store; nil once the state's own time has caught up.
-    func recordedValue(at time: WallTime) -> Int? { nextInLog > time.microseconds ? Int(nextInLog) : nil }
+    func serializedValue(at time: WallTime) -> Int? { nextInLog > time.microseconds ? Int(nextInLog) : nil }
 
-    /// Continues the reads of the state that this one replaces.
+    /// Copies the read clock from the state that this one replaces, so that TIME does not go backwards on this node.
     package mutating func continueReads(of earlier: CommandClock) {
         (nextRead, hasUnannouncedRead) = (earlier.nextRead, earlier.hasUnannouncedRead)
     }

@@ -9,7 +9,7 @@ import Base
     private(set) var entryFormat: UInt8 = CommandBatch.version
     @usableFromInline package private(set) var isRead: Bool = false
     /// Whether a lookup counts as an access to its key; false in a read under CLIENT NO-TOUCH. Not replicated.
-    private(set) var notesUse: Bool = true
+    private(set) var tracksAccess: Bool = true
     private(set) var now: WallTime = WallTime(microseconds: 0)
     private(set) var observedTime: WallTime = WallTime(microseconds: 0)
     /// The time that TIME reports.
@@ -19,16 +19,16 @@ import Base
     mutating func beginEntry(_ index: LogIndex, format: UInt8, time: WallTime) {
         (entryIndex, entryFormat) = (index, format)
         (now, observedTime) = (time, time)
-        (isRead, notesUse) = (false, true)
+        (isRead, tracksAccess) = (false, true)
     }
 
     /// The log's time decides which keys exist. `readTime` only shortens their remaining TTLs.
     @inline(__always)
-    mutating func beginRead(logTime: WallTime, readTime: WallTime, user: UInt64, connection: UInt64, notesUse: Bool) {
+    mutating func beginRead(logTime: WallTime, readTime: WallTime, user: UInt64, connection: UInt64, tracksAccess: Bool) {
         now = logTime
         observedTime = max(logTime, readTime)
         isRead = true
-        self.notesUse = notesUse
+        self.tracksAccess = tracksAccess
         item.user = user
         item.connection = connection
     }

@@ -12,18 +12,18 @@ extension Execution {
     ///
     /// - Parameter innerMayWait: whether the inner command may block (KV.ONCE).
     package func call(
-        _ inner: Command, _ words: Arguments.Views, reply innerReply: ReplyWriter, mayWait innerMayWait: Bool = false
+        _ inner: Command, _ commandArguments: Arguments.Views, reply innerReply: ReplyWriter, mayWait innerMayWait: Bool = false
     ) {
         let outerCommand = Unmanaged.passUnretained(command)
         let (outerArguments, outerReply, outerMayWait) = (arguments, reply, blocking.mayBlock)
         command = inner
-        arguments = words
+        arguments = commandArguments
         reply = innerReply
         blocking.mayBlock = innerMayWait
-        charge(inner, words)
+        charge(inner, commandArguments)
         inner.body?(self)
         if isSuspended {
-            return whenOver { [unowned self] in
+            return afterScriptEnds { [unowned self] in
                 endCall(of: outerCommand, outerArguments, outerReply, mayWait: outerMayWait)
             }
         }
@@ -32,11 +32,11 @@ extension Execution {
 
     @inline(__always)
     private func endCall(
-        of outer: Unmanaged<Command>, _ words: Arguments.Views, _ outerReply: ReplyWriter, mayWait outerMayWait: Bool
+        of outer: Unmanaged<Command>, _ commandArguments: Arguments.Views, _ outerReply: ReplyWriter, mayWait outerMayWait: Bool
     ) {
         endCommand()
         outer._withUnsafeGuaranteedRef { command = $0 }
-        arguments = words
+        arguments = commandArguments
         reply = outerReply
         blocking.mayBlock = outerMayWait
     }
@@ -61,7 +61,7 @@ extension Execution {
     /// Called after a log item and after expiry: retries blocked commands and stores which watches broke.
     func settle() {
         if waiters.hasReady { serveWaiters() }
-        if changeTracker.observers.contains(.watches) { settleWatches() }
+        if changeTracker.observers.contains(.watches) { storeBrokenWatches() }
     }
 
     @inline(never)

@@ -30,14 +30,14 @@ extension Execution {
         guard let entry = keyspace.find(key) else {
             unreachable("the key to copy exists")
         }
-        let deadline: DeadlineChange = entry.deadline.map { .at($0) } ?? .none
+        let expiryTime: ExpiryChange = entry.expiryTime.map { .at($0) } ?? .none
         if let integer = entry.integer {
-            other.setInteger(destination, integer, deadline: deadline, stamp: stamp())
+            other.setInteger(destination, integer, expiryTime: expiryTime, stamp: stamp())
         } else if entry.isString {
             let form: StringForm = entry.flags.contains(.raw) ? .raw : .plain
-            other.setString(destination, entry.bytes, form: form, deadline: deadline, stamp: stamp())
+            other.setString(destination, entry.bytes, form: form, expiryTime: expiryTime, stamp: stamp())
         } else {
-            other.setCollection(destination, entry.collection.copy(), deadline: deadline, stamp: stamp())
+            other.setCollection(destination, entry.collection.copy(), expiryTime: expiryTime, stamp: stamp())
         }
         noteChange(destination, in: other)
         notify(.new, "new", destination, in: other)
@@ -71,7 +71,7 @@ extension Execution {
         noteChange(ofAll: keyspaces[first])
         noteChange(ofAll: keyspaces[second])
         databaseSet.swap(first, second)
-        swapHandovers(first, second)
+        swapPendingDeliveries(first, second)
     }
 
     /// Seconds since the key was last used, as far as this node knows.

@@ -6,7 +6,7 @@ extension Execution {
     func expire(_ key: ByteView, in keyspace: Keyspace) {
         changeTracker.countChange()
         statistics.expiredKeys += 1
-        deliveries.byNobody { noteChange(key, in: keyspace) }
+        deliveries.withoutClient { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
         let removed = keyspace.remove(key)
         check(removed, "an expiring key exists")
@@ -14,12 +14,12 @@ extension Execution {
 
     /// Removes the expired fields of a hash, and the key if no field is left.
     func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
-        guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
+        guard let entry = keyspace.find(key), entry.hasFieldExpiries else {
             unreachable("only a hash with field TTLs has expiring fields")
         }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         keyspace.announce(entry, hash)
-        hash.show(at: now.milliseconds)
+        hash.setReaderTime(at: now.milliseconds)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)
@@ -28,7 +28,7 @@ extension Execution {
         // A watch compares the visible fields, and these were already invisible.
         let isWatched: Bool = changeTracker.observers.contains(.watches)
         changeTracker.set(.watches, isActive: false)
-        deliveries.byNobody { noteChange(key, in: keyspace) }
+        deliveries.withoutClient { noteChange(key, in: keyspace) }
         changeTracker.set(.watches, isActive: isWatched)
         notify(.hash, "hexpired", key, in: keyspace)
         keyspace.changed(entry, hash, stamp: ChangeStamp(version: changes, usage: entry.usage))
@@ -41,7 +41,7 @@ extension Execution {
         changeTracker.countChange()
         statistics.evictedKeys += 1
         credit(entry.creditBytes)
-        deliveries.byNobody { noteChange(key, in: keyspace) }
+        deliveries.withoutClient { noteChange(key, in: keyspace) }
         notify(.evicted, "evicted", key, in: keyspace)
         keyspace.remove(key)
     }

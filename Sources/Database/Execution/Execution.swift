@@ -85,18 +85,18 @@ import RESP
             return nil
         }
         statistics.hits &+= 1
-        if origin.notesUse { noteUse(entry) }
+        if origin.tracksAccess { trackAccess(entry) }
         return entry
     }
 
     /// Records an access to a key, even under CLIENT NO-TOUCH (TOUCH).
     @inline(__always)
-    package func noteUse(_ entry: StoredKey) {
-        if memory.policy == .noEviction { entry.usage = KeyUsage.second(observedTime) } else { countUse(entry) }
+    package func trackAccess(_ entry: StoredKey) {
+        if memory.policy == .noEviction { entry.usage = KeyUsage.second(observedTime) } else { countAccess(entry) }
     }
 
     @inline(never)
-    private func countUse(_ entry: StoredKey) {
+    private func countAccess(_ entry: StoredKey) {
         usage.countRead(entry, in: database, seed: seed, at: observedTime, isLocal: isRead)
     }
 
@@ -122,7 +122,7 @@ import RESP
     package func lookupWrite(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }) else { return nil }
         if !entry.mayExpire || isStillAlive(entry) { return entry }
-        removeDue(key, in: keyspace)
+        removeIfExpired(key, in: keyspace)
         return nil
     }
 
@@ -130,7 +130,7 @@ import RESP
     package func lookupWrite(_ key: ByteView, in keyspace: Keyspace) -> StoredKey? {
         guard let entry = keyspace.find(key) else { return nil }
         if isAlive(entry) { return entry }
-        removeDue(key, in: keyspace)
+        removeIfExpired(key, in: keyspace)
         return nil
     }
 
@@ -146,7 +146,7 @@ import RESP
     package func noteMiss(_ key: ByteView) { if clusterVersion >= .second { notify(.missed, "keymiss", key) } }
 
     @inline(never)
-    private func removeDue(_ key: ByteView, in keyspace: Keyspace) {
+    private func removeIfExpired(_ key: ByteView, in keyspace: Keyspace) {
         check(!isRead, "a read-only command removes no keys")
         expire(key, in: keyspace)
     }
@@ -156,21 +156,21 @@ import RESP
     package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
     @usableFromInline func isStillAlive(_ entry: StoredKey) -> Bool {
-        if let deadline = entry.deadline, deadline <= now.milliseconds { return false }
-        if !entry.hasFieldDeadlines { return true }
+        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds { return false }
+        if !entry.hasFieldExpiries { return true }
         // From here on the hash hides its expired fields.
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        hash.show(at: now.milliseconds)
+        hash.setReaderTime(at: now.milliseconds)
         return hash.count > 0
     }
 
     /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
     /// removed.
-    package func countOfLiving() -> Int {
+    package func unexpiredKeyCount() -> Int {
         var due = keyspace.heap.countDue(by: now.milliseconds)
         keyspace.forEachHash(dueBy: now.milliseconds) { key in
             guard let entry = keyspace.find(key) else { return }
-            if let deadline = entry.deadline, deadline <= now.milliseconds { return }
+            if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds { return }
             if !isAlive(entry) { due += 1 }
         }
         check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")
@@ -242,7 +242,7 @@ import RESP
         }
         // Nil: nothing was changed.
         let isEmpty: Bool? = selected._withUnsafeGuaranteedRef { keyspace in
-            keyspace.openUncounted(entry)._withUnsafeGuaranteedRef { collection in
+            keyspace.openUnretained(entry)._withUnsafeGuaranteedRef { collection in
                 let value = unsafeDowncast(collection, to: type)
                 keyspace.announce(entry, value)
                 if !body(value) { return nil }
@@ -298,16 +298,16 @@ import RESP
     /// Sets a string, replacing any value.
     @inline(__always)
     package func setString(
-        _ key: ByteView, _ value: ByteView, form: StringForm = .encoded, deadline: DeadlineChange = .none
+        _ key: ByteView, _ value: ByteView, form: StringForm = .encoded, expiryTime: ExpiryChange = .none
     ) {
         notifySetting(key)
         let stamp = stamp()
-        credit(selected._withUnsafeGuaranteedRef { $0.setString(key, value, form: form, deadline: deadline, stamp: stamp) })
+        credit(selected._withUnsafeGuaranteedRef { $0.setString(key, value, form: form, expiryTime: expiryTime, stamp: stamp) })
         noteChange(key)
     }
 
     /// The plain form for SET and MSET. Default arguments would each cost a call from another module.
-    package func setString(_ key: ByteView, _ value: ByteView) { setString(key, value, form: .encoded, deadline: .none) }
+    package func setString(_ key: ByteView, _ value: ByteView) { setString(key, value, form: .encoded, expiryTime: .none) }
 
     /// Sets a string of `byteCount` bytes, all of which `fill` writes. `fill` may read the old value.
     package func setString(_ key: ByteView, byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
@@ -317,18 +317,18 @@ import RESP
     }
 
     /// Sets a string to an integer's text.
-    package func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange = .keep) {
+    package func setInteger(_ key: ByteView, _ value: Int64, expiryTime: ExpiryChange = .keep) {
         notifySetting(key)
         let stamp = stamp()
-        credit(selected._withUnsafeGuaranteedRef { $0.setInteger(key, value, deadline: deadline, stamp: stamp) })
+        credit(selected._withUnsafeGuaranteedRef { $0.setInteger(key, value, expiryTime: expiryTime, stamp: stamp) })
         noteChange(key)
     }
 
     /// Sets a collection, replacing any value.
-    package func setCollection(_ key: ByteView, _ value: CollectionValue, deadline: DeadlineChange = .none) {
+    package func setCollection(_ key: ByteView, _ value: CollectionValue, expiryTime: ExpiryChange = .none) {
         notifySetting(key)
         charge(bytes: 4 * MemoryBudget.overheadBytes)
-        keyspace.setCollection(key, value, deadline: deadline, stamp: stamp())
+        keyspace.setCollection(key, value, expiryTime: expiryTime, stamp: stamp())
         noteChange(key)
     }
 
@@ -350,17 +350,17 @@ import RESP
     }
 
     /// Records a change to a collection's metadata (the consumer groups of a stream). WATCH does not see it.
-    package func changedAside(_ value: CollectionValue, at key: ByteView) {
+    package func metadataChanged(_ value: CollectionValue, at key: ByteView) {
         guard let entry = value.entry, entry.key.equals(key) else {
             unreachable("a changed collection is in the keyspace")
         }
         let stamp = stamp()
-        selected._withUnsafeGuaranteedRef { $0.changedAside(entry, value, stamp: stamp) }
+        selected._withUnsafeGuaranteedRef { $0.metadataChanged(entry, value, stamp: stamp) }
     }
 
     /// As `changed(_:at:)`, after expiry times of hash fields were set or removed.
-    package func fieldDeadlinesChanged(_ hash: HashValue, at key: ByteView) {
-        if let entry = hash.entry { keyspace.fieldDeadlinesChanged(entry) }
+    package func fieldExpiriesChanged(_ hash: HashValue, at key: ByteView) {
+        if let entry = hash.entry { keyspace.fieldExpiriesChanged(entry) }
         changed(hash, at: key)
     }
 
@@ -376,8 +376,8 @@ import RESP
     }
 
     /// Sets or removes the expiry time (milliseconds since 1970) of an existing key.
-    package func setDeadline(_ key: ByteView, _ deadline: Int64?) {
-        keyspace.setDeadline(key, deadline, stamp: stamp())
+    package func setExpiry(_ key: ByteView, _ expiryTime: Int64?) {
+        keyspace.setExpiry(key, expiryTime, stamp: stamp())
         noteChange(key)
     }
 

@@ -6,14 +6,14 @@ package struct HyperLogLogCounts {
 
     package subscript(version: UInt64) -> UInt64? {
         get {
-            let place = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
-            return version != 0 && versions[place] == version ? counts[place] : nil
+            let position = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
+            return version != 0 && versions[position] == version ? counts[position] : nil
         }
         set {
             guard let newValue, version != 0 else { return }
-            let place = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
-            versions[place] = version
-            counts[place] = newValue
+            let position = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
+            versions[position] = version
+            counts[position] = newValue
         }
     }
 }

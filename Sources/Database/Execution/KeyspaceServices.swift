@@ -22,7 +22,8 @@
     }
 
     func makeKeyspace(identity: Int) -> Keyspace {
-        Keyspace(seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: openValues, records: openViews, usage: usage)
+        Keyspace(
+            seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: openValues, openViews: openViews, usage: usage)
     }
 
     /// Informs the open point-in-time views, and closes the values that the command opened.

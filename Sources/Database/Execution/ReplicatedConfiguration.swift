@@ -27,7 +27,7 @@
         (collections, notified, scripts) = (values.collections, values.notified, values.scripts)
     }
 
-    mutating func raiseDefaultScriptLimit() { scripts.raiseDefault() }
+    mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }
     mutating func setHistory(_ limits: HistoryLimits) { history = limits }
 
     /// `usage` must record accesses in the way that the eviction policy reads them.

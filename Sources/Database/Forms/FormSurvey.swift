@@ -14,7 +14,7 @@ package struct FormSurvey {
     package init(_ machine: StateMachine) {
         limits = machine.execution.limits
         if limits != CollectionLimits() { forms.insert(.changedParameter) }
-        if !machine.pieces.partials.isEmpty { forms.insert(.commandInPieces) }
+        if !machine.fragments.partials.isEmpty { forms.insert(.fragmentedCommand) }
         if machine.execution.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
         for (number, keyspace) in machine.execution.databases.enumerated() where keyspace.count > 0 {
             keyspace.forEachSubtable { subtable in
@@ -26,7 +26,7 @@ package struct FormSurvey {
     private mutating func note(_ entry: StoredKey, in database: Int) {
         var shape = Digest(entry.key, seed: UInt64(database))
         shape.append(Digest(ByteView(entry.encodingName), seed: 0))
-        if entry.hasDeadline { forms.insert(.keyWithDeadline) }
+        if entry.hasExpiry { forms.insert(.keyWithExpiry) }
         if entry.isString { note(string: entry) } else { note(entry.collection, &shape) }
         layout.add(shape)
     }
@@ -35,8 +35,8 @@ package struct FormSurvey {
         if entry.integer != nil { return forms.insert(.integerString) }
         let bytes = entry.bytes
         forms.insert(
-            bytes.count > Digest.pieceBytes
-                ? .stringInPieces
+            bytes.count > Digest.chunkBytes
+                ? .stringInChunks
                 : StateView.isLong(entry) ? .longString : entry.flags.contains(.raw) ? .rawString : .shortString)
         if HyperLogLog.isValid(bytes) {
             forms.insert(HyperLogLog.isDense(bytes) ? .denseHyperLogLog : .sparseHyperLogLog)
@@ -56,9 +56,9 @@ package struct FormSurvey {
             shape.append(UInt64(set.encoding == .intset ? set.page.level : 0))
         case let set as SortedSetValue: note(set)
         case let hash as HashValue:
-            if let deadlines = hash.deadlines {
-                forms.insert(hash.isPacked ? .packedHashWithDeadlines : .hashTableWithDeadlines)
-                if !deadlines.isPacked { forms.insert(.manyFieldDeadlines) }
+            if let expiryTimes = hash.expiryTimes {
+                forms.insert(hash.isPacked ? .packedHashWithExpiries : .hashTableWithExpiries)
+                if !expiryTimes.isPacked { forms.insert(.manyFieldExpiries) }
             } else {
                 forms.insert(hash.isPacked ? .packedHash : .hashTable)
             }
@@ -95,7 +95,7 @@ package struct FormSurvey {
             if isRoot { forms.insert(.tableOfOneLeaf) }
             KeyedLeaf(page: page).forEachBlob { blob in
                 forms.insert(.tableElementOutsideOfItsLeaf)
-                if blob.count > Digest.pieceBytes { forms.insert(.elementInPieces) }
+                if blob.count > Digest.chunkBytes { forms.insert(.elementInChunks) }
             }
         case .inner:
             forms.insert(.tableOfLeaves)
@@ -111,7 +111,7 @@ package struct FormSurvey {
             let body = PackedEntry.bodyBytes(UnsafeRawPointer(list.page.start) + position)
             let back = PackedEntry.backBytes(body)
             if back > 1 { forms.insert(back == 2 ? .entryLengthOfTwoBytes : .entryLengthOfThreeBytes) }
-            if list.element(at: position).bytes.count > Digest.pieceBytes { forms.insert(.elementInPieces) }
+            if list.element(at: position).bytes.count > Digest.chunkBytes { forms.insert(.elementInChunks) }
             position += body + back
         }
     }

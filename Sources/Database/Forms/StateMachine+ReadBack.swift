@@ -20,9 +20,9 @@ extension StateMachine {
     ///
     /// - Parameter budgetBytes: the size of each encoding step.
     package func readBack(budgetBytes: Int = 1 << 20) throws(ReadBackError) -> ReadBack {
-        guard let record = openView() else { throw ReadBackError(text: "too many point-in-time views are open") }
+        guard let view = openView() else { throw ReadBackError(text: "too many point-in-time views are open") }
         let bytes = ByteBuffer()
-        while !record.encode(into: bytes, budgetBytes: budgetBytes) {}
+        while !view.encode(into: bytes, budgetBytes: budgetBytes) {}
         let written = FormSurvey(self)
         let machine: StateMachine
         do throws(StateFormatError) {

@@ -4,15 +4,15 @@ import Base
 /// reports.
 package enum StoredForm: UInt8, CaseIterable, Sendable {
     // Strings.
-    case integerString, shortString, rawString, longString, stringInPieces
+    case integerString, shortString, rawString, longString, stringInChunks
     case sparseHyperLogLog, denseHyperLogLog
-    case keyWithDeadline
+    case keyWithExpiry
 
     // Elements of packed lists, by their encoding byte and by the size of their backward length.
     case integerOf7Bits, integerOf13Bits, integerOf16Bits, integerOf24Bits, integerOf32Bits, integerOf64Bits
     case bytesUpTo63, bytesUpTo4095, bytesFrom4096
     case entryLengthOfTwoBytes, entryLengthOfThreeBytes
-    case elementInPieces
+    case elementInChunks
 
     // Lists.
     case packedList, chunkedList, listOfTwoLevels, chunkOfOneLargeElement
@@ -24,7 +24,7 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     case packedSortedSet, packedFraction, sortedSetTable
 
     // Hashes.
-    case packedHash, packedHashWithDeadlines, hashTable, hashTableWithDeadlines, manyFieldDeadlines
+    case packedHash, packedHashWithExpiries, hashTable, hashTableWithExpiries, manyFieldExpiries
 
     // Hash table trees: one leaf, several leaves, and elements stored in their own pages.
     case tableOfOneLeaf, tableOfLeaves, tableElementOutsideOfItsLeaf
@@ -35,7 +35,7 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     case streamGroup, streamConsumer, pendingEntry
 
     // State other than keys.
-    case severalDatabases, changedParameter, commandInPieces
+    case severalDatabases, changedParameter, fragmentedCommand
 }
 
 /// A set of forms.

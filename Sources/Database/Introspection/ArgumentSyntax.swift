@@ -2,7 +2,7 @@ import Base
 
 /// One argument of a command, or a group of them, as COMMAND DOCS describes it.
 package struct ArgumentSyntax: Equatable, Sendable {
-    /// What an argument is, by Redis's names.
+    /// The type of an argument, with Redis's names.
     package enum Kind: String, Sendable {
         case string, integer, double, key, pattern, block, oneof
         case unixTime = "unix-time"

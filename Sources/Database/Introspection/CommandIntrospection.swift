@@ -102,11 +102,11 @@ package enum CommandIntrospection {
             pair("lastkey", last, reply)
             pair("keystep", step, reply)
             pair("limit", limit, reply)
-        case .count(let place, let first, let step):
+        case .count(let position, let first, let step):
             reply.bulk("keynum")
             reply.bulk("spec")
             reply.map(3)
-            pair("keynumidx", place, reply)
+            pair("keynumidx", position, reply)
             pair("firstkey", first, reply)
             pair("keystep", step, reply)
         }

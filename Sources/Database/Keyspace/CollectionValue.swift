@@ -45,19 +45,19 @@ import Base
     var isBarePage: Bool { false }
 
     /// Transfers the page and its reference to the caller. Requires `isBarePage`.
-    func giveUpPage() -> Page {
+    func detachPage() -> Page {
         unreachable("only a bare-page value detaches its page")
     }
 
     /// Adopts a page that a value of the same type gave up. Requires that this value has no page.
     func take(_ page: Page) { unreachable("only a type that supports bare pages adopts one") }
 
-    /// What OBJECT ENCODING answers.
+    /// The reply of OBJECT ENCODING.
     package var encodingName: StaticString {
         unreachable("a collection subclass overrides its encoding name")
     }
 
-    /// The digest of the content, which must not depend on layout: equal content in equal order (where there is one)
+    /// The digest of the content, which must not depend on layout: equal content in equal order (if there is one)
     /// gives equal digests.
     package func digest(seed: UInt64) -> Digest {
         unreachable("a collection subclass overrides its digest")

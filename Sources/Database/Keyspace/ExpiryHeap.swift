@@ -8,7 +8,7 @@ import Base
 final class ExpiryHeap {
     /// Caches what comparisons need, to avoid reading the key.
     struct Element {
-        var deadline: Int64
+        var expiryTime: Int64
         var hash: UInt64
         var entry: StoredKey
     }
@@ -18,7 +18,7 @@ final class ExpiryHeap {
     /// The number of keys with a TTL.
     private(set) var count = 0
     /// The sum of all expiry times, for the average TTL. It may wrap: only its difference from `count` * now matters.
-    private(set) var deadlineSum: Int64 = 0
+    private(set) var expiryTimeSum: Int64 = 0
 
     /// Elements of a page. Small, because the first key with a TTL allocates one and it counts towards `maxmemory`.
     private static let pageElements = 128
@@ -62,9 +62,9 @@ final class ExpiryHeap {
 
     /// Adds a key whose expiry time is set.
     func insert(_ entry: StoredKey, hash: UInt64) {
-        let deadline = entry.deadlineField
-        deadlineSum &+= deadline
-        append(Element(deadline: deadline, hash: hash, entry: entry))
+        let expiryTime = entry.expiryField
+        expiryTimeSum &+= expiryTime
+        append(Element(expiryTime: expiryTime, hash: hash, entry: entry))
         entry.heapIndex = count - 1
         siftUp(count - 1)
     }
@@ -72,7 +72,7 @@ final class ExpiryHeap {
     /// Removes a key.
     func remove(_ entry: StoredKey) {
         let index = position(of: entry)
-        deadlineSum &-= self[index].deadline
+        expiryTimeSum &-= self[index].expiryTime
         entry.heapIndex = -1
         let last = removeLast()
         if index == count { return }
@@ -83,10 +83,10 @@ final class ExpiryHeap {
     }
 
     /// Repositions a key after its expiry time changed.
-    func deadlineChanged(_ entry: StoredKey) {
+    func expiryChanged(_ entry: StoredKey) {
         let index = position(of: entry)
-        deadlineSum &+= entry.deadlineField &- self[index].deadline
-        self[index].deadline = entry.deadlineField
+        expiryTimeSum &+= entry.expiryField &- self[index].expiryTime
+        self[index].expiryTime = entry.expiryField
         siftDown(index)
         siftUp(index)
     }
@@ -95,19 +95,19 @@ final class ExpiryHeap {
     func moved(to entry: StoredKey) {
         let index = entry.heapIndex
         check(index >= 0 && index < count, "a key with an expiry time is in the expiry heap")
-        check(self[index].deadline == entry.deadlineField, "a heap element has its key's expiry time")
+        check(self[index].expiryTime == entry.expiryField, "a heap element has its key's expiry time")
         self[index].entry = entry
     }
 
     /// The number of keys that expire at or before `time`. Visits only those and their children.
     func countDue(by time: Int64) -> Int {
-        guard let first, first.deadline <= time else { return 0 }
+        guard let first, first.expiryTime <= time else { return 0 }
         var due = 0
         var open = [0]
         while let index = open.popLast() {
             due += 1
             let children = index * 4 + 1
-            for child in children..<max(children, min(children + 4, count)) where self[child].deadline <= time {
+            for child in children..<max(children, min(children + 4, count)) where self[child].expiryTime <= time {
                 open.append(child)
             }
         }
@@ -122,7 +122,7 @@ final class ExpiryHeap {
     }
 
     private func precedes(_ a: Element, _ b: Element) -> Bool {
-        if a.deadline != b.deadline { return a.deadline < b.deadline }
+        if a.expiryTime != b.expiryTime { return a.expiryTime < b.expiryTime }
         if a.hash != b.hash { return a.hash < b.hash }
         return a.entry.key.compare(b.entry.key) < 0
     }
@@ -147,16 +147,16 @@ final class ExpiryHeap {
         while true {
             let children = index * 4 + 1
             if children >= count { break }
-            var least = children
+            var minimum = children
             var child = children + 1
             while child < min(children + 4, count) {
-                if precedes(self[child], self[least]) { least = child }
+                if precedes(self[child], self[minimum]) { minimum = child }
                 child += 1
             }
-            if !precedes(self[least], element) { break }
-            self[index] = self[least]
+            if !precedes(self[minimum], element) { break }
+            self[index] = self[minimum]
             self[index].entry.heapIndex = index
-            index = least
+            index = minimum
         }
         self[index] = element
         element.entry.heapIndex = index
@@ -167,7 +167,7 @@ final class ExpiryHeap {
         for index in 0..<count {
             let element = self[index]
             check(element.entry.heapIndex == index, "a key stores its current heap index")
-            check(element.entry.deadlineField == element.deadline, "a heap element has its key's expiry time")
+            check(element.entry.expiryField == element.expiryTime, "a heap element has its key's expiry time")
             check(index == 0 || !precedes(element, self[(index - 1) / 4]), "a parent expires no later than its children")
         }
     }

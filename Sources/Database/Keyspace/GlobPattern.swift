@@ -21,7 +21,7 @@ private struct GlobMatcher {
     let text: ByteView
     let ignoringCase: Bool
     /// Set when the text after a star can't match anywhere, so backtracking to earlier stars is pointless.
-    var isHopeless = false
+    var cannotMatch = false
 
     /// The maximum number of stars in a pattern; a pattern with more matches nothing.
     static let depthMax = 1000
@@ -67,10 +67,10 @@ private struct GlobMatcher {
         let next = GlobMatcher.isPlain(pattern[p + 1]) ? fold(pattern[p + 1]) : nil
         while t < text.count {
             if next == nil || next == fold(text[t]), matches(p + 1, t, depth: depth + 1) { return true }
-            if isHopeless { return false }
+            if cannotMatch { return false }
             t += 1
         }
-        isHopeless = true
+        cannotMatch = true
         return false
     }
 

@@ -19,8 +19,8 @@ extension Keyspace {
         // As in Redis, a call also ends after visiting 10 * `count` buckets (here subtables) of a sparse table.
         var subtablesLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
         while subtablesLeft > 0 {
-            let place = directoryDepth == 0 ? 0 : Int(position >> UInt64(48 - directoryDepth))
-            let subtable = Keyspace.subtable(directory[place])
+            let index = directoryDepth == 0 ? 0 : Int(position >> UInt64(48 - directoryDepth))
+            let subtable = Keyspace.subtable(directory[index])
             if let next = scan(subtable, from: position, limit: count, &seen, body) { return next % Keyspace.positionEnd }
             subtablesLeft -= 1
             let span: UInt64 = 1 << UInt64(48 - subtable.depth)

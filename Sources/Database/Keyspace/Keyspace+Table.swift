@@ -2,12 +2,12 @@ import Base
 
 // Growth and shrinking of the table.
 extension Keyspace {
-    /// Adds an entry whose key is not there yet.
+    /// Adds an entry whose key does not exist yet.
     func insert(_ entry: StoredKey, hash: UInt64) {
         place(entry, hash: hash)
         count += 1
         entryBytes += StoredKey.allocatedBytes(entry.byteCount)
-        if entry.hasDeadline { heap.insert(entry, hash: hash) }
+        if entry.hasExpiry { heap.insert(entry, hash: hash) }
     }
 
     /// Takes the entry in `slot` out of table and heap; the caller owns it then.
@@ -16,12 +16,12 @@ extension Keyspace {
             unreachable("only a filled slot is emptied")
         }
         check(count > 0, "the key count is positive before a removal")
-        if entry.hasDeadline { heap.remove(entry) }
-        if entry.hasFieldDeadlines { forgetFieldDeadlines(entry) }
+        if entry.hasExpiry { heap.remove(entry) }
+        if entry.hasFieldExpiries { removeFieldExpiries(entry) }
         location.subtable.remove(at: slot)
         count -= 1
         entryBytes -= StoredKey.allocatedBytes(entry.byteCount)
-        if !entry.isString { forgetBytes(of: entry) }
+        if !entry.isString { subtractBytes(of: entry) }
         mergeIfSparse(hash)
         return entry
     }
@@ -34,7 +34,7 @@ extension Keyspace {
     }
 
     /// Subtracts a key's collection from the accounted memory.
-    func forgetBytes(of entry: StoredKey) {
+    func subtractBytes(of entry: StoredKey) {
         entryBytes -= entry.collectionBytes
         if entry.barePage == nil { entry.collection.accountedBytes = 0 }
     }
@@ -59,7 +59,7 @@ extension Keyspace {
         if depth == directoryDepth { doubleDirectory() }
         let halves = [Subtable.allocate(depth: depth + 1), Subtable.allocate(depth: depth + 1)]
         let span = 1 << (directoryDepth - depth)
-        let first = firstPlace(of: hash, depth: depth)
+        let first = firstDirectoryIndex(of: hash, depth: depth)
         for place in 0..<span {
             directory[first + place] = Keyspace.word(halves[place < span / 2 ? 0 : 1], depth: depth + 1)
         }
@@ -86,14 +86,14 @@ extension Keyspace {
     }
 
     /// The first directory index of the subtable whose prefix is the first `depth` bits of `hash`.
-    private func firstPlace(of hash: UInt64, depth: Int) -> Int {
+    private func firstDirectoryIndex(of hash: UInt64, depth: Int) -> Int {
         depth == 0 ? 0 : Int(hash >> UInt64(64 - depth)) << (directoryDepth - depth)
     }
 
     private func doubleDirectory() {
-        let places = 1 << directoryDepth
-        let larger = UnsafeMutablePointer<UInt64>.allocate(capacity: places * 2)
-        for index in 0..<places {
+        let positions = 1 << directoryDepth
+        let larger = UnsafeMutablePointer<UInt64>.allocate(capacity: positions * 2)
+        for index in 0..<positions {
             larger[index * 2] = directory[index]
             larger[index * 2 + 1] = directory[index]
         }
@@ -116,7 +116,7 @@ extension Keyspace {
         let subtable = locate(hash).subtable
         let depth = subtable.depth
         let span = 1 << (directoryDepth - depth)
-        let first = firstPlace(of: hash, depth: depth)
+        let first = firstDirectoryIndex(of: hash, depth: depth)
         let buddy = Keyspace.subtable(directory[first ^ span])
         if buddy.depth != depth || subtable.count + buddy.count > Subtable.mergedEntriesMax { return }
         let joined = Subtable.allocate(depth: depth - 1)
@@ -133,7 +133,7 @@ extension Keyspace {
         }
         check(joined.count == subtable.count + buddy.count, "merging loses no entry")
         let start = min(first, first ^ span)
-        for place in start..<start + span * 2 { directory[place] = Keyspace.word(joined, depth: depth - 1) }
+        for position in start..<start + span * 2 { directory[position] = Keyspace.word(joined, depth: depth - 1) }
         subtable.pointer.deallocate()
         buddy.pointer.deallocate()
         subtablesOfDepth[depth] -= 2
@@ -142,9 +142,9 @@ extension Keyspace {
     }
 
     private func halveDirectory() {
-        let places = 1 << (directoryDepth - 1)
-        let smaller = UnsafeMutablePointer<UInt64>.allocate(capacity: places)
-        for index in 0..<places {
+        let positions = 1 << (directoryDepth - 1)
+        let smaller = UnsafeMutablePointer<UInt64>.allocate(capacity: positions)
+        for index in 0..<positions {
             check(directory[index * 2] == directory[index * 2 + 1], "no subtable needs the directory's last bit")
             smaller[index] = directory[index * 2]
         }
@@ -158,7 +158,7 @@ extension Keyspace {
         if count == 0 { return }
         let dropped = DroppedTable(
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
-        if recordedVersion > 0 { records.takeOver(dropped, of: self) }
+        if viewVersion > 0 { openViews.takeOver(dropped, of: self) }
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
         for depth in 0..<subtablesOfDepth.count { subtablesOfDepth[depth] = 0 }
@@ -167,14 +167,14 @@ extension Keyspace {
         count = 0
         entryBytes = 0
         heap = ExpiryHeap()
-        if let fieldDeadlines { lazyFreeQueue.bury(fieldDeadlines) }
-        fieldDeadlines = nil
+        if let fieldExpiries { lazyFreeQueue.enqueueForFreeing(fieldExpiries) }
+        fieldExpiries = nil
     }
 
     /// Checks table, counts and heap against each other; for tests. Slow.
     package func checkInvariants() {
         var entries = 0
-        var deadlines = 0
+        var expiryTimes = 0
         var bytes = 0
         var depths = [Int](repeating: 0, count: subtablesOfDepth.count)
         forEachSubtable { subtable in
@@ -191,17 +191,17 @@ extension Keyspace {
                 for between in Subtable.home(tag)..<max(index, Subtable.home(tag)) {
                     check(subtable.entry(at: between) != nil, "no empty slot is between an entry and its home slot")
                 }
-                if entry.hasDeadline { deadlines += 1 }
+                if entry.hasExpiry { expiryTimes += 1 }
                 bytes += StoredKey.allocatedBytes(entry.byteCount)
                 if !entry.isString { bytes += entry.collectionBytes }
             }
             check(inSubtable == subtable.count, "a subtable's count matches its entries")
             entries += inSubtable
         }
-        check(entries == count && deadlines == heap.count, "the key count and the expiry heap's size match the table")
+        check(entries == count && expiryTimes == heap.count, "the key count and the expiry heap's size match the table")
         check(depths == subtablesOfDepth, "the subtable counts match the directory")
         check(bytes == entryBytes, "the accounted memory matches the keyspace's contents")
         heap.checkInvariants()
-        checkFieldDeadlines()
+        checkFieldExpiries()
     }
 }

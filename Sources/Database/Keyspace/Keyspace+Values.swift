@@ -12,7 +12,7 @@ package enum StringForm: Sendable {
 }
 
 /// What happens to a key's TTL when its value is replaced.
-package enum DeadlineChange: Sendable {
+package enum ExpiryChange: Sendable {
     case keep
     case none
     /// Milliseconds since 1970.
@@ -32,38 +32,38 @@ extension Keyspace {
     /// Sets a string, replacing any value. Returns the old value's `creditBytes`.
     @discardableResult
     func setString(
-        _ key: ByteView, _ value: ByteView, form: StringForm, deadline: DeadlineChange, stamp: ChangeStamp
+        _ key: ByteView, _ value: ByteView, form: StringForm, expiryTime: ExpiryChange, stamp: ChangeStamp
     ) -> Int {
         if form == .encoded, value.count <= 20, let number = parseInteger(value) {
-            return setInteger(key, number, deadline: deadline, stamp: stamp)
+            return setInteger(key, number, expiryTime: expiryTime, stamp: stamp)
         }
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
-        let newDeadline = resolve(deadline, old)
+        let newExpiryTime = resolve(expiryTime, old)
         let credit: Int = old?.creditBytes ?? 0
         let isHeld = preserve(old)
-        if let old, !isHeld, old.isString, !old.flags.contains(.integer), old.hasDeadline == (newDeadline != nil),
+        if let old, !isHeld, old.isString, !old.flags.contains(.integer), old.hasExpiry == (newExpiryTime != nil),
             value.count <= old.capacityField, fits(value.count, old)
         {
             old.bytesStart.copyMemory(from: value.start, byteCount: value.count)
             old.lengthField = value.count
             if form == .raw { old.flags.insert(.raw) } else { old.flags.remove(.raw) }
-            changeDeadline(old, newDeadline)
+            changeExpiry(old, newExpiryTime)
             stampEntry(old, stamp)
             return credit
         }
         var flags: StoredKey.Flags = form == .raw ? [.raw] : []
-        if newDeadline != nil { flags.insert(.hasDeadline) }
-        let fixed = key.count + StoredKey.headerBytes + (newDeadline != nil ? StoredKey.deadlineBytes : 0)
+        if newExpiryTime != nil { flags.insert(.hasExpiry) }
+        let fixed = key.count + StoredKey.headerBytes + (newExpiryTime != nil ? StoredKey.expiryBytes : 0)
         let entry = StoredKey.allocate(
             key: key, type: .string, flags: flags, capacity: StoredKey.capacity(for: value.count, fixed: fixed),
             usage: stamp.usage)
         entry.lengthField = value.count
         entry.capacityField = StoredKey.capacity(for: value.count, fixed: fixed)
         entry.bytesStart.copyMemory(from: value.start, byteCount: value.count)
-        place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
+        place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
         return credit
     }
 
@@ -82,51 +82,51 @@ extension Keyspace {
         entry.capacityField = capacity
         fill(UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount))
         let isHeld = preserve(slot < 0 ? nil : location.subtable.entry(at: slot))
-        place(entry, location, slot, hash, deadline: nil, stamp, isOldHeld: isHeld)
+        place(entry, location, slot, hash, expiryTime: nil, stamp, isOldHeld: isHeld)
     }
 
     /// Sets an integer-encoded string. Returns the old value's `creditBytes`.
     @discardableResult
-    func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange, stamp: ChangeStamp) -> Int {
+    func setInteger(_ key: ByteView, _ value: Int64, expiryTime: ExpiryChange, stamp: ChangeStamp) -> Int {
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
-        let newDeadline = resolve(deadline, old)
+        let newExpiryTime = resolve(expiryTime, old)
         let credit: Int = old?.creditBytes ?? 0
         let isHeld = preserve(old)
-        if let old, old.integer != nil, (newDeadline == nil) == (old.deadline == nil) {
+        if let old, old.integer != nil, (newExpiryTime == nil) == (old.expiryTime == nil) {
             old.integerField = value
-            changeDeadline(old, newDeadline)
+            changeExpiry(old, newExpiryTime)
             stampEntry(old, stamp)
             return credit
         }
-        let flags: StoredKey.Flags = newDeadline == nil ? [.integer] : [.integer, .hasDeadline]
+        let flags: StoredKey.Flags = newExpiryTime == nil ? [.integer] : [.integer, .hasExpiry]
         let entry = StoredKey.allocate(key: key, type: .string, flags: flags, capacity: 0, usage: stamp.usage)
         entry.integerField = value
-        place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
+        place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
         return credit
     }
 
     /// Sets a collection, replacing any value. The keyspace retains it.
-    func setCollection(_ key: ByteView, _ value: CollectionValue, deadline: DeadlineChange, stamp: ChangeStamp) {
+    func setCollection(_ key: ByteView, _ value: CollectionValue, expiryTime: ExpiryChange, stamp: ChangeStamp) {
         check(value.count > 0 || value.staysEmpty, "an empty collection is not in the keyspace")
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
-        let newDeadline = resolve(deadline, old)
+        let newExpiryTime = resolve(expiryTime, old)
         let type = Swift.type(of: value).type
         check(type != .string, "a collection is not a string")
         let entry = StoredKey.allocate(
-            key: key, type: type, flags: newDeadline == nil ? [] : [.hasDeadline], capacity: 0,
+            key: key, type: type, flags: newExpiryTime == nil ? [] : [.hasExpiry], capacity: 0,
             usage: stamp.usage)
         check(value.entry == nil, "a collection is the value of one key")
         let isHeld = preserve(old)
         open.add(value, of: entry, in: self)
-        place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
+        place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
         account(value, bytes: value.memoryBytes)
-        if type == .hash { fieldDeadlinesChanged(entry) }
+        if type == .hash { fieldExpiriesChanged(entry) }
     }
 
     /// The in-place case of `mutableString(_:byteCount:stamp:)`. Nil if the capacity is too small, or if an open view needs the
@@ -135,8 +135,8 @@ extension Keyspace {
     func mutableString(_ entry: StoredKey, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer? {
         check(entry.isString, "only a string's bytes are written to")
         if entry.flags.contains(.integer) || byteCount > entry.capacityField { return nil }
-        if entry.version <= recordedVersion {
-            if records.wouldHold(entry, of: self) { return nil }
+        if entry.version <= viewVersion {
+            if openViews.wouldRetain(entry, of: self) { return nil }
             preserve(entry)
         }
         let before = entry.lengthField
@@ -161,13 +161,13 @@ extension Keyspace {
         let plain = old.flatMap { $0.integer == nil ? $0 : nil }
         if let plain, let bytes = mutableString(plain, byteCount: byteCount, stamp: stamp) { return bytes }
         let isHeld = preserve(old)
-        let deadline = old?.deadline
-        let fixed = key.count + StoredKey.headerBytes + (deadline != nil ? StoredKey.deadlineBytes : 0)
+        let expiryTime = old?.expiryTime
+        let fixed = key.count + StoredKey.headerBytes + (expiryTime != nil ? StoredKey.expiryBytes : 0)
         // A string that grew once will probably grow again. A new one gets no spare capacity.
         let slack = old == nil ? 0 : min(byteCount, max(1 << 20, byteCount / 4))
         let capacity = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
         let entry = StoredKey.allocate(
-            key: key, type: .string, flags: deadline == nil ? [.raw] : [.raw, .hasDeadline], capacity: capacity,
+            key: key, type: .string, flags: expiryTime == nil ? [.raw] : [.raw, .hasExpiry], capacity: capacity,
             usage: stamp.usage)
         var filled = 0
         if let plain {
@@ -182,31 +182,31 @@ extension Keyspace {
         (entry.bytesStart + filled).initializeMemory(as: UInt8.self, repeating: 0, count: byteCount - filled)
         entry.lengthField = byteCount
         entry.capacityField = capacity
-        place(entry, location, slot, hash, deadline: deadline, stamp, isOldHeld: isHeld)
+        place(entry, location, slot, hash, expiryTime: expiryTime, stamp, isOldHeld: isHeld)
         return UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount)
     }
 
     /// Sets or removes a key's expiry time. Returns the key, which may have been reallocated; nil if it does not exist.
     @discardableResult
-    func setDeadline(_ key: ByteView, _ deadline: Int64?, stamp: ChangeStamp) -> StoredKey? {
+    func setExpiry(_ key: ByteView, _ expiryTime: Int64?, stamp: ChangeStamp) -> StoredKey? {
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         guard slot >= 0, let old = location.subtable.entry(at: slot) else { return nil }
-        if deadline == nil && !old.hasDeadline { return old }
+        if expiryTime == nil && !old.hasExpiry { return old }
         let isHeld = preserve(old)
-        if deadline != nil, old.hasDeadline, !isHeld {
-            changeDeadline(old, deadline)
+        if expiryTime != nil, old.hasExpiry, !isHeld {
+            changeExpiry(old, expiryTime)
             stampEntry(old, stamp)
             return old
         }
-        let entry = reshaped(old, hasDeadline: deadline != nil)
-        if old.hasDeadline { heap.remove(old) }
+        let entry = reshaped(old, hasExpiry: expiryTime != nil)
+        if old.hasExpiry { heap.remove(old) }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         location.subtable.replace(at: slot, with: entry)
         if !isHeld { old.pointer.deallocate() }
-        if let deadline {
-            entry.deadlineField = deadline
+        if let expiryTime {
+            entry.expiryField = expiryTime
             heap.insert(entry, hash: hash)
         }
         stampEntry(entry, stamp)
@@ -222,7 +222,7 @@ extension Keyspace {
         if slot < 0 { return false }
         let isHeld = preserve(location.subtable.entry(at: slot))
         let entry = detach(location, slot: slot, hash: hash)
-        lazyFreeQueue.bury(collectionOf: entry)
+        lazyFreeQueue.enqueueForFreeing(collectionOf: entry)
         if !isHeld { LazyFreeQueue.free(entry) }
         return true
     }
@@ -242,9 +242,9 @@ extension Keyspace {
         if !isHeld { entry.pointer.deallocate() }
         other.insert(moved, hash: other.hashOf(destination))
         if !moved.isString { other.accountMoved(moved) }
-        if moved.hasFieldDeadlines {
-            moved.flags.remove(.fieldDeadlines)
-            other.fieldDeadlinesChanged(moved)
+        if moved.hasFieldExpiries {
+            moved.flags.remove(.fieldExpiries)
+            other.fieldExpiriesChanged(moved)
         }
         stampEntry(moved, stamp)
     }
@@ -252,31 +252,31 @@ extension Keyspace {
     /// Notes that an announced collection was changed in place.
     @inline(__always)
     func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
-        if entry.version <= recordedVersion { records.changed(entry, in: self) }
+        if entry.version <= viewVersion { openViews.changed(entry, in: self) }
         check(entry.isOf(collection), "only an open collection changes")
         account(collection, bytes: collection.memoryBytes)
-        if entry.hasFieldDeadlines { fieldDeadlinesChanged(entry) }
+        if entry.hasFieldExpiries { fieldExpiriesChanged(entry) }
         stampEntry(entry, stamp)
     }
 
     /// Opens a key's collection for reading or changing until the end of the command.
     @inline(__always)
-    func open(_ entry: StoredKey) -> CollectionValue { openUncounted(entry).takeUnretainedValue() }
+    func open(_ entry: StoredKey) -> CollectionValue { openUnretained(entry).takeUnretainedValue() }
 
     /// Like `open(_:)`, but unretained. The value lives as long as the key, and at least until the end of the command.
     @inline(__always)
-    func openUncounted(_ entry: StoredKey) -> Unmanaged<CollectionValue> {
+    func openUnretained(_ entry: StoredKey) -> Unmanaged<CollectionValue> {
         check(!entry.isString, "only a value that is not a string is a collection")
         if let page = entry.barePage { return open.open(page, of: entry, in: self) }
         return Unmanaged<CollectionValue>.fromOpaque(entry.collectionField)
     }
 
     /// Notes a change to a stream's consumer groups. They are not part of the key's content, so WATCH is not triggered.
-    func changedAside(_ entry: StoredKey, _ value: CollectionValue, stamp: ChangeStamp) {
+    func metadataChanged(_ entry: StoredKey, _ value: CollectionValue, stamp: ChangeStamp) {
         check(entry.type == .stream, "only streams have metadata outside their content")
-        if entry.version <= recordedVersion { records.changed(entry, in: self) }
+        if entry.version <= viewVersion { openViews.changed(entry, in: self) }
         let stream = unsafeDowncast(value, to: StreamValue.self)
-        stream.asideVersion = stamp.version
+        stream.metadataVersion = stamp.version
         account(stream, bytes: stream.memoryBytes)
     }
 
@@ -285,7 +285,7 @@ extension Keyspace {
     /// Declares that a collection may change in place during this command. An open view that still needs it keeps a copy.
     @inline(__always)
     func announce(_ entry: StoredKey, _ value: CollectionValue) {
-        if entry.version <= recordedVersion { records.announce(entry, value, in: self) }
+        if entry.version <= viewVersion { openViews.announce(entry, value, in: self) }
     }
 
     /// Gives open views the old value of a key that is about to be changed, replaced or removed. Returns true if they took its
@@ -293,26 +293,26 @@ extension Keyspace {
     @inline(__always)
     @discardableResult
     private func preserve(_ entry: StoredKey?) -> Bool {
-        guard let entry, entry.version <= recordedVersion else { return false }
-        return records.preserve(entry, in: self)
+        guard let entry, entry.version <= viewVersion else { return false }
+        return openViews.preserve(entry, in: self)
     }
 
     // MARK: helpers
 
-    private func resolve(_ change: DeadlineChange, _ old: StoredKey?) -> Int64? {
+    private func resolve(_ change: ExpiryChange, _ old: StoredKey?) -> Int64? {
         switch change {
-        case .keep: old?.deadline
+        case .keep: old?.expiryTime
         case .none: nil
-        case .at(let deadline): deadline
+        case .at(let expiryTime): expiryTime
         }
     }
 
     /// Changes the expiry time of a key that already has one.
     @inline(__always)
-    private func changeDeadline(_ entry: StoredKey, _ deadline: Int64?) {
-        guard let deadline, deadline != entry.deadlineField else { return }
-        entry.deadlineField = deadline
-        heap.deadlineChanged(entry)
+    private func changeExpiry(_ entry: StoredKey, _ expiryTime: Int64?) {
+        guard let expiryTime, expiryTime != entry.expiryField else { return }
+        entry.expiryField = expiryTime
+        heap.expiryChanged(entry)
     }
 
     /// Whether a string of `count` bytes may stay in the old allocation: it must not waste more than a third of it.
@@ -329,11 +329,11 @@ extension Keyspace {
 
     /// Stores a new entry in `slot` and frees the old one, unless a view holds it. A negative `slot` adds a new key.
     private func place(
-        _ entry: StoredKey, _ location: Location, _ slot: Int, _ hash: UInt64, deadline: Int64?, _ stamp: ChangeStamp,
+        _ entry: StoredKey, _ location: Location, _ slot: Int, _ hash: UInt64, expiryTime: Int64?, _ stamp: ChangeStamp,
         isOldHeld: Bool
     ) {
-        check(entry.hasDeadline == (deadline != nil), "a key has an expiry field if and only if it has an expiry time")
-        if let deadline { entry.deadlineField = deadline }
+        check(entry.hasExpiry == (expiryTime != nil), "a key has an expiry field if and only if it has an expiry time")
+        if let expiryTime { entry.expiryField = expiryTime }
         guard slot >= 0, let old = location.subtable.entry(at: slot) else {
             entry.version = stamp.version
             insert(entry, hash: hash)
@@ -341,34 +341,34 @@ extension Keyspace {
         }
         entry.usage = old.usage
         stampEntry(entry, stamp)
-        if old.hasDeadline { heap.remove(old) }
-        if old.hasFieldDeadlines { forgetFieldDeadlines(old) }
+        if old.hasExpiry { heap.remove(old) }
+        if old.hasFieldExpiries { removeFieldExpiries(old) }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         if !old.isString {
-            forgetBytes(of: old)
-            lazyFreeQueue.bury(collectionOf: old)
+            subtractBytes(of: old)
+            lazyFreeQueue.enqueueForFreeing(collectionOf: old)
         }
         location.subtable.replace(at: slot, with: entry)
         if !isOldHeld { LazyFreeQueue.free(old) }
-        if deadline != nil { heap.insert(entry, hash: hash) }
+        if expiryTime != nil { heap.insert(entry, hash: hash) }
     }
 
     /// Copies an entry with or without the expiry fields. The copy takes over the collection's reference.
-    private func reshaped(_ old: StoredKey, hasDeadline: Bool) -> StoredKey {
+    private func reshaped(_ old: StoredKey, hasExpiry: Bool) -> StoredKey {
         var flags = old.flags
-        if hasDeadline { flags.insert(.hasDeadline) } else { flags.remove(.hasDeadline) }
+        if hasExpiry { flags.insert(.hasExpiry) } else { flags.remove(.hasExpiry) }
         return rebuilt(old, key: old.key, flags: flags)
     }
 
     /// Copies an entry under a new name. The copy takes over the collection's reference.
     private func renamed(_ old: StoredKey, to key: ByteView) -> StoredKey {
         let entry = rebuilt(old, key: key, flags: old.flags)
-        if old.hasDeadline { entry.deadlineField = old.deadlineField }
+        if old.hasExpiry { entry.expiryField = old.expiryField }
         return entry
     }
 
     private func rebuilt(_ old: StoredKey, key: ByteView, flags: StoredKey.Flags) -> StoredKey {
-        let fixed = key.count + StoredKey.headerBytes + (flags.contains(.hasDeadline) ? StoredKey.deadlineBytes : 0)
+        let fixed = key.count + StoredKey.headerBytes + (flags.contains(.hasExpiry) ? StoredKey.expiryBytes : 0)
         let isPlain = old.isString && !flags.contains(.integer)
         let capacity = isPlain ? StoredKey.capacity(for: old.lengthField, fixed: fixed) : 0
         let entry = StoredKey.allocate(

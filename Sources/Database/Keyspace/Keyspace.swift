@@ -20,7 +20,7 @@ package final class Keyspace {
     /// The keys with a TTL, earliest expiry first.
     var heap = ExpiryHeap()
     /// The hashes with field TTLs, by earliest field expiry; nil until there is one.
-    var fieldDeadlines: SortedSetValue?
+    var fieldExpiries: SortedSetValue?
     /// `1 << directoryDepth` words: a subtable's address, its depth in the upper 16 bits.
     var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.
@@ -32,23 +32,23 @@ package final class Keyspace {
     /// The small collections that the running command has opened.
     let open: OpenValues
     /// The open point-in-time views of the state.
-    let records: OpenViews
+    let openViews: OpenViews
     /// Counts writes under an LFU policy.
     let usage: KeyUsage
     /// Identifies this keyspace. Unlike its database number, it is not changed by SWAPDB.
     let identity: Int
     /// An open view may still need keys with this version or older; 0 if no view is open.
-    var recordedVersion: UInt64 = 0
+    var viewVersion: UInt64 = 0
 
     /// Deepest directory that is allowed: 2^40 subtables are more than any memory holds.
     static let depthMax = 40
 
     /// An empty database.
-    init(seed: UInt64, identity: Int, lazyFreeQueue: LazyFreeQueue, open: OpenValues, records: OpenViews, usage: KeyUsage) {
+    init(seed: UInt64, identity: Int, lazyFreeQueue: LazyFreeQueue, open: OpenValues, openViews: OpenViews, usage: KeyUsage) {
         self.usage = usage
         self.open = open
         self.identity = identity
-        self.records = records
+        self.openViews = openViews
         self.seed = seed
         self.lazyFreeQueue = lazyFreeQueue
         directory = .allocate(capacity: 1)
@@ -104,21 +104,21 @@ package final class Keyspace {
     package var expiringCount: Int { heap.count }
 
     /// The earliest expiry time of any key or hash field, in milliseconds since 1970.
-    package var nextDeadline: Int64? {
-        let key = heap.first?.deadline
-        guard let field = nextFieldDeadline else { return key }
+    package var nextExpiryTime: Int64? {
+        let key = heap.first?.expiryTime
+        guard let field = nextFieldExpiryTime else { return key }
         return key.map { min($0, field) } ?? field
     }
 
     /// The average TTL at `now`, in milliseconds, of the keys that have one.
     package func averageTTL(nowMilliseconds now: Int64) -> Int64 {
         if heap.count == 0 { return 0 }
-        return max(0, (heap.deadlineSum &- now &* Int64(heap.count)) / Int64(heap.count))
+        return max(0, (heap.expiryTimeSum &- now &* Int64(heap.count)) / Int64(heap.count))
     }
 
     /// Bytes of memory, tables included. An estimate that tracks the real allocations.
     package var memoryBytes: Int {
-        entryBytes + tableBytes + heap.memoryBytes + (fieldDeadlines?.memoryBytes ?? 0)
+        entryBytes + tableBytes + heap.memoryBytes + (fieldExpiries?.memoryBytes ?? 0)
     }
 
     /// The size of the hash table, without keys and values.

@@ -28,18 +28,18 @@ package final class LazyFreeQueue {
     var isEmpty: Bool { tables.isEmpty && collections.isEmpty }
 
     /// Takes over a directory with all its subtables and entries.
-    func bury(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int) {
+    func enqueueForFreeing(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int) {
         tables.append(Table(directory: directory, depth: depth, bytes: bytes))
         pendingBytes += bytes
     }
 
     /// Queues the collection of a key that is about to be freed. A bare page is one allocation and needs no queueing.
-    func bury(collectionOf entry: StoredKey) {
-        if !entry.isString, entry.barePage == nil { bury(entry.collection) }
+    func enqueueForFreeing(collectionOf entry: StoredKey) {
+        if !entry.isString, entry.barePage == nil { enqueueForFreeing(entry.collection) }
     }
 
     /// Takes over a collection that was just removed.
-    package func bury(_ collection: CollectionValue) {
+    package func enqueueForFreeing(_ collection: CollectionValue) {
         if collection.elementsToFree < LazyFreeQueue.collectionCountMin { return }
         collections.append(collection)
     }
@@ -68,7 +68,7 @@ package final class LazyFreeQueue {
         let count = subtable.count
         for index in 0..<Subtable.slots {
             guard let entry = subtable.entry(at: index) else { continue }
-            bury(collectionOf: entry)
+            enqueueForFreeing(collectionOf: entry)
             LazyFreeQueue.free(entry)
         }
         subtable.pointer.deallocate()

@@ -24,11 +24,11 @@ final class OpenValues {
 
     deinit {
         close()
-        for place in idle.indices { idle[place]?.release() }
+        for position in idle.indices { idle[position]?.release() }
     }
 
     /// An object without a page.
-    static func shell(_ type: ValueType) -> CollectionValue {
+    static func emptyObject(_ type: ValueType) -> CollectionValue {
         switch type {
         case .list: return ListValue(page: .none)
         case .set: return SetValue(page: .none)
@@ -42,9 +42,9 @@ final class OpenValues {
     /// Wraps a bare page in an object and stores the object in the entry.
     func open(_ page: Page, of entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
         let type = entry.type
-        let place = Int(type.rawValue)
-        let reference = idle[place] ?? Unmanaged.passRetained(OpenValues.shell(type))
-        idle[place] = nil
+        let position = Int(type.rawValue)
+        let reference = idle[position] ?? Unmanaged.passRetained(OpenValues.emptyObject(type))
+        idle[position] = nil
         reference._withUnsafeGuaranteedRef { value in
             value.take(page)
             value.accountedBytes = allocatedBytes(page.capacity)
@@ -87,12 +87,12 @@ final class OpenValues {
     private func close(_ open: Open) {
         // Take over the list's reference. It passes to the entry or to `idle`, or is released.
         var last: CollectionValue? = open.value.takeRetainedValue()
-        let (entry, isAtRest) = open.value._withUnsafeGuaranteedRef { value in
+        let (entry, becameBarePage) = open.value._withUnsafeGuaranteedRef { value in
             value.isOpen = false
             guard let entry = value.entry else { return (nil as StoredKey?, false) }
             // The value is more than one page, so it stays an object and the entry gets the reference.
-            if !value.isBarePage || entry.hasFieldDeadlines { return (entry, false) }
-            let page = value.giveUpPage()
+            if !value.isBarePage || entry.hasFieldExpiries { return (entry, false) }
+            let page = value.detachPage()
             let bytes = allocatedBytes(page.capacity)
             if bytes != value.accountedBytes { open.keyspace._withUnsafeGuaranteedRef { $0.account(value, bytes: bytes) } }
             value.entry = nil
@@ -101,12 +101,12 @@ final class OpenValues {
             return (entry, true)
         }
         guard let entry else { return }
-        if !isAtRest {
+        if !becameBarePage {
             if let last { _ = Unmanaged.passRetained(last) }
             return
         }
         // Reuse the wrapper only if nothing else refers to it.
-        let place = Int(entry.type.rawValue)
-        if isKnownUniquelyReferenced(&last), idle[place] == nil, let last { idle[place] = Unmanaged.passRetained(last) }
+        let position = Int(entry.type.rawValue)
+        if isKnownUniquelyReferenced(&last), idle[position] == nil, let last { idle[position] = Unmanaged.passRetained(last) }
     }
 }

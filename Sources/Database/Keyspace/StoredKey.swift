@@ -7,7 +7,7 @@ import Base
 ///             8  UInt64  version: the state machine's change counter when this key last changed (WATCH)
 ///            16  string: UInt32 length, UInt32 capacity; integer string: Int64; collection: a retained reference,
 ///                or its page + 1
-///            24  only with `hasDeadline`: Int64 expiry time in ms since 1970, UInt64 position in the keyspace's expiry heap
+///            24  only with `hasExpiry`: Int64 expiry time in ms since 1970, UInt64 position in the keyspace's expiry heap
 ///                the key's bytes, then the capacity for the string's bytes
 ///
 /// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes entries, so
@@ -17,7 +17,7 @@ import Base
     @usableFromInline let pointer: UnsafeMutableRawPointer
 
     @inlinable static var headerBytes: Int { 24 }
-    @inlinable static var deadlineBytes: Int { 16 }
+    @inlinable static var expiryBytes: Int { 16 }
     /// Longest string that OBJECT ENCODING calls "embstr".
     package static let embeddedBytesMax = 44
 
@@ -26,13 +26,13 @@ import Base
         @usableFromInline package let rawValue: UInt8
         @inlinable package init(rawValue: UInt8) { self.rawValue = rawValue }
         /// The key has a TTL, and the entry has the 16 bytes for it.
-        @inlinable static var hasDeadline: Flags { Flags(rawValue: 1) }
+        @inlinable static var hasExpiry: Flags { Flags(rawValue: 1) }
         /// A string that is the decimal text of the Int64 at offset 16.
         static let integer = Flags(rawValue: 2)
         /// A string that OBJECT ENCODING calls "raw" however short it is.
         package static let raw = Flags(rawValue: 4)
-        /// A hash with field TTLs, which is in `Keyspace.fieldDeadlines`.
-        @inlinable static var fieldDeadlines: Flags { Flags(rawValue: 8) }
+        /// A hash with field TTLs, which is in `Keyspace.fieldExpiries`.
+        @inlinable static var fieldExpiries: Flags { Flags(rawValue: 8) }
     }
 
     @usableFromInline var word: UInt32 {
@@ -72,17 +72,17 @@ import Base
     var keyCount: Int { Int(pointer.load(fromByteOffset: 4, as: UInt32.self)) }
 
     @inlinable @inline(__always)
-    var hasDeadline: Bool { flags.contains(.hasDeadline) }
+    var hasExpiry: Bool { flags.contains(.hasExpiry) }
 
     @inline(__always)
-    var hasFieldDeadlines: Bool { flags.contains(.fieldDeadlines) }
+    var hasFieldExpiries: Bool { flags.contains(.fieldExpiries) }
 
     /// Whether the key or one of its hash fields has a TTL.
     @inlinable @inline(__always)
-    var mayExpire: Bool { !flags.isDisjoint(with: [.hasDeadline, .fieldDeadlines]) }
+    var mayExpire: Bool { !flags.isDisjoint(with: [.hasExpiry, .fieldExpiries]) }
 
     @inlinable @inline(__always)
-    var keyOffset: Int { hasDeadline ? StoredKey.headerBytes + StoredKey.deadlineBytes : StoredKey.headerBytes }
+    var keyOffset: Int { hasExpiry ? StoredKey.headerBytes + StoredKey.expiryBytes : StoredKey.headerBytes }
 
     /// The key.
     @inlinable @inline(__always)
@@ -96,18 +96,18 @@ import Base
 
     /// When the key expires, in milliseconds since 1970; nil when it does not.
     @inline(__always)
-    package var deadline: Int64? {
-        hasDeadline ? pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self) : nil
+    package var expiryTime: Int64? {
+        hasExpiry ? pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self) : nil
     }
 
     /// The expiry time. The key must have one.
-    var deadlineField: Int64 {
+    var expiryField: Int64 {
         get {
-            check(hasDeadline, "only a key with an expiry time has the expiry field")
+            check(hasExpiry, "only a key with an expiry time has the expiry field")
             return pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
         nonmutating set {
-            check(hasDeadline, "only a key with an expiry time has the expiry field")
+            check(hasExpiry, "only a key with an expiry time has the expiry field")
             pointer.storeBytes(of: newValue, toByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
     }
@@ -195,7 +195,7 @@ import Base
     package var collection: CollectionValue {
         check(word & 0xF != 0, "only a value that is not a string is a collection")
         guard let page = barePage else { return Unmanaged<CollectionValue>.fromOpaque(collectionField).takeUnretainedValue() }
-        let value = OpenValues.shell(type)
+        let value = OpenValues.emptyObject(type)
         page.retain()
         value.take(page)
         return value
@@ -219,7 +219,7 @@ import Base
 
     // MARK: all types
 
-    /// What OBJECT ENCODING answers.
+    /// The reply of OBJECT ENCODING.
     package var encodingName: StaticString {
         if !isString { return collection.encodingName }
         if flags.contains(.integer) { return "int" }
@@ -239,14 +239,14 @@ import Base
         key: ByteView, type: ValueType, flags: Flags, capacity: Int, usage: UInt32
     ) -> StoredKey {
         check(key.count <= UInt32.max && capacity <= UInt32.max, "key and value are within their limits")
-        let prefix = headerBytes + (flags.contains(.hasDeadline) ? deadlineBytes : 0)
+        let prefix = headerBytes + (flags.contains(.hasExpiry) ? expiryBytes : 0)
         let entry = StoredKey(pointer: .allocate(byteCount: prefix + key.count + capacity, alignment: 8))
         entry.pointer.storeBytes(of: UInt32(type.rawValue) | UInt32(flags.rawValue) << 4 | usage << 8, as: UInt32.self)
         entry.pointer.storeBytes(of: UInt32(key.count), toByteOffset: 4, as: UInt32.self)
         entry.version = 0
         entry.pointer.storeBytes(of: 0, toByteOffset: 16, as: UInt64.self)
-        if flags.contains(.hasDeadline) {
-            entry.deadlineField = 0
+        if flags.contains(.hasExpiry) {
+            entry.expiryField = 0
             entry.heapIndex = -1
         }
         (entry.pointer + prefix).copyMemory(from: key.start, byteCount: key.count)

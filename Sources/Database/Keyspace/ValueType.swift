@@ -9,7 +9,7 @@ import Base
     case hash = 4
     case stream = 5
 
-    /// What TYPE answers.
+    /// The reply of TYPE.
     package var name: StaticString {
         switch self {
         case .string: "string"
@@ -34,11 +34,11 @@ package struct Digest: Equatable, Sendable {
     }
 
     /// Longer byte strings are hashed in chunks of this size, so that it can be done incrementally.
-    static let pieceBytes = 1 << 16
+    static let chunkBytes = 1 << 16
 
-    /// The seeded digest of some bytes. Above `pieceBytes`, it combines the digests of the chunks.
+    /// The seeded digest of some bytes. Above `chunkBytes`, it combines the digests of the chunks.
     package init(_ view: ByteView, seed: UInt64) {
-        if view.count <= Digest.pieceBytes {
+        if view.count <= Digest.chunkBytes {
             self.init(
                 high: hash(view, seed: seed ^ 0x6A09_E667_F3BC_C908), low: hash(view, seed: seed &+ 0xBB67_AE85_84CA_A73B))
             return
@@ -46,9 +46,9 @@ package struct Digest: Equatable, Sendable {
         self.init()
         var offset = 0
         while offset < view.count {
-            let piece = view.slice(offset, min(Digest.pieceBytes, view.count - offset))
-            append(Digest(piece, seed: seed))
-            offset += piece.count
+            let chunk = view.slice(offset, min(Digest.chunkBytes, view.count - offset))
+            append(Digest(chunk, seed: seed))
+            offset += chunk.count
         }
     }
 

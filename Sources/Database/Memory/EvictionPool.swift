@@ -1,7 +1,7 @@
 import Base
 
-/// A key in `Notice.evict`. The hash finds it, and the version proves that it is the same key and was not written since it was
-/// chosen. So the command has the same size however long the keys are.
+/// A key in `InternalCommand.evict`. The hash finds it, and the version proves that it is the same key and was not written since
+/// it was chosen. So the command has the same size however long the keys are.
 package struct EvictedKey: Equatable {
     package static let byteCount: Int = 17
 
@@ -36,7 +36,7 @@ package struct EvictionPool {
         return (0..<Execution.databases).reduce(0) { $0 + evictableCount(execution.keyspaces[$1], execution.memory.policy) }
     }
 
-    /// About how many bytes the policy may evict; nil if it may evict every key and there is one.
+    /// About how many bytes the policy may evict; nil if the policy is an allkeys policy and at least one key exists.
     package static func evictableBytes(in execution: Execution) -> Int? {
         if evictableCount(in: execution) == 0 { return 0 }
         if !execution.memory.policy.isVolatile { return nil }
@@ -65,7 +65,8 @@ package struct EvictionPool {
         let policy: EvictionPolicy = execution.memory.policy
         let isRandom: Bool = policy == .allKeysRandom || policy == .volatileRandom
         let samples: Int = isRandom ? 1 : min(max(1, execution.memory.samples), EvictionPool.samplesMax)
-        // Chosen keys stay in the table until `Notice.evict` is applied. The set is never iterated, so its order does not matter.
+        // Chosen keys stay in the table until `InternalCommand.evict` is applied. The set is never iterated, so its order does
+        // not matter.
         var chosen: Set<UInt64> = []
         var freed: Int = 0
         for _ in 0..<min(countMax, total / 4 + 2) where freed < bytes {
@@ -81,7 +82,7 @@ package struct EvictionPool {
                 if !chosen.contains(key.version) { add(key, score: score) }
             }
             while let (key, score) = candidates.popLast() {
-                guard let entry = key.find(in: execution), entry.hasDeadline || !policy.isVolatile,
+                guard let entry = key.find(in: execution), entry.hasExpiry || !policy.isVolatile,
                     EvictionPool.score(entry, execution, at: time) >= score
                 else { continue }
                 chosen.insert(key.version)
@@ -98,7 +99,7 @@ package struct EvictionPool {
         candidates.insert((key, score), at: candidates.firstIndex { $0.score > score } ?? candidates.count)
     }
 
-    /// Higher for a key that should go sooner. A candidate whose score has fallen was used since it was sampled.
+    /// Higher for a key that should be evicted sooner. A candidate whose score has fallen was used since it was sampled.
     private static func score(_ entry: StoredKey, _ execution: Execution, at time: WallTime) -> Int {
         // Among equals, the key that was written longer ago goes first.
         let age: Int = Int(min(execution.changes &- entry.version, (1 << 24) - 1))
@@ -106,7 +107,7 @@ package struct EvictionPool {
         case .allKeysLRU, .volatileLRU:
             (execution.usage.idleSeconds(of: entry, at: time) - Int(time.microseconds / 1_000_000)) << 24 + age
         case .allKeysLFU, .volatileLFU: age - execution.usage.frequency(of: entry, at: time) << 24
-        case .volatileTTL: -Int(entry.deadline ?? .max)
+        case .volatileTTL: -Int(entry.expiryTime ?? .max)
         case .allKeysRandom, .volatileRandom, .noEviction: 0
         }
     }
@@ -126,7 +127,7 @@ extension Keyspace {
         return nil
     }
 
-    /// Calls `body` with `wanted` random keys, which may repeat. There must be one. Depends on the table's layout.
+    /// Calls `body` with `wanted` random keys, which may repeat. At least one such key must exist. The result depends on the table's layout.
     fileprivate func sample(_ wanted: Int, withTTL: Bool, _ random: inout RandomGenerator, _ body: (StoredKey) -> Void) {
         if withTTL {
             for _ in 0..<wanted { body(heap.entry(at: random.index(below: heap.count))) }

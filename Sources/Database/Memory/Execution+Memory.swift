@@ -10,16 +10,16 @@ extension Execution {
 
     /// What a write is charged for its own arguments.
     @inline(__always)
-    private func cost(of command: Command, _ words: Arguments.Views) -> Int {
+    private func cost(of command: Command, _ arguments: Arguments.Views) -> Int {
         var bytes: Int = 0
-        for index in 1..<words.count { bytes &+= words[index].count &+ MemoryBudget.overheadBytes }
+        for index in 1..<arguments.count { bytes &+= arguments[index].count &+ MemoryBudget.overheadBytes }
         return bytes &* command.growthFactor
     }
 
     /// Charges a write that was admitted.
     @inline(__always)
-    func charge(_ command: Command, _ words: Arguments.Views) {
-        if command.growthFactor != 0 && clusterVersion >= .fourth { budget.charged &+= cost(of: command, words) }
+    func charge(_ command: Command, _ arguments: Arguments.Views) {
+        if command.growthFactor != 0 && clusterVersion >= .fourth { budget.charged &+= cost(of: command, arguments) }
     }
 
     /// Charges growth that is never refused, because it is small.
@@ -41,9 +41,9 @@ extension Execution {
 
     /// Admits and charges a client's command, or replies `OOM`.
     @inline(__always)
-    func admits(_ command: Command, _ words: Arguments.Views, _ reply: ReplyWriter) -> Bool {
+    func admits(_ command: Command, _ arguments: Arguments.Views, _ reply: ReplyWriter) -> Bool {
         if command.growthFactor == 0 || clusterVersion < .fourth { return true }
-        let cost: Int = cost(of: command, words)
+        let cost: Int = cost(of: command, arguments)
         if (budget.isExhausted || cost > Execution.smallGrowthBytes) && refuses(command, cost: cost, reply) { return false }
         budget.charged &+= cost
         return true
@@ -51,8 +51,8 @@ extension Execution {
 
     /// Whether the budget refuses a command before it starts; if so, the error is replied.
     @inline(never)
-    func refuses(_ command: Command, _ words: Arguments.Views, forMemory reply: ReplyWriter) -> Bool {
-        command.growthFactor != 0 && refuses(command, cost: cost(of: command, words), reply)
+    func refuses(_ command: Command, _ arguments: Arguments.Views, forMemory reply: ReplyWriter) -> Bool {
+        command.growthFactor != 0 && refuses(command, cost: cost(of: command, arguments), reply)
     }
 
     @inline(never)
@@ -85,16 +85,16 @@ extension Execution {
     // MARK: transactions and scripts
 
     /// Why a transaction is refused as a whole. Once it has started, only `reserve` can fail one of its commands.
-    func memoryRefusal(of transaction: TransactionItem.Reader, _ all: Arguments, _ words: Arguments) -> String? {
+    func memoryRefusal(of transaction: TransactionItem.Reader, _ all: Arguments, _ arguments: Arguments) -> String? {
         let bound: Int = Command.growthFactorMax * (all.byteCountBound + all.count * MemoryBudget.overheadBytes)
         if !budget.isExhausted && bound <= budget.nodeRemaining { return nil }
         var (transaction, first, total) = (transaction, 0, 0)
         for _ in 0..<transaction.commands {
             let count: Int = transaction.next()
-            words.take(all.views, from: first, count: count)
+            arguments.take(all.views, from: first, count: count)
             first += count
-            guard case .command(let command) = table.resolve(words), command.growthFactor != 0 else { continue }
-            total += cost(of: command, words.views)
+            guard case .command(let command) = table.resolve(arguments), command.growthFactor != 0 else { continue }
+            total += cost(of: command, arguments.views)
             if let error = refusal(of: command, cost: total) { return error }
         }
         return nil
@@ -110,22 +110,24 @@ extension Execution {
 
     /// Admits a command that a script calls, or replies `OOM`. After its first write a script ignores `maxmemory`, so that it stays
     /// atomic; the node budget is a hard limit.
-    package func admits(_ command: Command, _ words: Arguments.Views, inScriptThatWrote hasWritten: Bool, _ reply: ReplyWriter)
+    package func admits(_ command: Command, _ arguments: Arguments.Views, afterScriptWrite hasWritten: Bool, _ reply: ReplyWriter)
         -> Bool
     {
         if hasWritten { scripting.memory.noteWrite() }
         // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
         scripting.memory.hold(bytes: 2 * MemoryBudget.overheadBytes)
-        if command.flags.contains(.pubsub) { for index in 1..<words.count { scripting.memory.hold(bytes: words[index].count) } }
+        if command.flags.contains(.pubsub) {
+            for index in 1..<arguments.count { scripting.memory.hold(bytes: arguments[index].count) }
+        }
         // A write that is never refused may still store a name: a key (RENAME, SMOVE) or a consumer (XAUTOCLAIM).
         if command.growthFactor == 0 && command.flags.contains(.write) {
-            scripting.memory.hold(bytes: (1..<words.count).reduce(0) { max($0, words[$1].count) })
+            scripting.memory.hold(bytes: (1..<arguments.count).reduce(0) { max($0, arguments[$1].count) })
         }
         if scripting.memory.heldBytes > budget.workBytes {
             return !refuse(workError(needed: scripting.memory.heldBytes, available: budget.workBytes), reply)
         }
         if command.growthFactor == 0 { return true }
-        let cost: Int = cost(of: command, words)
+        let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
         return !refuse(budget.scriptError, reply)
@@ -190,7 +192,7 @@ extension Execution {
     }
 
     /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
-    package var keepsReply: Bool { !isRead && (isInScript || isOnceRunning) }
+    package var isReplyReplicated: Bool { !isRead && (isInScript || isOnceRunning) }
 
     /// Ends a part of the reply that was built in a buffer of its own under `budget.workBytes`. False after `OOM` was replied.
     package func fits(_ part: ByteBuffer) -> Bool {

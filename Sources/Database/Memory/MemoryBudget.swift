@@ -4,8 +4,8 @@ import Base
 ///
 /// Allocation sizes differ between replicas, so no replica may refuse a write by its own measurement. Instead every write is charged an
 /// estimate that depends only on its arguments and on the content of the data. The leader measures real memory and sets ceilings for the
-/// sum of all charges through the log (`Notice.memoryBudget`). Because the ceilings are absolute, they also cover the entries that were
-/// in flight when the leader measured.
+/// sum of all charges through the log (`InternalCommand.memoryBudget`). Because the ceilings are absolute, they also cover the
+/// entries that were in flight when the leader measured.
 package struct MemoryBudget: Equatable, Sendable {
     /// The value of a limit that is not set. Far enough from `Int.max` that sums cannot overflow.
     package static let unlimited: Int = 1 << 60
@@ -81,7 +81,7 @@ package struct MemoryBudget: Equatable, Sendable {
         }
     }
 
-    /// What the leader decides, as the numbers of `Notice.memoryBudget`: everything except `charged`.
+    /// What the leader decides, as the numbers of `InternalCommand.memoryBudget`: everything except `charged`.
     package var grant: [UInt64] { MemoryBudget.fields.dropLast().map { UInt64(truncatingIfNeeded: self[keyPath: $0.path]) } }
 
     /// Takes over what `grant` encoded; ignores anything else.

@@ -8,8 +8,8 @@ extension StateMachine {
 
     private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }
 
-    /// `Notice.memoryBudget`.
-    func takeMemoryBudget(_ numbers: [UInt64]) {
+    /// `InternalCommand.memoryBudget`.
+    func applyMemoryBudget(_ numbers: [UInt64]) {
         guard numbers.count > 3, isCurrent(term: numbers[0]) else { return }
         let ceiling: Int = execution.budget.maxmemoryCeiling
         execution.budget.take(grant: numbers.dropFirst(3))
@@ -19,8 +19,8 @@ extension StateMachine {
         }
     }
 
-    /// `Notice.evict`.
-    func takeEvictions() {
+    /// `InternalCommand.evict`.
+    func applyEvictions() {
         guard arguments.count == 3, arguments[1].count == 8, isCurrent(term: arguments[1].integer(at: 0, as: UInt64.self)),
             arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts
         else { return }
@@ -29,7 +29,7 @@ extension StateMachine {
             let key = EvictedKey(
                 database: Int(keys[offset]), hash: keys.integer(at: offset + 1, as: UInt64.self),
                 version: keys.integer(at: offset + 9, as: UInt64.self))
-            guard let entry = key.find(in: execution), entry.hasDeadline || !execution.memory.policy.isVolatile else { continue }
+            guard let entry = key.find(in: execution), entry.hasExpiry || !execution.memory.policy.isVolatile else { continue }
             execution.evict(entry, in: execution.keyspaces[key.database])
         }
         execution.endCommand()

@@ -46,7 +46,7 @@ import Base
     static let known = letters.reduce(into: KeyspaceEventKinds()) { $0.insert($1.kind) }
 
     /// The error for an invalid letter.
-    package static let objection = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+    package static let rejectionReason = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 
     /// Parses letters in any order; nil if one is invalid.
     package init?(_ text: ByteView) {

@@ -1,8 +1,8 @@
 import Base
 import RESP
 
-// Pub/sub. Subscriptions are system keys (`SubscriptionRecords`). When a node applies a PUBLISH, it delivers the message to its
-// own clients, so all subscribers get messages in log order.
+// Pub/sub. Subscriptions are system keys (`SubscriptionSystemTable`). When a node applies a PUBLISH, it delivers the message to
+// its own clients, so all subscribers get messages in log order.
 extension Execution {
     /// The maximum number of subscriptions per client.
     package static let subscriptionsOfClientMax = 100_000
@@ -24,7 +24,7 @@ extension Execution {
         let receivers = pubSub.subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // Every write can cause an event, so events enter the history only if there is a subscriber, or one may resume.
         if !historyLimits.isOff
-            && (!isEvent || receivers > 0 || indexes.namedSubscribers.departureCount > 0 || hasAbsentListeners(channel))
+            && (!isEvent || receivers > 0 || indexes.namedSubscribers.departureCount > 0 || hasAbsentSubscribers(channel))
             && !isVolatile(channel)
         {
             keep(isShard ? .shard : .channel, channel, message)
@@ -34,7 +34,7 @@ extension Execution {
 
     /// Whether a channel has subscribers on absent nodes. They don't count as receivers, but their node may be alive and deliver
     /// the messages later.
-    private func hasAbsentListeners(_ channel: ByteView) -> Bool {
+    private func hasAbsentSubscribers(_ channel: ByteView) -> Bool {
         if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .second { return false }
         return pubSub.subscriptions.find(.channel, channel) != nil
             || pubSub.subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
@@ -60,11 +60,11 @@ extension Execution {
 
     /// The number of a topic's subscribers, excluding clients of absent nodes.
     package func receiverCount(_ topic: Topic) -> Int {
-        waiters.absent.reduce(topic.listeners.count) { $0 - topic.count(of: $1) }
+        waiters.absent.reduce(topic.subscribers.count) { $0 - topic.count(of: $1) }
     }
 
     /// Subscribes a client; false if it is already subscribed.
-    package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
+    package func addSubscription(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !pubSub.subscriptions.add(kind, name, client) { return false }
         if indexes.namedSubscribers.name(of: client) == nil {
             setSystemKey(.subscription, systemKeys.subscription(kind, name, client), .empty)
@@ -76,19 +76,21 @@ extension Execution {
 
     /// Unsubscribes a client; false if it was not subscribed.
     @discardableResult
-    package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
+    package func removeSubscription(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         indexes.namedSubscribers.unindex(kind, name, client, self)
         if !pubSub.subscriptions.remove(kind, name, client) { return false }
-        let removed = removeRecord(.subscription, systemKeys.subscription(kind, name, client))
+        let removed = removeSystemKey(.subscription, systemKeys.subscription(kind, name, client))
         check(removed, "a subscription has a system key")
         return true
     }
 
     /// Ends all subscriptions of a client.
-    func stopListening(_ client: ClientReference) {
+    func removeSubscription(_ client: ClientReference) {
         if pubSub.subscriptions.counts(of: client).isEmpty { return }
         for kind in TopicKind.allCases {
-            for name in pubSub.subscriptions.names(of: client, kind) { name.withView { _ = stopListening(kind, $0, client) } }
+            for name in pubSub.subscriptions.names(of: client, kind) {
+                name.withView { _ = removeSubscription(kind, $0, client) }
+            }
         }
     }
 }
@@ -104,7 +106,9 @@ extension ReplyWriter {
 
 extension StateMachine {
     /// A client's subscription counts.
-    package func listening(of client: ClientReference) -> SubscriptionCounts { execution.pubSub.subscriptions.counts(of: client) }
+    package func subscriptionCounts(of client: ClientReference) -> SubscriptionCounts {
+        execution.pubSub.subscriptions.counts(of: client)
+    }
 
     /// The number of channels, patterns and shard channels with a subscriber anywhere in the cluster.
     package var topicCounts: SubscriptionCounts { execution.pubSub.subscriptions.topicCounts }

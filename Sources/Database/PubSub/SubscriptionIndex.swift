@@ -5,7 +5,7 @@ import Base
 /// No visible result may depend on dictionary order, which differs between processes.
 package struct SubscriptionIndex {
     /// The subscriptions of one client.
-    private struct Listening {
+    private struct ClientSubscriptions {
         /// By `Topic.number`.
         var topics: [UInt64: Topic] = [:]
         /// By `TopicKind`: channels, patterns, shard channels.
@@ -15,7 +15,7 @@ package struct SubscriptionIndex {
     private let seed: UInt64
     private var topics: [UInt64: Topic] = [:]
     private var lastNumber: UInt64 = 0
-    private var clients: [ClientReference: Listening] = [:]
+    private var clients: [ClientReference: ClientSubscriptions] = [:]
     /// The keys of `clients`, in order. While a node is unreachable, the leader looks up its subscribers in every event-loop
     /// iteration.
     private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
@@ -62,8 +62,8 @@ package struct SubscriptionIndex {
             if kind == .pattern { patterns.insert(topic) }
         }
         if clients[client] == nil { subscribers.insert(client) }
-        clients[client, default: Listening()].topics[topic.number] = topic
-        clients[client, default: Listening()].counts[kind] += 1
+        clients[client, default: ClientSubscriptions()].topics[topic.number] = topic
+        clients[client, default: ClientSubscriptions()].counts[kind] += 1
         count += 1
         byteCount += name.count
         return true
@@ -80,7 +80,7 @@ package struct SubscriptionIndex {
         }
         count -= 1
         byteCount -= name.count
-        if topic.listeners.isEmpty { drop(topic) }
+        if topic.subscribers.isEmpty { drop(topic) }
         return true
     }
 
@@ -102,8 +102,8 @@ package struct SubscriptionIndex {
 
     /// The names of a client's topics of one kind, sorted.
     package func names(of client: ClientReference, _ kind: TopicKind) -> [[UInt8]] {
-        guard let listening = clients[client], listening.counts[kind] > 0 else { return [] }
-        return sorted(listening.topics.values.filter { $0.kind == kind }.map(\.name))
+        guard let subscriptionsOfClient = clients[client], subscriptionsOfClient.counts[kind] > 0 else { return [] }
+        return sorted(subscriptionsOfClient.topics.values.filter { $0.kind == kind }.map(\.name))
     }
 
     /// The names of all topics of one kind that match a pattern, sorted.

@@ -18,7 +18,7 @@ package final class Topic {
     /// Unique within its `SubscriptionIndex`.
     let number: UInt64
     /// The subscribers, sorted so that those of one node incarnation are adjacent.
-    private(set) var listeners: OrderedSet<ClientReference> = OrderedSet()
+    private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
     /// The number of subscribers on each node that has any, in the order of the nodes.
     private var counts: [(node: NodeID, count: Int)] = []
     /// The next topic with the same hash.
@@ -33,22 +33,24 @@ package final class Topic {
     }
 
     /// Whether a client is subscribed.
-    package func has(_ client: ClientReference) -> Bool { listeners.contains(client) }
+    package func has(_ client: ClientReference) -> Bool { subscribers.contains(client) }
 
     /// Adds a subscriber; false if it is already subscribed.
     func add(_ client: ClientReference) -> Bool {
-        if !listeners.insert(client) { return false }
-        let place = counts.firstIndex { $0.node >= client.owner } ?? counts.count
-        if place == counts.count || counts[place].node != client.owner { counts.insert((client.owner, 0), at: place) }
-        counts[place].count += 1
+        if !subscribers.insert(client) { return false }
+        let position = counts.firstIndex { $0.node >= client.owner } ?? counts.count
+        if position == counts.count || counts[position].node != client.owner { counts.insert((client.owner, 0), at: position) }
+        counts[position].count += 1
         return true
     }
 
     /// Removes a subscriber; false if it is not subscribed.
     func remove(_ client: ClientReference) -> Bool {
-        guard listeners.remove(client), let place = counts.firstIndex(where: { $0.node == client.owner }) else { return false }
-        counts[place].count -= 1
-        if counts[place].count == 0 { counts.remove(at: place) }
+        guard subscribers.remove(client), let position = counts.firstIndex(where: { $0.node == client.owner }) else {
+            return false
+        }
+        counts[position].count -= 1
+        if counts[position].count == 0 { counts.remove(at: position) }
         return true
     }
 
@@ -61,7 +63,7 @@ package final class Topic {
     /// Calls `body` with the connection of each subscriber on one incarnation of a node, in ascending order.
     func forEachConnection(of owner: NodeID, _ incarnation: Incarnation, _ body: (UInt64) -> Void) {
         let start = ClientReference(owner: owner, incarnation: incarnation, connection: 0)
-        for client in listeners.elements(skipping: { $0 < start }) {
+        for client in subscribers.elements(skipping: { $0 < start }) {
             if client.owner != owner || client.incarnation != incarnation { return }
             body(client.connection)
         }

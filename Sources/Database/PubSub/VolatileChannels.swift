@@ -24,7 +24,7 @@ extension Execution {
                 "ERR volatile-channels has at most \(Execution.volatilePatternsMax) patterns and \(Execution.volatileBytesMax) bytes"
         }
         configuration.setVolatilePatterns(patterns)
-        if patterns.isEmpty { removeRecord(.volatileChannels, .empty) } else { setSystemKey(.volatileChannels, .empty, text) }
+        if patterns.isEmpty { removeSystemKey(.volatileChannels, .empty) } else { setSystemKey(.volatileChannels, .empty, text) }
         return nil
     }
 
@@ -49,7 +49,7 @@ extension StateMachine {
 extension StateMachine {
     /// Sends a message to one local client, once for each of its subscriptions that matches the channel. A node uses this for
     /// messages whose content differs per client.
-    package func tell(_ client: ClientReference, _ channel: StaticString, _ message: ByteView) {
+    package func sendToSubscriber(_ client: ClientReference, _ channel: StaticString, _ message: ByteView) {
         check(open == nil || isSuspended, "a local message is sent between entries, or while one is suspended")
         let (channel, deliveries) = (ByteView(channel), execution.deliveries)
         if execution.pubSub.subscriptions.find(.channel, channel)?.has(client) == true {

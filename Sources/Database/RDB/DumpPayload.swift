@@ -27,7 +27,7 @@ package enum DumpPayload {
     ///
     /// - Parameter version: the payload's RDB version, which decides the meaning of some type bytes.
     package static func value(
-        _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldDeadlines, seed: UInt64, limits: CollectionLimits,
+        _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldExpiries, seed: UInt64, limits: CollectionLimits,
         isFirstRelease: Bool = false
     ) throws(RDBError) -> RDBValue {
         let byte = try reader.byte()

@@ -18,11 +18,11 @@ struct IntsetReader: PackedReader {
             throw .invalidPacking
         }
         if remaining == 0 { return }
-        for place in 1..<remaining where value(place - 1) >= value(place) { throw .invalidPacking }
+        for position in 1..<remaining where value(position - 1) >= value(position) { throw .invalidPacking }
     }
 
-    private func value(_ place: Int) -> Int64 {
-        let offset = IntsetReader.headerBytes + place * width
+    private func value(_ position: Int) -> Int64 {
+        let offset = IntsetReader.headerBytes + position * width
         switch width {
         case 2: return Int64(view.integer(at: offset, as: Int16.self))
         case 4: return Int64(view.integer(at: offset, as: Int32.self))

@@ -28,8 +28,8 @@ extension LZF {
         let count = input.count
         let limit = count - 4
         // Literals take one extra byte per 32. A reference is never longer than the bytes it replaces.
-        let room = output.reserve(count + count / literalMax + 16)
-        guard let start = room.baseAddress else { return false }
+        let space = output.reserve(count + count / literalMax + 16)
+        guard let start = space.baseAddress else { return false }
         let bytes = input.start
         var target = start
         var position = 0
@@ -57,7 +57,7 @@ extension LZF {
         }
         if target - start <= limit { appendLiterals(bytes + literals, count - literals, readable: count - literals, to: &target) }
         let written = target - start
-        check(written <= room.count, "the compressed output fits the reserved space")
+        check(written <= space.count, "the compressed output fits the reserved space")
         if written > limit { return false }
         output.commit(written)
         return true

@@ -10,8 +10,8 @@ enum LZF {
     static func decompress(_ input: ByteView, expected: Int, into output: ByteBuffer) -> Bool {
         check(output.isEmpty, "a string is decompressed into an empty buffer")
         if expected <= 0 || expected > input.count.multipliedReportingOverflow(by: expansionMax).partialValue { return false }
-        let room = output.reserve(expected)
-        guard let base = room.baseAddress else { return false }
+        let space = output.reserve(expected)
+        guard let base = space.baseAddress else { return false }
         let source = input.start
         let count = input.count
         var read = 0
@@ -42,7 +42,7 @@ enum LZF {
             let distance = (control & 0x1F) << 8 | Int(source.load(fromByteOffset: read, as: UInt8.self)) + 1
             read += 1
             if distance > written || run > expected - written { return false }
-            copy(base + (written - distance), base + written, run, distance: distance, room: expected - written)
+            copy(base + (written - distance), base + written, run, distance: distance, space: expected - written)
             written += run
         }
         if written != expected { return false }
@@ -54,9 +54,9 @@ enum LZF {
     /// faster if one store wrote them.
     @inline(__always)
     private static func copy(
-        _ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ run: Int, distance: Int, room: Int
+        _ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ run: Int, distance: Int, space: Int
     ) {
-        if distance < run || run > 16 { return repeated(source, target, run, room: room) }
+        if distance < run || run > 16 { return repeated(source, target, run, space: space) }
         if run >= 8 {
             ends(source, target, run, as: UInt64.self)
         } else if run >= 4 {
@@ -79,10 +79,10 @@ enum LZF {
 
     /// Copies a back-reference that may overlap its target, in which case the bytes repeat.
     @inline(__always)
-    private static func repeated(_ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ count: Int, room: Int) {
+    private static func repeated(_ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ count: Int, space: Int) {
         var index = 0
         // Copy eight bytes at a time if the distance allows it. Excess bytes are overwritten later.
-        if UnsafeRawPointer(target) - source >= 8, count + 8 <= room {
+        if UnsafeRawPointer(target) - source >= 8, count + 8 <= space {
             while index < count {
                 target.storeBytes(
                     of: source.loadUnaligned(fromByteOffset: index, as: UInt64.self), toByteOffset: index, as: UInt64.self)

@@ -9,63 +9,63 @@ extension RDBDecoder {
         return hash
     }
 
-    private func set(_ field: ByteView, to value: ByteView, deadline: Int64?, in hash: HashValue) throws(RDBError) {
+    private func set(_ field: ByteView, to value: ByteView, expiryTime: Int64?, in hash: HashValue) throws(RDBError) {
         if !hash.set(field, to: value, seed: seed, limits: limits) { throw .duplicate }
-        if let deadline { hash.setDeadline(deadline, ofField: field, seed: seed, now: Int64.min) }
+        if let expiryTime { hash.setExpiry(expiryTime, ofField: field, seed: seed, now: Int64.min) }
     }
 
-    func hashWithDeadlines(_ type: RDBType) throws(RDBError) -> HashValue {
-        var soonest: Int64 = 1
-        if type == .hashDeadlines {
-            soonest = try reader.integer(Int64.self)
-            if soonest < 0 || soonest > FieldDeadlines.deadlineMax { throw .invalidDeadline }
+    func hashWithExpiries(_ type: RDBType) throws(RDBError) -> HashValue {
+        var earliest: Int64 = 1
+        if type == .hashExpiries {
+            earliest = try reader.integer(Int64.self)
+            if earliest < 0 || earliest > FieldExpiries.expiryTimeMax { throw .invalidExpiryTime }
         }
-        let count = try reader.count(bytesEach: type == .valkeyHashDeadlines ? 10 : 3)
+        let count = try reader.count(bytesEach: type == .valkeyHashExpiries ? 10 : 3)
         let hash = emptyHash(for: count)
         for _ in 0..<count {
             // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one. The pre-release type has the time
             // itself.
-            let later = type == .valkeyHashDeadlines ? 0 : try reader.number()
+            let later = type == .valkeyHashExpiries ? 0 : try reader.number()
             let field = try reader.string()
             let value = try reader.string()
-            var deadline: Int64?
-            if type == .valkeyHashDeadlines {
+            var expiryTime: Int64?
+            if type == .valkeyHashExpiries {
                 let time = try reader.integer(Int64.self)
-                if time < -1 { throw .invalidDeadline }
+                if time < -1 { throw .invalidExpiryTime }
                 // Valkey has no upper limit on field expiry times; here the limit is in the year 4199.
-                deadline = time == -1 ? nil : min(time, FieldDeadlines.deadlineMax)
+                expiryTime = time == -1 ? nil : min(time, FieldExpiries.expiryTimeMax)
             } else if later > 0 {
-                if later - 1 > UInt64(FieldDeadlines.deadlineMax - soonest) { throw .invalidDeadline }
-                deadline = soonest + Int64(later - 1)
+                if later - 1 > UInt64(FieldExpiries.expiryTimeMax - earliest) { throw .invalidExpiryTime }
+                expiryTime = earliest + Int64(later - 1)
             }
-            try set(field, to: value, deadline: deadline, in: hash)
+            try set(field, to: value, expiryTime: expiryTime, in: hash)
         }
         return hash
     }
 
-    func hashOfPackedDeadlines(_ type: RDBType) throws(RDBError) -> HashValue {
+    func packedHashWithTTLs(_ type: RDBType) throws(RDBError) -> HashValue {
         // Skip the earliest expiry time, which the fields' own times repeat.
-        if type == .hashListpackDeadlines { _ = try reader.integer(Int64.self) }
+        if type == .hashListpackExpiries { _ = try reader.integer(Int64.self) }
         var packed = try ListpackReader(try reader.string())
         if packed.remaining % 3 != 0 { throw .invalidPacking }
         let hash = emptyHash(for: packed.remaining / 3)
         while packed.remaining > 0 {
             let field = packed.next()
             let value = packed.next()
-            let deadline = packed.next()
-            guard deadline.isInteger, deadline.integer >= 0, deadline.integer <= FieldDeadlines.deadlineMax else {
-                throw .invalidDeadline
+            let expiryTime = packed.next()
+            guard expiryTime.isInteger, expiryTime.integer >= 0, expiryTime.integer <= FieldExpiries.expiryTimeMax else {
+                throw .invalidExpiryTime
             }
-            try set(field, to: value, deadline: deadline.integer == 0 ? nil : deadline.integer, in: hash)
+            try set(field, to: value, expiryTime: expiryTime.integer == 0 ? nil : expiryTime.integer, in: hash)
         }
         return hash
     }
 
     /// Sets a field to a value that a listpack has.
-    private func set(_ field: PackedElement, to value: PackedElement, deadline: Int64?, in hash: HashValue) throws(RDBError) {
+    private func set(_ field: PackedElement, to value: PackedElement, expiryTime: Int64?, in hash: HashValue) throws(RDBError) {
         let isNew = field.withBytes { name in value.withBytes { hash.set(name, to: $0, seed: seed, limits: limits) } }
         if !isNew { throw .duplicate }
-        if let deadline { field.withBytes { hash.setDeadline(deadline, ofField: $0, seed: seed, now: Int64.min) } }
+        if let expiryTime { field.withBytes { hash.setExpiry(expiryTime, ofField: $0, seed: seed, now: Int64.min) } }
     }
 
     /// A hash whose field names precede its values.

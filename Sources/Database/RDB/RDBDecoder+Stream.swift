@@ -6,10 +6,10 @@ extension RDBDecoder {
     func stream(_ type: RDBType) throws(RDBError) -> CollectionValue {
         let form = type.streamForm ?? 1
         let nodes = try reader.count(bytesEach: 2)
-        var made: [StreamNode] = []
+        var created: [StreamNode] = []
         // The stream takes over the nodes at the end; on an error they are released.
         var isDone = false
-        defer { if !isDone { for node in made { node.page.release() } } }
+        defer { if !isDone { for node in created { node.page.release() } } }
         var position = StreamValue.Position()
         var last: StreamID?
         var alive: UInt64 = 0
@@ -20,7 +20,7 @@ extension RDBDecoder {
             var source = try StreamNodeReader(try reader.string(), base: base, after: last)
             // Redis may leave a node with only tombstones, which is dropped.
             guard let node = try source.node(requiresExactCounts: isFirstRelease) else { continue }
-            made.append(node)
+            created.append(node)
             last = node.lastID
             alive += UInt64(node.count)
         }
@@ -36,9 +36,9 @@ extension RDBDecoder {
             position.maxDeletedID = try id()
             position.entriesAdded = max(try reader.number(), isFirstRelease ? 0 : alive)
         }
-        if let first = made.first { position.firstID = first.entry(at: first.firstAlive).id }
+        if let first = created.first { position.firstID = first.entry(at: first.firstAlive).id }
         let stream = StreamValue(position: position)
-        for node in made { stream.add(node) }
+        for node in created { stream.add(node) }
         isDone = true
         let groups = try reader.count(bytesEach: 4)
         for _ in 0..<groups { try group(form, of: stream) }
@@ -98,9 +98,11 @@ extension RDBDecoder {
             let mine = try reader.count(bytesEach: 16)
             for _ in 0..<mine {
                 let id = StreamID(bytes: try reader.bytes(16))
-                guard let place = RDBDecoder.place(of: id, in: pending), !pending[place].hasOwner else { throw .invalidStream }
-                pending[place].hasOwner = true
-                let found = pending[place]
+                guard let position = RDBDecoder.place(of: id, in: pending), !pending[position].hasOwner else {
+                    throw .invalidStream
+                }
+                pending[position].hasOwner = true
+                let found = pending[position]
                 group.put(
                     id, StreamPending(consumer: consumer.number, deliveryTime: found.time, deliveryCount: found.count), old: nil)
                 owned += 1
@@ -118,10 +120,11 @@ extension RDBDecoder {
         let consumer = group.consumer(named: .empty) ?? group.addConsumer(named: .empty, seenTime: 0, activeTime: -1)
         for _ in 0..<count {
             let id = StreamID(bytes: try reader.bytes(16))
-            guard let place = RDBDecoder.place(of: id, in: pending), !pending[place].hasOwner, group.pending(id) == nil else {
+            guard let position = RDBDecoder.place(of: id, in: pending), !pending[position].hasOwner, group.pending(id) == nil
+            else {
                 throw .invalidStream
             }
-            let found = pending[place]
+            let found = pending[position]
             group.put(
                 id, StreamPending(consumer: consumer.number, deliveryTime: found.time, deliveryCount: found.count), old: nil)
         }
@@ -184,7 +187,7 @@ struct StreamNodeReader {
         for _ in 0..<count { keep(try next()) }
     }
 
-    /// The node; nil where it has nothing but tombstones.
+    /// The node; nil if it has nothing but tombstones.
     mutating func node(requiresExactCounts: Bool = false) throws(RDBError) -> StreamNode? {
         let alive = try count()
         let dead = try count()

@@ -201,8 +201,8 @@ package struct RDBDecoder {
             }
             var packed = try ListpackReader(bytes)
             return try hash(&packed)
-        case .hashDeadlines, .hashDeadlinesPreRelease, .valkeyHashDeadlines: return try hashWithDeadlines(type)
-        case .hashListpackDeadlines, .hashListpackDeadlinesPreRelease: return try hashOfPackedDeadlines(type)
+        case .hashExpiries, .hashExpiriesPreRelease, .valkeyHashExpiries: return try hashWithExpiries(type)
+        case .hashListpackExpiries, .hashListpackExpiriesPreRelease: return try packedHashWithTTLs(type)
         case .hashTemplate, .hashTemplateListpack: return try hashWithTemplate(type)
         default:
             let count = try reader.count(bytesEach: 2)

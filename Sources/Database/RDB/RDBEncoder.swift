@@ -5,14 +5,14 @@ import RESP
 /// seed alone, so they are the same on every node.
 package struct RDBEncoder {
     let writer: RDBWriter
-    private let keepsFieldDeadlines: Bool
+    private let keepsFieldExpiries: Bool
 
     /// An encoder at the end of `buffer`.
     ///
-    /// - Parameter keepsFieldDeadlines: whether to write hash field TTLs, which only Redis 7.4 and later can read.
-    package init(_ buffer: ByteBuffer, keepsFieldDeadlines: Bool = true) {
+    /// - Parameter keepsFieldExpiries: whether to write hash field TTLs, which only Redis 7.4 and later can read.
+    package init(_ buffer: ByteBuffer, keepsFieldExpiries: Bool = true) {
         writer = RDBWriter(buffer)
-        self.keepsFieldDeadlines = keepsFieldDeadlines
+        self.keepsFieldExpiries = keepsFieldExpiries
     }
 
     private func type(_ type: RDBType) { writer.buffer.append(byte: type.byte) }
@@ -98,8 +98,8 @@ package struct RDBEncoder {
 
     private func append(_ hash: HashValue) {
         // Expired fields that are still there are not written.
-        if keepsFieldDeadlines, let soonest = soonestShown(hash) { return append(hash, soonest: soonest) }
-        if hash.isPacked, hash.hiding == nil {
+        if keepsFieldExpiries, let earliest = earliestUnexpired(hash) { return append(hash, earliest: earliest) }
+        if hash.isPacked, hash.activeExpiries == nil {
             type(.hashListpack)
             return writer.listpack(PackedList(page: hash.page))
         }
@@ -114,24 +114,24 @@ package struct RDBEncoder {
 
 extension RDBEncoder {
     /// The earliest expiry time of the unexpired fields.
-    private func soonestShown(_ hash: HashValue) -> Int64? {
-        if hash.soonestFieldDeadline == nil { return nil }
-        var soonest: Int64?
+    private func earliestUnexpired(_ hash: HashValue) -> Int64? {
+        if hash.earliestFieldExpiryTime == nil { return nil }
+        var earliest: Int64?
         hash.forEach { field, _ in
-            guard let deadline = field.withBytes({ hash.deadline(ofField: $0) }) else { return }
-            soonest = min(soonest ?? deadline, deadline)
+            guard let expiryTime = field.withBytes({ hash.expiryTime(ofField: $0) }) else { return }
+            earliest = min(earliest ?? expiryTime, expiryTime)
         }
-        return soonest
+        return earliest
     }
 
-    private func append(_ hash: HashValue, soonest: Int64) {
-        type(.hashDeadlines)
-        writer.buffer.append(integer: soonest)
+    private func append(_ hash: HashValue, earliest: Int64) {
+        type(.hashExpiries)
+        writer.buffer.append(integer: earliest)
         writer.length(hash.count)
         hash.forEach { field, value in
             // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one.
-            let deadline = field.withBytes { hash.deadline(ofField: $0) }
-            writer.number(deadline.map { UInt64($0 - soonest) + 1 } ?? 0)
+            let expiryTime = field.withBytes { hash.expiryTime(ofField: $0) }
+            writer.number(expiryTime.map { UInt64($0 - earliest) + 1 } ?? 0)
             writer.string(field)
             writer.string(value)
         }

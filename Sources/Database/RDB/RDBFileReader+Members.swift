@@ -3,30 +3,30 @@ import Base
 // Sets with member TTLs (Redis 8.12). Coracle has no member TTLs, so it drops them and omits expired members.
 extension RDBFileReader {
     func takeMembers(_ key: inout Key) throws(RDBError) {
-        let soonest = try reader.integer(Int64.self)
+        let earliest = try reader.integer(Int64.self)
         let members = ByteBuffer()
         let count =
-            key.type == .setDeadlines ? try listedMembers(soonest, to: members) : try packedMembers(to: RDBWriter(members))
+            key.type == .setExpiries ? try listedMembers(earliest, to: members) : try packedMembers(to: RDBWriter(members))
         ownValue.removeAll()
         RDBWriter(ownValue).length(count)
         ownValue.append(members.view)
         key.type = .set
         key.value = ownValue.view
         key.isValueInFile = false
-        key.attributes.hadMemberDeadlines = true
+        key.attributes.hadMemberExpiries = true
         // If all members have expired, so has the key.
-        if count == 0 { key.attributes.deadline = soonest }
+        if count == 0 { key.attributes.expiryTime = earliest }
     }
 
     /// Appends the unexpired members; returns their number.
-    private func listedMembers(_ soonest: Int64, to members: ByteBuffer) throws(RDBError) -> Int {
+    private func listedMembers(_ earliest: Int64, to members: ByteBuffer) throws(RDBError) -> Int {
         var count = 0
         for _ in 0..<(try reader.count(bytesEach: 2)) {
             // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one.
             let later = try reader.number()
             let start = reader.offset
             try reader.skipString()
-            if later > 0, soonest &+ Int64(truncatingIfNeeded: later) &- 1 <= now { continue }
+            if later > 0, earliest &+ Int64(truncatingIfNeeded: later) &- 1 <= now { continue }
             members.append(reader.slice(from: start, to: reader.offset))
             count += 1
         }
@@ -39,8 +39,8 @@ extension RDBFileReader {
         var count = 0
         while packed.remaining > 0 {
             let member = packed.next()
-            let deadline = packed.next()
-            if deadline.isInteger, deadline.integer > 0, deadline.integer <= now { continue }
+            let expiryTime = packed.next()
+            if expiryTime.isInteger, expiryTime.integer > 0, expiryTime.integer <= now { continue }
             writer.string(member)
             count += 1
         }

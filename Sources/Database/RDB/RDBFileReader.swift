@@ -5,7 +5,7 @@ import RESP
 package enum RDBFileError: Error, Equatable, Sendable {
     /// The magic bytes are wrong.
     case notAnRDBFile
-    /// A version outside of what `RDBFormat` says.
+    /// A version that `RDBFormat` does not support.
     case unsupportedVersion(Int)
     /// The data at this offset is corrupt. `key` is the key being read, if any.
     case damaged(RDBError, offset: Int, key: [UInt8]? = nil)
@@ -24,8 +24,8 @@ package enum RDBFileError: Error, Equatable, Sendable {
                 "it has RDB version \(version); the supported versions are \(redis.lowerBound) to \(redis.upperBound), and Valkey's "
                 + "\(valkey.lowerBound) and \(valkey.upperBound)"
         case .damaged(let error, let offset, let key):
-            let place = key.map { " in key \(RDBFileError.quoted($0))" } ?? ""
-            return "it is damaged at byte \(offset)\(place): \(error.text)"
+            let position = key.map { " in key \(RDBFileError.quoted($0))" } ?? ""
+            return "it is damaged at byte \(offset)\(position): \(error.text)"
         case .unknownRecord(RDBType.modulePreRelease.byte, let offset):
             return
                 "it has a module value at byte \(offset) in the Redis 4.0 release candidate format, which only the module can read"
@@ -54,7 +54,7 @@ package struct RDBFileReader {
         /// Whether the value's bytes are the file's, and valid as long as it is.
         package var isValueInFile = true
         /// The size of the value with its strings decompressed.
-        package var unfoldedBytes: Int
+        package var decompressedBytes: Int
         package var database: Int
         package var attributes: Attributes
     }
@@ -62,7 +62,7 @@ package struct RDBFileReader {
     /// The attributes that precede a key.
     package struct Attributes {
         /// Milliseconds since 1970.
-        package var deadline: Int64?
+        package var expiryTime: Int64?
         /// Seconds since it was last used.
         package var idleSeconds: UInt64?
         /// How often it was used, on Redis's logarithmic scale.
@@ -70,7 +70,7 @@ package struct RDBFileReader {
         /// Whether a module has attached data to the key.
         package var hasModuleData = false
         /// Whether it is a set whose member TTLs were dropped.
-        package var hadMemberDeadlines = false
+        package var hadMemberExpiries = false
     }
 
     /// One record of the file.
@@ -114,15 +114,15 @@ package struct RDBFileReader {
     /// - Parameter comparesChecksum: false on a second walk.
     package init(_ view: ByteView, comparesChecksum: Bool = true) throws(RDBFileError) {
         guard view.count >= RDBFileReader.headerBytes else { throw .notAnRDBFile }
-        let isValkeys = view.slice(0, 6).equals(ByteView("VALKEY"))
-        guard isValkeys || view.slice(0, 5).equals(ByteView("REDIS")) else { throw .notAnRDBFile }
+        let isValkeySpecific = view.slice(0, 6).equals(ByteView("VALKEY"))
+        guard isValkeySpecific || view.slice(0, 5).equals(ByteView("REDIS")) else { throw .notAnRDBFile }
         var version = 0
-        for index in (isValkeys ? 6 : 5)..<RDBFileReader.headerBytes {
+        for index in (isValkeySpecific ? 6 : 5)..<RDBFileReader.headerBytes {
             let digit = Int(view[index]) - 0x30
             guard digit >= 0 && digit <= 9 else { throw .notAnRDBFile }
             version = version * 10 + digit
         }
-        guard (isValkeys ? RDBFormat.valkeyVersions : RDBFormat.versions).contains(version) else {
+        guard (isValkeySpecific ? RDBFormat.valkeyVersions : RDBFormat.versions).contains(version) else {
             throw .unsupportedVersion(version)
         }
         self.version = version
@@ -159,31 +159,31 @@ package struct RDBFileReader {
     private mutating func key(_ type: RDBType, _ name: inout ByteView?) throws(RDBError) -> Key {
         let bytes = try reader.string()
         name = bytes
-        var key = Key(name: bytes, type: type, value: .empty, unfoldedBytes: 0, database: database, attributes: attributes)
+        var key = Key(name: bytes, type: type, value: .empty, decompressedBytes: 0, database: database, attributes: attributes)
         attributes = Attributes()
         let start = reader.offset
         if type == .hashTemplateReference || type == .hashTemplateListpackReference {
             try resolveTemplate(&key)
-        } else if type == .setDeadlines || type == .setListpackDeadlines {
+        } else if type == .setExpiries || type == .setListpackExpiries {
             try takeMembers(&key)
         } else {
             try reader.skipValue(type)
             key.value = reader.slice(from: start, to: reader.offset)
         }
-        key.unfoldedBytes = key.value.count + reader.foldedBytes
+        key.decompressedBytes = key.value.count + reader.decompressionGrowthBytes
         return key
     }
 
     /// Reads a record other than a key; nil if there is nothing to report.
     private mutating func record(_ byte: UInt8, at start: Int) throws(RDBError) -> Record? {
-        let isValkeys = RDBFormat.isValkeys(version)
+        let isValkeySpecific = RDBFormat.isValkeySpecific(version)
         switch byte {
         // From Redis's commercial edition: when a key was last used, and its slot.
-        case 107 where !isValkeys, 121 where !isValkeys: _ = try reader.number()
+        case 107 where !isValkeySpecific, 121 where !isValkeySpecific: _ = try reader.number()
         // Marks a key as never to be evicted. Coracle has no such flag.
-        case 241 where !isValkeys: break
-        case 242 where !isValkeys: try template()
-        case 243 where isValkeys:
+        case 241 where !isValkeySpecific: break
+        case 242 where !isValkeySpecific: try template()
+        case 243 where isValkeySpecific:
             try reader.skipString()
             try reader.skipNumbers(2 * (try reader.count(bytesEach: 2)))
             return .slotImport
@@ -208,9 +208,9 @@ package struct RDBFileReader {
         case 250: return .auxiliary(name: try reader.string(), value: try reader.string())
         // How many keys a database has, and how many have a TTL.
         case 251: try reader.skipNumbers(2)
-        case 252: attributes.deadline = try reader.integer(Int64.self)
+        case 252: attributes.expiryTime = try reader.integer(Int64.self)
         // In seconds, as Redis before 2.6 has it.
-        case 253: attributes.deadline = Int64(try reader.integer(Int32.self)) * 1000
+        case 253: attributes.expiryTime = Int64(try reader.integer(Int32.self)) * 1000
         case 254:
             let number = try reader.number()
             guard number <= UInt64(Int32.max) else { throw .invalidLength }
@@ -245,7 +245,7 @@ package struct RDBFileReader {
         return String(stride(from: 58, through: 10, by: -6).map { (shift: UInt64) in letters[Int(id >> shift & 0x3F)] })
     }
 
-    /// The name of the module whose value `value` is; nil where it is not one.
+    /// The name of the module whose value `value` is; nil if it is not one.
     package static func moduleName(of value: ByteView) -> String? {
         guard let id = try? RDBReader(value).number() else { return nil }
         return moduleName(id)

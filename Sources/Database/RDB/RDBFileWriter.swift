@@ -10,12 +10,12 @@ package struct RDBFileWriter {
     private var database = -1
     private let writer: RDBWriter
 
-    /// Writes the file header and the auxiliary fields in `facts`.
-    package init(facts: [(name: String, value: String)]) {
+    /// Writes the file header and the auxiliary fields in `auxiliaryFields`.
+    package init(auxiliaryFields: [(name: String, value: String)]) {
         writer = RDBWriter(buffer)
         let digits = String(RDBFormat.versionWritten)
         buffer.append(text: "REDIS" + String(repeating: "0", count: 4 - digits.count) + digits)
-        for fact in facts {
+        for fact in auxiliaryFields {
             buffer.append(byte: 250)
             writer.string(fact.name)
             writer.string(fact.value)
@@ -36,17 +36,17 @@ package struct RDBFileWriter {
     ///
     /// - Parameters:
     ///   - value: type and value, as in the payload of DUMP.
-    ///   - deadline: in milliseconds since 1970.
-    package mutating func append(_ key: ByteView, value: ByteView, deadline: Int64?, database number: Int) {
+    ///   - expiryTime: in milliseconds since 1970.
+    package mutating func append(_ key: ByteView, value: ByteView, expiryTime: Int64?, database number: Int) {
         check(!value.isEmpty, "a value begins with its type")
         if number != database {
             database = number
             buffer.append(byte: 254)
             writer.length(number)
         }
-        if let deadline {
+        if let expiryTime {
             buffer.append(byte: 252)
-            buffer.append(integer: deadline)
+            buffer.append(integer: expiryTime)
         }
         buffer.append(byte: value[0])
         writer.string(key)

@@ -16,7 +16,7 @@ package enum RDBFormat {
     package static let versionWritten: UInt16 = 10
     /// The version of a value with hash field TTLs: that of Redis 7.4. Older servers reject it instead of silently dropping the
     /// TTLs.
-    package static let versionWithFieldDeadlines: UInt16 = 12
+    package static let versionWithFieldExpiries: UInt16 = 12
     /// The versions that are read: those of Redis up to 8.12, and of Valkey up to 8.
     package static let versions = 1...17
     /// The versions of Valkey 9, whose format diverges from Redis's.
@@ -30,7 +30,7 @@ package enum RDBFormat {
     package static let library: UInt8 = 245
 
     /// Whether a version is one of Valkey's own.
-    static func isValkeys(_ version: Int) -> Bool { version >= valkeyVersions.lowerBound }
+    static func isValkeySpecific(_ version: Int) -> Bool { version >= valkeyVersions.lowerBound }
 
     /// Whether values and files of this version are read.
     static func isRead(_ version: Int) -> Bool { versions.contains(version) || valkeyVersions.contains(version) }
@@ -61,7 +61,7 @@ package enum RDBError: Error, Equatable, Sendable {
     /// A stream's parts contradict one another.
     case invalidStream
     /// A hash field's expiry time is out of range.
-    case invalidDeadline
+    case invalidExpiryTime
     /// A hash refers to a missing template, or has the wrong number of values for it.
     case invalidTemplate
 
@@ -79,7 +79,7 @@ package enum RDBError: Error, Equatable, Sendable {
         case .unsupportedType(let type): "value type \(type) is not supported"
         case .tooLarge: "a string is longer than 512 MiB, or compressed strings expand beyond that limit"
         case .invalidStream: "a stream is inconsistent"
-        case .invalidDeadline: "a hash field's expiry time is out of range"
+        case .invalidExpiryTime: "a hash field's expiry time is out of range"
         case .invalidTemplate: "a hash's field template is missing or does not match its values"
         }
     }

@@ -6,33 +6,33 @@ extension RDBReader {
     package func skipValue(_ type: RDBType) throws(RDBError) {
         switch type {
         case .string, .hashZipmap, .listZiplist, .setIntset, .sortedSetZiplist, .hashZiplist, .hashListpack, .sortedSetListpack,
-            .setListpack, .hashListpackDeadlinesPreRelease:
+            .setListpack, .hashListpackExpiriesPreRelease:
             try skipString()
         case .list, .set, .listQuicklist:
             try skipStrings(try count())
         case .hash:
             let count = try count(bytesEach: 2)
             try skipStrings(2 * count)
-        case .hashDeadlines:
+        case .hashExpiries:
             _ = try bytes(8)
             let count = try count(bytesEach: 3)
             for _ in 0..<count {
                 _ = try number()
                 try skipStrings(2)
             }
-        case .hashDeadlinesPreRelease:
+        case .hashExpiriesPreRelease:
             let count = try count(bytesEach: 3)
             for _ in 0..<count {
                 _ = try number()
                 try skipStrings(2)
             }
-        case .valkeyHashDeadlines:
+        case .valkeyHashExpiries:
             let count = try count(bytesEach: 10)
             for _ in 0..<count {
                 try skipStrings(2)
                 _ = try bytes(8)
             }
-        case .hashListpackDeadlines:
+        case .hashListpackExpiries:
             _ = try bytes(8)
             try skipString()
         case .sortedSet:
@@ -70,10 +70,10 @@ extension RDBReader {
         case .bitmap:
             _ = try number()
             try skipString()
-        case .setListpackDeadlines:
+        case .setListpackExpiries:
             _ = try bytes(8)
             try skipString()
-        case .setDeadlines:
+        case .setExpiries:
             _ = try bytes(8)
             let count = try count(bytesEach: 2)
             for _ in 0..<count {

@@ -10,7 +10,7 @@ package final class RDBReader {
     private var expandedBytes = 0
     private let expandedBytesMax: Int
     /// How many bytes the skipped compressed strings would gain when decompressed, by their declared sizes.
-    private(set) var foldedBytes = 0
+    private(set) var decompressionGrowthBytes = 0
 
     /// Starts at the front of `view`, which must stay valid as long as the reader.
     ///
@@ -40,10 +40,10 @@ package final class RDBReader {
 
     /// Prefetches the bytes at an offset.
     @inline(__always)
-    func warm(_ offset: Int) { prefetch(reader.view.start + offset, lines: 1) }
+    func prefetchAhead(_ offset: Int) { prefetch(reader.view.start + offset, lines: 1) }
 
     /// Starts a new value, resetting the decompression counters.
-    package func beginValue() { (expandedBytes, foldedBytes) = (0, 0) }
+    package func beginValue() { (expandedBytes, decompressionGrowthBytes) = (0, 0) }
 
     /// The next byte.
     package func byte() throws(RDBError) -> UInt8 { try integer(UInt8.self) }
@@ -60,7 +60,7 @@ package final class RDBReader {
         return bytes
     }
 
-    /// What a length's first byte announces.
+    /// The encoding that a length's first byte selects.
     private enum Length {
         case number(UInt64)
         /// A string in one of the special encodings.
@@ -150,7 +150,7 @@ package final class RDBReader {
             guard count <= UInt64(reader.remaining) else { throw .truncated }
             _ = try bytes(Int(count))
             // Cap the declared size at the most that `count` bytes can expand to.
-            foldedBytes += max(0, Int(min(expected, count * UInt64(LZF.expansionMax))) - Int(count))
+            decompressionGrowthBytes += max(0, Int(min(expected, count * UInt64(LZF.expansionMax))) - Int(count))
         case .encoded: throw .invalidString
         }
     }

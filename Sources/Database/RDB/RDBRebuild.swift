@@ -85,7 +85,7 @@ package enum RDBRebuild {
                     batch.flush(commandWritten)
                 }
                 batch.flush(atEnd: true, commandWritten)
-                writeDeadlines(hash, key: key, to: writer, commandWritten)
+                writeExpiries(hash, key: key, to: writer, commandWritten)
             case let stream as StreamValue: write(stream, key: key, to: writer, commandWritten)
             default:
                 unreachable("the value's type can be rebuilt from commands")
@@ -93,17 +93,17 @@ package enum RDBRebuild {
         }
     }
 
-    private static func writeDeadlines(
+    private static func writeExpiries(
         _ hash: HashValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void
     ) {
-        if hash.soonestFieldDeadline == nil { return }
+        if hash.earliestFieldExpiryTime == nil { return }
         hash.forEach { field, _ in
             field.withBytes { field in
-                guard let deadline = hash.deadline(ofField: field) else { return }
+                guard let expiryTime = hash.expiryTime(ofField: field) else { return }
                 writer.begin(6)
                 writer.argument("HPEXPIREAT")
                 writer.argument(key)
-                writer.argument(text: "\(deadline)")
+                writer.argument(text: "\(expiryTime)")
                 writer.argument("FIELDS")
                 writer.argument("1")
                 writer.argument(field)
@@ -117,13 +117,13 @@ package enum RDBRebuild {
     ) {
         var offset = 0
         repeat {
-            let piece = bytes.slice(offset, min(commandBytes, bytes.count - offset))
+            let chunk = bytes.slice(offset, min(commandBytes, bytes.count - offset))
             writer.begin(3)
             writer.argument(offset == 0 ? "SET" : "APPEND")
             writer.argument(key)
-            writer.argument(piece)
+            writer.argument(chunk)
             commandWritten()
-            offset += piece.count
+            offset += chunk.count
         } while offset < bytes.count
     }
 }

@@ -29,15 +29,15 @@ struct RDBTableLoader {
         do throws(RDBError) {
             var left = count
             while left > 0 {
-                let places = SortedPlaces(try hashes(min(left, batchMax)))
-                if table.count == 0, !places.hasEqual {
-                    let root = try built(again, places, &bytes)
+                let positions = SortedOffsets(try hashes(min(left, batchMax)))
+                if table.count == 0, !positions.hasEqual {
+                    let root = try built(again, positions, &bytes)
                     table.root.release()
                     table = ByteStringTable(root: root, seed: seed)
                 } else {
-                    try put(again, places, into: &table, &bytes)
+                    try put(again, positions, into: &table, &bytes)
                 }
-                left -= places.count
+                left -= positions.count
             }
         } catch {
             table.root.release()
@@ -48,16 +48,16 @@ struct RDBTableLoader {
     }
 
     /// The hashes of the next members, and where they are.
-    private func hashes(_ count: Int) throws(RDBError) -> [SortedPlaces.Place] {
-        var places: [SortedPlaces.Place] = []
+    private func hashes(_ count: Int) throws(RDBError) -> [SortedOffsets.Place] {
+        var positions: [SortedOffsets.Place] = []
         // The count is untrusted.
-        places.reserveCapacity(min(count, 1 << 12))
+        positions.reserveCapacity(min(count, 1 << 12))
         for _ in 0..<count {
             let offset = reader.offset
-            places.append(SortedPlaces.Place(hash: hash(try reader.string(), seed: seed), offset: offset))
+            positions.append(SortedOffsets.Place(hash: hash(try reader.string(), seed: seed), offset: offset))
             if hasValues { try reader.skipString() }
         }
-        return places
+        return positions
     }
 
     /// The prefetch distance.
@@ -66,25 +66,27 @@ struct RDBTableLoader {
     /// Calls `body` with each entry in the order of the places; an error ends it.
     @inline(__always)
     private func forEach(
-        _ again: RDBReader, _ places: SortedPlaces, _ bytes: inout Int,
+        _ again: RDBReader, _ positions: SortedOffsets, _ bytes: inout Int,
         _ body: (_ hash: UInt64, _ member: ByteView, _ value: ByteView) throws(RDBError) -> Void
     ) throws(RDBError) {
-        for index in 0..<places.count {
-            if index + RDBTableLoader.ahead < places.count { again.warm(places[index + RDBTableLoader.ahead].offset) }
-            let place = places[index]
-            again.go(to: place.offset)
+        for index in 0..<positions.count {
+            if index + RDBTableLoader.ahead < positions.count {
+                again.prefetchAhead(positions[index + RDBTableLoader.ahead].offset)
+            }
+            let position = positions[index]
+            again.go(to: position.offset)
             let member = try again.string()
             let value = hasValues ? try again.string() : .empty
-            try body(place.hash, member, value)
+            try body(position.hash, member, value)
             bytes += hasValues ? HashValue.entryBytes(member.count, value.count) : SetValue.entryBytes(member.count)
         }
     }
 
     /// A tree of entries whose hashes differ.
-    private func built(_ again: RDBReader, _ places: SortedPlaces, _ bytes: inout Int) throws(RDBError) -> Page {
+    private func built(_ again: RDBReader, _ positions: SortedOffsets, _ bytes: inout Int) throws(RDBError) -> Page {
         var builder = KeyedTreeBuilder(hasValues: hasValues)
         do throws(RDBError) {
-            try forEach(again, places, &bytes) { hash, member, value throws(RDBError) in
+            try forEach(again, positions, &bytes) { hash, member, value throws(RDBError) in
                 builder.append(hash, KeyedElement(member), value: value)
             }
         } catch {
@@ -95,9 +97,9 @@ struct RDBTableLoader {
     }
 
     private func put(
-        _ again: RDBReader, _ places: SortedPlaces, into table: inout ByteStringTable, _ bytes: inout Int
+        _ again: RDBReader, _ positions: SortedOffsets, into table: inout ByteStringTable, _ bytes: inout Int
     ) throws(RDBError) {
-        try forEach(again, places, &bytes) { hash, member, value throws(RDBError) in
+        try forEach(again, positions, &bytes) { hash, member, value throws(RDBError) in
             let put = table.tree.put(hash, KeyedElement(member), value: value, replacing: false)
             if put != .inserted { throw .duplicate }
         }

@@ -29,13 +29,13 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     // From here on Redis and Valkey give the same numbers to different things.
 
     /// With field TTLs, in release candidates of Redis 7.4: for each field its expiry time or 0, field and value.
-    case hashDeadlinesPreRelease = 22
+    case hashExpiriesPreRelease = 22
     /// The same as a listpack of field, value and expiry time in turn.
-    case hashListpackDeadlinesPreRelease = 23
+    case hashListpackExpiriesPreRelease = 23
     /// With field TTLs, since Redis 7.4: the earliest expiry time; then for each field its offset from that, field and value.
-    case hashDeadlines = 24
+    case hashExpiries = 24
     /// The earliest expiry time; then a listpack of field, value and expiry time in turn.
-    case hashListpackDeadlines = 25
+    case hashListpackExpiries = 25
     /// With the producers' deduplication state, since Redis 8.6.
     case streamListpacks4 = 26
     /// With pending entries that their consumers released, since Redis 8.8.
@@ -53,16 +53,16 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// A bitmap in a compressed form, from Redis 8.12 on.
     case bitmap = 33
     /// The earliest member expiry time; then a listpack of member and expiry time in turn. Since Redis 8.12.
-    case setListpackDeadlines = 34
+    case setListpackExpiries = 34
     /// The earliest expiry time; then for each member its offset from that, and the member.
-    case setDeadlines = 35
+    case setExpiries = 35
     /// The time at which a rate limiter has capacity again, since Redis 8.12.
     case rate = 36
     /// A script that KeyDB runs on a schedule.
     case keyDBSchedule = 64
 
     /// With field TTLs, since Valkey 9.0: field, value and expiry time (-1 for none) in turn.
-    case valkeyHashDeadlines = 0x116
+    case valkeyHashExpiries = 0x116
     /// Fields and values by path, from Valkey 9.2 on.
     case valkeyPathHash = 0x117
 
@@ -73,11 +73,11 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// Numbers that came with version 16. Servers before that were built with one of them for something else.
     private static let lateTypes: ClosedRange<UInt8> = 33...36
 
-    /// The type that `byte` stands for in a file or payload of this version; nil where it is not known.
+    /// The type that `byte` stands for in a file or payload of this version; nil if it is not known.
     package init?(byte: UInt8, version: Int) {
         if version < 16 && RDBType.lateTypes.contains(byte) { return nil }
-        let isValkeys = RDBFormat.isValkeys(version) && byte >= RDBType.ownTypeMin
-        self.init(rawValue: UInt16(byte) | (isValkeys ? RDBType.valkeyMark : 0))
+        let isValkeySpecific = RDBFormat.isValkeySpecific(version) && byte >= RDBType.ownTypeMin
+        self.init(rawValue: UInt16(byte) | (isValkeySpecific ? RDBType.valkeyMark : 0))
     }
 
     /// The number in a file or payload.
@@ -87,12 +87,12 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     package var version: UInt16 {
         switch self {
         case .setListpack, .streamListpacks3: 11
-        case .hashDeadlinesPreRelease, .hashListpackDeadlinesPreRelease, .hashDeadlines, .hashListpackDeadlines: 12
+        case .hashExpiriesPreRelease, .hashListpackExpiriesPreRelease, .hashExpiries, .hashListpackExpiries: 12
         case .streamListpacks4: 13
         case .streamListpacks5, .array: 14
         case .hashTemplateListpack, .hashTemplateListpackReference, .hashTemplate, .hashTemplateReference: 15
-        case .bitmap, .setListpackDeadlines, .setDeadlines, .rate: 17
-        case .valkeyHashDeadlines: 80
+        case .bitmap, .setListpackExpiries, .setExpiries, .rate: 17
+        case .valkeyHashExpiries: 80
         case .valkeyPathHash: 81
         default: RDBFormat.versionWritten
         }
@@ -120,12 +120,12 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
         case .list, .listZiplist, .listQuicklist, .listQuicklist2: .list
         case .set, .setIntset, .setListpack: .set
         case .sortedSet, .sortedSet2, .sortedSetZiplist, .sortedSetListpack: .sortedSet
-        case .hash, .hashZipmap, .hashZiplist, .hashListpack, .hashDeadlinesPreRelease, .hashListpackDeadlinesPreRelease,
-            .hashDeadlines, .hashListpackDeadlines, .hashTemplateListpack, .hashTemplate, .valkeyHashDeadlines:
+        case .hash, .hashZipmap, .hashZiplist, .hashListpack, .hashExpiriesPreRelease, .hashListpackExpiriesPreRelease,
+            .hashExpiries, .hashListpackExpiries, .hashTemplateListpack, .hashTemplate, .valkeyHashExpiries:
             .hash
         case .streamListpacks, .streamListpacks2, .streamListpacks3, .streamListpacks4, .streamListpacks5: .stream
         case .modulePreRelease, .module2, .array, .hashTemplateListpackReference, .hashTemplateReference, .bitmap,
-            .setListpackDeadlines, .setDeadlines, .rate, .keyDBSchedule, .valkeyPathHash:
+            .setListpackExpiries, .setExpiries, .rate, .keyDBSchedule, .valkeyPathHash:
             nil
         }
     }

@@ -30,7 +30,7 @@ package struct RDBWriter {
         }
     }
 
-    /// A string: as an integer where it is the text of one that fits 32 bits, else as it is.
+    /// A string: as an integer if it is the text of one that fits 32 bits, else as it is.
     package func string(_ bytes: ByteView) {
         if bytes.count <= 11, let value = PackedElement.canonicalInteger(bytes), integer(value) { return }
         blob(bytes)
@@ -69,7 +69,7 @@ package struct RDBWriter {
         if element.isInteger { string(decimal: element.integer) } else { string(element.bytes) }
     }
 
-    /// A string's special encoding for small integers; false where it does not fit.
+    /// A string's special encoding for small integers; false if it does not fit.
     private func integer(_ value: Int64) -> Bool {
         if let small = Int8(exactly: value) {
             buffer.append(byte: 0xC0)

@@ -4,18 +4,18 @@ import RESP
 /// The node on which a script runs as a read. No other node runs that script, so it may see node-local information.
 package protocol ScriptNode: AnyObject {
     /// Answers a command that only reports (INFO, COMMAND, …); false for any other.
-    func answerScript(_ command: Command, _ words: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool
+    func answerScript(_ command: Command, _ arguments: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool
 }
 
 extension Execution {
     /// Finds the command that a script calls. A script can store an error's text, so it must see the table of its cluster's
     /// version, even for node-local commands, which clients can use before the cluster version is raised. `ReleasedScriptTests`
     /// checks every name.
-    package func resolveForScript(_ words: Arguments) -> CommandResolution {
-        if clusterVersion < .third, let kind = table.find(words[0])?.kind, kind == .cluster || kind == .sentinel {
-            return Execution.beforeThirdVersion.resolve(words)
+    package func resolveForScript(_ arguments: Arguments) -> CommandResolution {
+        if clusterVersion < .third, let kind = table.find(arguments[0])?.kind, kind == .cluster || kind == .sentinel {
+            return Execution.beforeThirdVersion.resolve(arguments)
         }
-        return table.resolve(words)
+        return table.resolve(arguments)
     }
 
     /// CLUSTER had no subcommands, and there was no SENTINEL.

@@ -80,13 +80,13 @@ package struct ScriptCache {
     }
 
     /// Accounts for an added library with a source of this size.
-    package mutating func libraryCame(bytes: Int) {
+    package mutating func libraryAdded(bytes: Int) {
         libraryCount += 1
         libraryByteCount += bytes
     }
 
     /// Accounts for a removed library.
-    package mutating func libraryWent(bytes: Int) {
+    package mutating func libraryRemoved(bytes: Int) {
         libraryCount -= 1
         libraryByteCount -= bytes
         check(libraryCount >= 0 && libraryByteCount >= 0, "only a loaded library is removed")
@@ -98,18 +98,18 @@ extension Execution {
     package var isInScript: Bool { scripting.runner?.callsCommands ?? false }
 
     /// The source of a cached script.
-    package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptCache.headBytes) }
+    package func script(_ hash: [UInt8]) -> ByteView? { storedScript(hash)?.dropFirst(ScriptCache.headBytes) }
 
     /// Whether a command names a script or function that does not exist.
-    func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
+    func isScriptMissing(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.kind {
-        case .evalSHA: SHA1.hash(digits: words[1]).flatMap(script) == nil
-        case .functionCall: runnerForWork().flags(ofFunction: words[1]) == nil
+        case .evalSHA: SHA1.hash(digits: arguments[1]).flatMap(script) == nil
+        case .functionCall: preparedRunner().flags(ofFunction: arguments[1]) == nil
         default: false
         }
     }
 
-    private func scriptRecord(_ hash: [UInt8]) -> ByteView? { scriptKey(hash).withView { record(.script, $0) } }
+    private func storedScript(_ hash: [UInt8]) -> ByteView? { scriptKey(hash).withView { systemValue(.script, $0) } }
 
     private func scriptKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "s")] + hash }
 
@@ -118,7 +118,8 @@ extension Execution {
     /// Moves a script that EVAL cached to the end of the eviction order. Reads can't change that order.
     package func noteScriptUse(_ hash: [UInt8]) {
         let sequence: UInt64 = changes + 1
-        guard scripting.cache.evaluatedCount > 1, clusterVersion >= .fifth, !isRead, scripting.cache.use(hash, sequence: sequence) else { return }
+        guard scripting.cache.evaluatedCount > 1, clusterVersion >= .fifth, !isRead, scripting.cache.use(hash, sequence: sequence)
+        else { return }
         withUnsafeBytes(of: sequence.littleEndian) { value in
             useKey(hash).withView { setSystemKey(.script, $0, ByteView(value)) }
         }
@@ -126,8 +127,8 @@ extension Execution {
     }
 
     /// Adds a script to the cache; returns an error if it does not fit.
-    package func keepScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
-        let known = scriptRecord(hash)
+    package func storeScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
+        let known = storedScript(hash)
         if let known, !isLoaded || known[0] == 1 {
             noteScriptUse(hash)
             return nil
@@ -139,7 +140,7 @@ extension Execution {
         }
         let before: UInt64 = changes
         defer { onceCapture.noteScriptCached(changes: changes - before) }
-        if known != nil { forgetScript(hash) }
+        if known != nil { removeScript(hash) }
         let value = ByteBuffer(capacity: source.count + ScriptCache.headBytes)
         value.append(byte: isLoaded ? 1 : 0)
         value.append(integer: changes + 1)
@@ -148,27 +149,27 @@ extension Execution {
         scriptKey(hash).withView { setSystemKey(.script, $0, value.view) }
         while scripting.cache.evaluatedCount > ScriptCache.evaluatedMax || scripting.cache.byteCount > ScriptCache.bytesMax {
             guard let oldest = scripting.cache.leastRecentlyUsed else { break }
-            forgetScript(oldest)
+            removeScript(oldest)
         }
         return nil
     }
 
-    private func forgetScript(_ hash: [UInt8]) {
-        guard let known = scriptRecord(hash) else { unreachable("a script to remove is in the cache") }
+    private func removeScript(_ hash: [UInt8]) {
+        guard let known = storedScript(hash) else { unreachable("a script to remove is in the cache") }
         scripting.cache.removed(hash, bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
-        scriptKey(hash).withView { _ = removeRecord(.script, $0) }
-        useKey(hash).withView { _ = removeRecord(.script, $0) }
-        scripting.runner?.forget(hash)
+        scriptKey(hash).withView { _ = removeSystemKey(.script, $0) }
+        useKey(hash).withView { _ = removeSystemKey(.script, $0) }
+        scripting.runner?.dropCompiled(hash)
     }
 
     /// Empties the script cache.
-    package func forgetScripts() {
+    package func removeAllScripts() {
         var all: [[UInt8]] = []
-        forEachRecord(.script) { key, _, _ in
+        forEachSystemKey(.script) { key, _, _ in
             if key[0] == UInt8(ascii: "s") { all.append(key.dropFirst(1).array) }
         }
         all = all.ordered { $0.lexicographicallyPrecedes($1) }
-        for hash in all { forgetScript(hash) }
+        for hash in all { removeScript(hash) }
         check(scripting.cache.count == 0 && scripting.cache.byteCount == 0, "the script cache is empty after a flush")
     }
 
@@ -177,19 +178,21 @@ extension Execution {
         scripting.cache = ScriptCache()
         var found: [(sequence: UInt64, hash: [UInt8], bytes: Int, isLoaded: Bool)] = []
         var uses: [[UInt8]: UInt64] = [:]
-        forEachRecord(.script) { key, value, _ in
+        forEachSystemKey(.script) { key, value, _ in
             if key[0] == UInt8(ascii: "u") {
                 uses[key.dropFirst(1).array] = value.integer(at: 0, as: UInt64.self)
                 return
             }
-            if key[0] != UInt8(ascii: "s") { return scripting.cache.libraryCame(bytes: value.count) }
+            if key[0] != UInt8(ascii: "s") { return scripting.cache.libraryAdded(bytes: value.count) }
             found.append(
                 (
                     value.integer(at: 1, as: UInt64.self), key.dropFirst(1).array, value.count - ScriptCache.headBytes,
                     value[0] == 1
                 ))
         }
-        for place in found.indices { found[place].sequence = max(found[place].sequence, uses[found[place].hash] ?? 0) }
+        for position in found.indices {
+            found[position].sequence = max(found[position].sequence, uses[found[position].hash] ?? 0)
+        }
         found = found.ordered { $0.sequence < $1.sequence }
         for one in found { scripting.cache.add(one.sequence, one.hash, bytes: one.bytes, isLoaded: one.isLoaded) }
     }

@@ -15,7 +15,7 @@ package struct ScriptLimits: Equatable {
 
     /// Called when cluster version 3 begins. Scripts can now be killed, and one that hits the limit leaves partial writes, so the
     /// limit becomes a last resort.
-    mutating func raiseDefault() {
+    mutating func raiseDefaultLimit() {
         if instructions >= ScriptLimits().instructions { instructions = max(instructions, 2_000_000_000) }
     }
 
@@ -26,17 +26,17 @@ package struct ScriptLimits: Equatable {
 }
 
 // Suspended scripts (docs/internals/scripting.md). The native stack is not saved. After any call that may run a script, the
-// caller must check `isSuspended` and register its remaining work with `whenOver`.
+// caller must check `isSuspended` and register its remaining work with `afterScriptEnds`.
 extension Execution {
     /// Registers a continuation that runs when the suspended script finishes, after those registered earlier.
-    package func whenOver(_ rest: @escaping () -> Void) { scripting.suspension.append(rest) }
+    package func afterScriptEnds(_ rest: @escaping () -> Void) { scripting.suspension.append(rest) }
 
     /// Runs the rest of a command now or, if compiling used up the time slice, in the next slice. In that case the command is
     /// suspended with no script running.
     package func withinSlice(_ rest: @escaping () -> Void) {
         if scripting.slice > 0 { return rest() }
         suspend()
-        whenOver(rest)
+        afterScriptEnds(rest)
     }
 
     /// Calls `step` for each element, across as many time slices as needed, and then calls `rest`.
@@ -51,23 +51,23 @@ extension Execution {
     /// Resumes the suspended script. If it finishes, runs the continuations until one suspends again.
     ///
     /// - Parameter willReply: called before the script replies, if it finishes.
-    func goOn(_ willReply: () -> Void) {
+    func resumeScript(_ willReply: () -> Void) {
         guard isSuspended, let runner = scripting.runner else { unreachable("only a suspended script is resumed") }
         scripting.suspension.resume()
         scripting.meter.willWork?()
-        if runner.isRunning { runner.goOn(self, willReply) } else { willReply() }
-        if !isSuspended { carryOutRest() }
+        if runner.isRunning { runner.resumeScript(self, willReply) } else { willReply() }
+        if !isSuspended { runContinuations() }
     }
 
     /// Aborts the suspended script with an error and runs the continuations.
     func endSuspended(_ willReply: () -> Void) {
         guard isSuspended, let runner = scripting.runner else { unreachable("only a suspended script is aborted") }
         scripting.suspension.resume()
-        runner.endForUser(self, willReply)
-        carryOutRest()
+        runner.killByUser(self, willReply)
+        runContinuations()
     }
 
-    private func carryOutRest() {
+    private func runContinuations() {
         let rest: [Suspension.Continuation] = scripting.suspension.takeContinuations()
         for (index, next) in rest.enumerated() {
             next()

@@ -19,6 +19,6 @@ package struct ScriptFlags: OptionSet {
         (ScriptFlags(rawValue: 8), "no-cluster"), (ScriptFlags(rawValue: 16), "allow-cross-slot-keys"),
     ]
 
-    /// The flag of a name; nil where there is none.
+    /// The flag of a name; nil if there is none.
     package static func named(_ name: String) -> ScriptFlags? { names.first { $0.name == name }?.flag }
 }

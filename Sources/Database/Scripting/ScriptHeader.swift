@@ -15,7 +15,7 @@ package struct ScriptHeader {
     /// Parses the shebang of an EVAL script; returns an error message if it is invalid.
     package static func read(_ source: ByteView, into header: inout ScriptHeader, at version: ClusterVersion = .newest) -> String?
     {
-        if !isThere(source) { return nil }
+        if !hasShebang(source) { return nil }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid script shebang" }
         header.byteCount = end
         guard let words = words(of: source.slice(0, end)) else { return "ERR Invalid engine in script shebang" }
@@ -33,7 +33,7 @@ package struct ScriptHeader {
 
     /// Parses the shebang of a FUNCTION LOAD library; returns an error message if it is invalid.
     package static func readLibrary(_ source: ByteView, into header: inout ScriptHeader) -> String? {
-        if !isThere(source) { return "ERR Missing library metadata" }
+        if !hasShebang(source) { return "ERR Missing library metadata" }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid library metadata" }
         header.byteCount = end
         guard let words = words(of: source.slice(0, end)) else { return "ERR Invalid library metadata" }
@@ -53,7 +53,7 @@ package struct ScriptHeader {
         return nil
     }
 
-    private static func isThere(_ source: ByteView) -> Bool {
+    private static func hasShebang(_ source: ByteView) -> Bool {
         source.count >= 2 && source[0] == UInt8(ascii: "#") && source[1] == UInt8(ascii: "!")
     }
 
@@ -73,11 +73,11 @@ package struct ScriptHeader {
         let text = ByteBuffer(capacity: line.count + 1)
         text.append(line)
         text.append("\n")
-        let words = Arguments()
+        let arguments = Arguments()
         var parser = RequestParser()
         return withExtendedLifetime(text) {
-            guard case .command = parser.next(in: text.view, arguments: words) else { return nil }
-            return (0..<words.count).map { words[$0].text }
+            guard case .command = parser.next(in: text.view, arguments: arguments) else { return nil }
+            return (0..<arguments.count).map { arguments[$0].text }
         }
     }
 }

@@ -6,7 +6,7 @@
     @usableFromInline package var work = 0
     /// Whether the current event-loop iteration has run long by the node's clock. It only ends a time slice and never affects
     /// results.
-    package internal(set) var isTurnLong: (() -> Bool)?
+    package internal(set) var isLongRunning: (() -> Bool)?
     /// Called before compiling or running, where a single step may take long. It never affects results.
     package internal(set) var willWork: (() -> Void)?
 

@@ -6,7 +6,7 @@ package protocol ScriptRunner: AnyObject {
     /// Compiles a source; returns false after replying with an error.
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool
     /// Releases a compiled script.
-    func forget(_ hash: [UInt8])
+    func dropCompiled(_ hash: [UInt8])
     /// The routing flags of a script (`ScriptCallFinder`), if EVALSHA has already found it by these digits.
     func flags(ofCalled digits: ByteView) -> ScriptFlags?
     /// The declared flags of a function; nil if it does not exist.
@@ -14,14 +14,14 @@ package protocol ScriptRunner: AnyObject {
     /// Loads the state's libraries if they are not loaded yet; returns the number of functions.
     func loadFunctions() -> Int
     /// Sets the node that answers node-local commands for scripts that run as reads.
-    func letScriptsAsk(_ node: any ScriptNode)
+    func setScriptNode(_ node: any ScriptNode)
 
     /// Whether a script or function is running or suspended.
     var isRunning: Bool { get }
     /// Whether it is a function.
     var isFunctionRunning: Bool { get }
     /// The running function's name, or the running script's hash.
-    var nameAtWork: [UInt8]? { get }
+    var runningName: [UInt8]? { get }
     /// Whether the commands executing now were called by a script.
     var callsCommands: Bool { get }
     /// Whether the script has called a write command.
@@ -29,9 +29,9 @@ package protocol ScriptRunner: AnyObject {
     /// The instructions that the script has used, and its limit.
     var instructions: (used: Int, limit: Int) { get }
     /// Resumes the suspended script; calls `willReply` before it replies.
-    func goOn(_ execution: Execution, _ willReply: () -> Void)
+    func resumeScript(_ execution: Execution, _ willReply: () -> Void)
     /// Aborts the suspended script with an error.
-    func endForUser(_ execution: Execution, _ willReply: () -> Void)
+    func killByUser(_ execution: Execution, _ willReply: () -> Void)
     /// Discards the suspended script without a reply.
     func drop()
     /// Whether the last script ran as a read and stopped at a write, without a reply. Returns true only once.
@@ -45,11 +45,11 @@ package protocol ScriptRunner: AnyObject {
 
 extension Execution {
     /// Returns the runner before possibly slow work. It is created on first use, so a store without scripts never has one.
-    package func runnerForWork() -> any ScriptRunner {
+    package func preparedRunner() -> any ScriptRunner {
         scripting.meter.willWork?()
         if let runner = scripting.runner { return runner }
-        let made = table.makeScriptRunner(self)
-        scripting.setRunner(made)
-        return made
+        let created = table.makeScriptRunner(self)
+        scripting.setRunner(created)
+        return created
     }
 }

@@ -3,12 +3,12 @@ import Base
 /// The scripts of a state machine: the cached ones, their runner, and the progress of the one that is running.
 @usableFromInline package struct ScriptingState {
     package var cache: ScriptCache = ScriptCache()
-    /// Created on first use (`Execution.runnerForWork`).
+    /// Created on first use (`Execution.preparedRunner`).
     package private(set) var runner: (any ScriptRunner)?
     /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
     package var slice: Int = .max
     @usableFromInline package var meter: ScriptMeter = ScriptMeter()
-    package var orders: ScriptOrders = ScriptOrders()
+    package var orders: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
     var suspension: Suspension = Suspension()
 
@@ -26,6 +26,6 @@ extension Execution {
     /// Whether a script is suspended, and with it the command that runs it.
     @inline(__always) package var isSuspended: Bool { scripting.suspension.isSuspended }
 
-    /// Suspends the running command. Its callers leave their remaining work with `whenOver`.
+    /// Suspends the running command. Its callers leave their remaining work with `afterScriptEnds`.
     package func suspend() { scripting.suspension.suspend() }
 }

@@ -37,7 +37,7 @@ extension StateMachine {
         /// It runs only on this node, or is not found.
         case read
         /// It runs only on this node, after the script cache of all nodes is updated (`scriptCacheUpdate`).
-        case readWhenKept
+        case readAfterCaching
         /// It goes through the log after all.
         case log
     }
@@ -45,16 +45,18 @@ extension StateMachine {
     /// The route of a command that `runsScript`, given the current state.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
-        if clusterVersion >= .fifth && execution.scripting.cache.isAging(scriptHash(command, arguments)) { return .readWhenKept }
+        if clusterVersion >= .fifth && execution.scripting.cache.isAging(scriptHash(command, arguments)) {
+            return .readAfterCaching
+        }
         guard command.kind == .eval, let keys = parseInteger(arguments[2]),
             (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
         else { return .read }
-        return clusterVersion >= .third ? .readWhenKept : .log
+        return clusterVersion >= .third ? .readAfterCaching : .log
     }
 
-    /// The internal command for the route `readWhenKept`.
+    /// The internal command for the route `readAfterCaching`.
     package func scriptCacheUpdate(_ command: Command, _ arguments: Arguments) -> [[UInt8]] {
-        [[(command.kind == .evalSHA ? Notice.scriptUsed : Notice.scriptOffered).rawValue], arguments[1].array]
+        [[(command.kind == .evalSHA ? InternalCommand.scriptUsed : InternalCommand.cacheScript).rawValue], arguments[1].array]
     }
 
     private func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
@@ -70,7 +72,7 @@ extension StateMachine {
             if word.count != SHA1.byteCount * 2 { return nil }
             if let flags = execution.scripting.runner?.flags(ofCalled: word) { return flags }
             return SHA1.hash(digits: word).flatMap { execution.script($0) }.map(flags)
-        case .functionCall: return execution.runnerForWork().flags(ofFunction: word)
+        case .functionCall: return execution.preparedRunner().flags(ofFunction: word)
         default: return flags(of: word)
         }
     }
@@ -80,17 +82,17 @@ extension StateMachine {
         return ScriptHeader.read(source, into: &header) == nil ? ScriptCallFinder.routingFlags(of: source, header, table) : []
     }
 
-    /// `Notice.scriptOffered`: caches a source as EVAL does, if it compiles.
-    func takeOfferedScript() {
+    /// `InternalCommand.cacheScript`: caches a source as EVAL does, if it compiles.
+    func applyCacheScript() {
         guard clusterVersion >= .third, arguments.count == 2 else { return }
-        let (source, nobody) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
+        let (source, discardingWriter) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
         let hash = SHA1.hash(source)
-        if !execution.runnerForWork().compiles(hash, source, nobody) { return }
-        _ = execution.keepScript(hash, source, isLoaded: false)
+        if !execution.preparedRunner().compiles(hash, source, discardingWriter) { return }
+        _ = execution.storeScript(hash, source, isLoaded: false)
         execution.withinSlice {}
     }
 
-    /// `Notice.scriptUsed`.
+    /// `InternalCommand.scriptUsed`.
     func takeScriptUse() {
         guard arguments.count == 2, let hash = SHA1.hash(digits: arguments[1]) else { return }
         execution.noteScriptUse(hash)
@@ -98,23 +100,23 @@ extension StateMachine {
     }
 
     /// Sets the node that answers node-local commands for scripts that run as reads.
-    package func letScriptsAsk(_ node: any ScriptNode) { execution.runnerForWork().letScriptsAsk(node) }
+    package func setScriptNode(_ node: any ScriptNode) { execution.preparedRunner().setScriptNode(node) }
 
     /// Loads the function libraries of a loaded state. This can't be suspended, so a node does it before it may become leader.
     package func loadLibraries() {
-        if execution.scripting.cache.libraryCount > 0 { _ = execution.runnerForWork().loadFunctions() }
+        if execution.scripting.cache.libraryCount > 0 { _ = execution.preparedRunner().loadFunctions() }
     }
 
     /// Whether a script is suspended, and not just a command that has compiled something.
     package var isScriptSuspended: Bool { isSuspended && execution.scripting.runner?.isRunning == true }
 
     /// The INFO fields for scripts and functions.
-    package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
-        let shelf = execution.scripting.cache
-        let functions = shelf.libraryCount == 0 ? 0 : execution.runnerForWork().loadFunctions()
+    package var scriptStatistics: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
+        let cache = execution.scripting.cache
+        let functions = cache.libraryCount == 0 ? 0 : execution.preparedRunner().loadFunctions()
         return (
-            shelf.count, shelf.byteCount + shelf.libraryByteCount, execution.scripting.runner?.bytesUsed ?? 0,
-            shelf.libraryCount, functions
+            cache.count, cache.byteCount + cache.libraryByteCount, execution.scripting.runner?.bytesUsed ?? 0,
+            cache.libraryCount, functions
         )
     }
 }

@@ -11,7 +11,7 @@ import Base
 /// may follow a list is known. If several fit, it looks further ahead. The digest of the whole state is the final check.
 final class ListBuilderOfVersion1: ListBuilder {
     private unowned let loader: StateLoader
-    /// Whether the path to the next chunk is known, either from the file or from `way(from:)`.
+    /// Whether the path to the next chunk is known, either from the file or from `treePath(from:)`.
     private var isChosen = false
 
     /// The child count of a node that the file omits.
@@ -19,8 +19,8 @@ final class ListBuilderOfVersion1: ListBuilder {
     /// The maximum lookahead, in chunks and keys after the list, before the first interpretation that fits is chosen.
     private static let aheadMax = 16
     /// The maximum number of chunks examined for one decision, which bounds the time for any input.
-    private static let looksMax = 500
-    private var looks = 0
+    private static let probesMax = 500
+    private var probeCount = 0
     /// Only a chunk with a single element can be larger.
     private static let chunkBytesMax = 1 << 16
     /// If this many elements have exactly the declared size, they are certainly a chunk and not the header of a key.
@@ -31,13 +31,13 @@ final class ListBuilderOfVersion1: ListBuilder {
         super.init(seed: seed, isChunked: true, keeps: keeps)
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         if height > 0 && packed == nil && !isChosen {
-            let depth = try way(from: reader)
+            let depth = try treePath(from: reader)
             isChosen = true
             if !nodes.isEmpty { return end(downTo: depth) }
             for level in 0..<depth {
-                nodes.append((CountedNode(level: UInt8(height - level), room: 4), ListBuilderOfVersion1.unknown))
+                nodes.append((CountedNode(level: UInt8(height - level), capacity: 4), ListBuilderOfVersion1.unknown))
             }
             return false
         }
@@ -63,46 +63,46 @@ final class ListBuilderOfVersion1: ListBuilder {
     // MARK: choosing
 
     /// Decides how many nodes of the current path stay open for the next chunk. At the start: how many top nodes the file omits.
-    private func way(from reader: StateReader) throws(StateHalt) -> Int {
+    private func treePath(from reader: StateReader) throws(StateReadError) -> Int {
         let isBeginning = nodes.isEmpty
         let open = [Int](repeating: ListBuilderOfVersion1.unknown, count: isBeginning ? height : nodes.count)
         // Try the likeliest first: no omitted nodes at the start, and later the nearest open node.
-        var ways = isBeginning ? Array(0...open.count) : Array((0...open.count).reversed())
-        if !isBeginning && nodes[nodes.count - 1].node.count >= CountedNode.childrenMax { ways.removeFirst() }
+        var treePaths = isBeginning ? Array(0...open.count) : Array((0...open.count).reversed())
+        if !isBeginning && nodes[nodes.count - 1].node.count >= CountedNode.childrenMax { treePaths.removeFirst() }
         var ahead = 1
-        looks = 0
+        probeCount = 0
         while true {
             var fitting: [Int] = []
             var missing: Int?
-            for depth in ways {
-                do throws(StateHalt) {
+            for depth in treePaths {
+                do throws(StateReadError) {
                     let isEnd = depth == 0 && !isBeginning
                     if isEnd {
                         try loader.checkEnd(of: digest, reader, ahead: ahead)
                     } else {
-                        try look(reader, open, depth, ahead: ahead)
+                        try probe(reader, open, depth, ahead: ahead)
                     }
                     fitting.append(depth)
                 } catch {
-                    guard case .starved(let bytes) = error, !loader.isInputWhole else { continue }
+                    guard case .needsInput(let bytes) = error, !loader.isInputComplete else { continue }
                     missing = min(missing ?? bytes, bytes)
                     fitting.append(depth)
                 }
             }
             guard let first = fitting.first else { throw .bad("expected a list chunk or a list node") }
             if fitting.count == 1 { return first }
-            if let missing { throw .starved(missing) }
+            if let missing { throw .needsInput(missing) }
             if ahead == ListBuilderOfVersion1.aheadMax { return first }
-            ways = fitting
+            treePaths = fitting
             ahead *= 2
         }
     }
 
     /// Throws unless the input can continue with `ahead` chunks, or with the list's end and further keys. The first chunk is
     /// below the first `depth` open nodes; `open` holds the remaining child count of each.
-    private func look(_ reader: StateReader, _ open: [Int], _ depth: Int, ahead: Int) throws(StateHalt) {
-        looks += 1
-        if looks > ListBuilderOfVersion1.looksMax { return }
+    private func probe(_ reader: StateReader, _ open: [Int], _ depth: Int, ahead: Int) throws(StateReadError) {
+        probeCount += 1
+        if probeCount > ListBuilderOfVersion1.probesMax { return }
         var reader = reader
         var open = Array(open.prefix(depth))
         while open.count < height {
@@ -119,25 +119,25 @@ final class ListBuilderOfVersion1: ListBuilder {
                 break
             }
         }
-        var missing: StateHalt?
+        var missing: StateReadError?
         let isKnown = (open.last ?? 0) <= CountedNode.childrenMax
         for depth in (isKnown ? open.count...open.count : 0...open.count).reversed() {
-            do throws(StateHalt) {
+            do throws(StateReadError) {
                 if depth == 0 {
                     try loader.checkEnd(of: nil, reader, ahead: ahead - 1)
                 } else {
-                    try look(reader, open, depth, ahead: ahead - 1)
+                    try probe(reader, open, depth, ahead: ahead - 1)
                 }
                 return
             } catch {
-                if case .starved = error { missing = error }
+                if case .needsInput = error { missing = error }
             }
         }
         throw missing ?? .bad("expected a list chunk or a list node")
     }
 
     /// Skips a chunk and verifies its declared size. Returns true if it is certainly a chunk, possibly before reading all of it.
-    private func skipChunk(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    private func skipChunk(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         let count = try reader.shortestNumber()
         let bytes = try reader.shortestNumber()
         if count == 0 || bytes > UInt64(Int32.max) || count > bytes / 2 { throw .bad("a chunk's size does not match its header") }

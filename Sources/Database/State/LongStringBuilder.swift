@@ -16,12 +16,12 @@ final class LongStringBuilder: ValueBuilder {
 
     deinit { if let entry { LazyFreeQueue.free(entry) } }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         guard let entry else { return true }
-        let piece = try reader.bytes(min(entry.lengthField - offset, Digest.pieceBytes))
-        (entry.bytesStart + offset).copyMemory(from: piece.start, byteCount: piece.count)
-        digest.append(Digest(piece, seed: seed))
-        offset += piece.count
+        let chunk = try reader.bytes(min(entry.lengthField - offset, Digest.chunkBytes))
+        (entry.bytesStart + offset).copyMemory(from: chunk.start, byteCount: chunk.count)
+        digest.append(Digest(chunk, seed: seed))
+        offset += chunk.count
         return offset == entry.lengthField
     }
 

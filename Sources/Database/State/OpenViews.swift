@@ -8,7 +8,7 @@ import Base
 /// changed.
 final class OpenViews {
     /// The maximum number of views open at once.
-    static let recordsMax = 8
+    static let viewsMax = 8
 
     /// A collection that the running command may change.
     private struct Announced {
@@ -30,21 +30,21 @@ final class OpenViews {
     /// Memory that is held only because views are open.
     var heldBytes: Int { list.reduce(droppedBytes) { $0 + $1._withUnsafeGuaranteedRef { $0.pendingBytes } } }
 
-    func add(_ record: StateView) {
+    func add(_ view: StateView) {
         check(
-            list.count < OpenViews.recordsMax && announced.isEmpty,
+            list.count < OpenViews.viewsMax && announced.isEmpty,
             "a view opens between commands, and within the limit on open views")
-        list.append(Unmanaged.passUnretained(record))
-        for keyspace in record.keyspaces { keyspace.recordedVersion = max(keyspace.recordedVersion, record.version) }
+        list.append(Unmanaged.passUnretained(view))
+        for keyspace in view.keyspaces { keyspace.viewVersion = max(keyspace.viewVersion, view.version) }
     }
 
-    func remove(_ record: StateView) {
+    func remove(_ view: StateView) {
         check(announced.isEmpty, "a view closes between commands")
         let count = list.count
-        list.removeAll { $0.toOpaque() == Unmanaged.passUnretained(record).toOpaque() }
+        list.removeAll { $0.toOpaque() == Unmanaged.passUnretained(view).toOpaque() }
         check(list.count == count - 1, "only an open view is closed")
-        for keyspace in record.keyspaces {
-            keyspace.recordedVersion =
+        for keyspace in view.keyspaces {
+            keyspace.viewVersion =
                 list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
         }
     }
@@ -61,7 +61,7 @@ final class OpenViews {
     /// Gives the views the old value of an announced collection that has changed. The entry must still have its old version.
     @inline(never)
     func changed(_ entry: StoredKey, in keyspace: Keyspace) {
-        if handOutAnnounced(entry, in: keyspace) { return }
+        if passAnnouncedToViews(entry, in: keyspace) { return }
         check(!isNeeded(entry, of: keyspace), "an in-place change to a value that a view needs is announced first")
     }
 
@@ -69,8 +69,8 @@ final class OpenViews {
     @inline(never)
     func preserve(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         if !entry.isString {
-            if !handOutAnnounced(entry, in: keyspace), isNeeded(entry, of: keyspace) {
-                handOut(entry, before: entry.collection, in: keyspace)
+            if !passAnnouncedToViews(entry, in: keyspace), isNeeded(entry, of: keyspace) {
+                passToViews(entry, before: entry.collection, in: keyspace)
             }
             return false
         }
@@ -92,7 +92,7 @@ final class OpenViews {
     }
 
     /// Whether `preserve` would take over the allocation of a string.
-    func wouldHold(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
+    func wouldRetain(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
         if !StateView.isLong(entry) { return false }
         return isNeeded(entry, of: keyspace) || list.contains { $0._withUnsafeGuaranteedRef { $0.isReading(entry) } }
     }
@@ -139,13 +139,13 @@ final class OpenViews {
     }
 
     /// Gives the views the copy made by `announce`; false if there is none.
-    private func handOutAnnounced(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
-        guard let place = announced.lastIndex(where: { $0.entry.pointer == entry.pointer }) else { return false }
-        handOut(entry, before: announced.remove(at: place).before, in: keyspace)
+    private func passAnnouncedToViews(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
+        guard let position = announced.lastIndex(where: { $0.entry.pointer == entry.pointer }) else { return false }
+        passToViews(entry, before: announced.remove(at: position).before, in: keyspace)
         return true
     }
 
-    private func handOut(_ entry: StoredKey, before: CollectionValue, in keyspace: Keyspace) {
+    private func passToViews(_ entry: StoredKey, before: CollectionValue, in keyspace: Keyspace) {
         let hash = keyspace.hashOf(entry.key)
         for record in list {
             record._withUnsafeGuaranteedRef {
@@ -174,7 +174,7 @@ final class DroppedTable {
 
     deinit {
         owner?.droppedBytes -= bytes
-        lazyFreeQueue.bury(directory: directory, depth: depth, bytes: bytes)
+        lazyFreeQueue.enqueueForFreeing(directory: directory, depth: depth, bytes: bytes)
     }
 }
 

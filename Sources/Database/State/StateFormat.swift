@@ -44,9 +44,9 @@ package enum StateFormat {
     static let headItem: UInt8 = 0x01
     static let selectItem: UInt8 = 0x02
     static let endItem: UInt8 = 0x03
-    static let pieceItem: UInt8 = 0x04
+    static let fragmentItem: UInt8 = 0x04
     static let entryItem: UInt8 = 0x80
-    static let deadlineBit: UInt8 = 8
+    static let expiryBit: UInt8 = 8
 
     /// The hash that follows a block.
     package static func hash(_ block: ByteView, number: UInt64) -> UInt64 { Base.hash(block, seed: number ^ 0x53_7461_7465) }
@@ -67,7 +67,7 @@ enum StateForm {
     /// Sets of integers in one page.
     static let integers: UInt8 = 2
     /// Added to the form of a hash whose fields have TTLs.
-    static let fieldDeadlines: UInt8 = 2
+    static let fieldExpiries: UInt8 = 2
 
     /// The highest valid form for a type.
     static func last(of type: ValueType) -> UInt8 {
@@ -75,7 +75,7 @@ enum StateForm {
         case .string: integer
         case .list, .sortedSet: table
         case .set: integers
-        case .hash: table + fieldDeadlines
+        case .hash: table + fieldExpiries
         case .stream: packed
         }
     }
@@ -92,7 +92,7 @@ enum StateForm {
             }
         case let set as SortedSetValue: return set.isPacked ? packed : table
         case let hash as HashValue:
-            return (hash.isPacked ? packed : table) + (hash.deadlines == nil ? 0 : fieldDeadlines)
+            return (hash.isPacked ? packed : table) + (hash.expiryTimes == nil ? 0 : fieldExpiries)
         default: return packed
         }
     }

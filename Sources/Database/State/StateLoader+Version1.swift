@@ -5,7 +5,7 @@ extension StateLoader {
     /// Throws unless the current list can end at `reader`, that is, unless `ahead` more keys or the end of the state follow.
     ///
     /// - Parameter digest: the digest of the list if all of it was read; nil during lookahead.
-    func checkEnd(of digest: Digest?, _ reader: StateReader, ahead: Int) throws(StateHalt) {
+    func checkEnd(of digest: Digest?, _ reader: StateReader, ahead: Int) throws(StateReadError) {
         guard let machine else { unreachable("a list is loaded into an existing state machine") }
         var (reader, database) = (reader, database)
         var left = zip(keys, counts).map { $0 - $1 }
@@ -26,14 +26,15 @@ extension StateLoader {
     }
 
     /// Skips a key, or only its header if `isLast`. Returns true if further lookahead would tell nothing more.
-    private func skipEntry(_ code: UInt8, _ reader: inout StateReader, _ machine: StateMachine, isLast: Bool) throws(StateHalt)
+    private func skipEntry(_ code: UInt8, _ reader: inout StateReader, _ machine: StateMachine, isLast: Bool)
+        throws(StateReadError)
         -> Bool
     {
         let form = code >> 4 & 7
         guard let type = ValueType(rawValue: code & 7), form <= StateForm.last(of: type),
             try reader.shortestNumber() < machine.execution.changes
         else { throw .bad("expected the start of an entry") }
-        if code & StateFormat.deadlineBit != 0, machine.time.milliseconds &+ (try reader.signed()) < 0 {
+        if code & StateFormat.expiryBit != 0, machine.time.milliseconds &+ (try reader.signed()) < 0 {
             throw .bad("an expiry time is out of range")
         }
         let keyBytes = try reader.shortestNumber()
@@ -51,20 +52,20 @@ extension StateLoader {
     }
 
     /// Throws unless the state ends here. Also verifies the state's digest if the list's digest is known.
-    private func checkLast(_ reader: inout StateReader, _ digest: Digest?) throws(StateHalt) {
+    private func checkLast(_ reader: inout StateReader, _ digest: Digest?) throws(StateReadError) {
         if try reader.byte() != StateFormat.endItem { throw .bad("the trailer is missing after the last key") }
         if try reader.shortestNumber() != UInt64(keysTotal) { throw .bad("the trailer has the wrong key count") }
         let end = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
         guard let digest, let machine, let open else { return }
         var entry = open.key.withView { self.digest($0, open.head) }
         entry.append(digest)
-        var whole = machine.headDigest
+        var total = machine.headDigest
         for (number, count) in keys.enumerated() {
             var sum = digests[number]
             if number == database { sum.add(entry) }
             sum.append(UInt64(count))
-            whole.append(sum)
+            total.append(sum)
         }
-        if whole != end { throw .bad("the trailer has the wrong digest") }
+        if total != end { throw .bad("the trailer has the wrong digest") }
     }
 }

@@ -24,7 +24,7 @@ package final class StateLoader {
     /// The format's version.
     private var version: UInt32 = 0
     /// Whether no more bytes will come.
-    private(set) var isInputWhole = false
+    private(set) var isInputComplete = false
     private(set) var machine: StateMachine?
     private var keyspace: Keyspace?
     private(set) var database = 0
@@ -70,10 +70,10 @@ package final class StateLoader {
 
     /// Returns the state after all input has been loaded and the digest verified. In verify-only mode the state has no keys.
     package func finish() throws(StateFormatError) -> StateMachine {
-        if case .blocks = progress, !items.isEmpty, !isInputWhole {
+        if case .blocks = progress, !items.isEmpty, !isInputComplete {
             // A version 1 list may have been waiting for more input to find its end.
-            isInputWhole = true
-            do throws(StateHalt) { items.consume(try read(items.view)) } catch { throw failure(error) }
+            isInputComplete = true
+            do throws(StateReadError) { items.consume(try read(items.view)) } catch { throw failure(error) }
         }
         switch progress {
         case .failed(let error): throw error
@@ -81,10 +81,10 @@ package final class StateLoader {
             guard let machine else { throw error(.truncated) }
             self.machine = nil
             if keeps {
-                if !machine.execution.provesSystemRecords() {
+                if !machine.execution.validateSystemKeys() {
                     throw error(.invalid("a system key is incomplete or inconsistent with the others"))
                 }
-                machine.indexSystemRecords()
+                machine.indexSystemKeys()
             }
             return machine
         case .prefix, .blocks: throw error(.truncated)
@@ -95,7 +95,7 @@ package final class StateLoader {
         StateFormatError(reason: reason, offset: offset, keys: keysDone)
     }
 
-    private func failure(_ halt: StateHalt) -> StateFormatError {
+    private func failure(_ halt: StateReadError) -> StateFormatError {
         guard case .bad(let what) = halt else { return error(.truncated) }
         return error(what.utf8CodeUnitCount == 0 ? .digestDiffers : .invalid(what))
     }
@@ -129,7 +129,7 @@ package final class StateLoader {
         let block = input.view.slice(StateFormat.blockHeaderBytes, count)
         let hash = input.view.integer(at: total - StateFormat.blockTrailerBytes, as: UInt64.self)
         if hash != StateFormat.hash(block, number: blocks) { throw error(.damaged) }
-        do throws(StateHalt) { try take(block) } catch { throw failure(error) }
+        do throws(StateReadError) { try take(block) } catch { throw failure(error) }
         input.consume(total)
         blocks += 1
         offset += UInt64(total)
@@ -137,7 +137,7 @@ package final class StateLoader {
     }
 
     /// Reads a block's items, and keeps an incomplete last item for the next block.
-    private func take(_ block: ByteView) throws(StateHalt) {
+    private func take(_ block: ByteView) throws(StateReadError) {
         if items.isEmpty {
             let done = try read(block)
             items.append(block.dropFirst(done))
@@ -148,16 +148,16 @@ package final class StateLoader {
     }
 
     /// Reads the complete items in `view`; returns their size.
-    private func read(_ view: ByteView) throws(StateHalt) -> Int {
+    private func read(_ view: ByteView) throws(StateReadError) -> Int {
         var reader = StateReader(view)
-        do throws(StateHalt) {
+        do throws(StateReadError) {
             while !reader.isAtEnd {
                 if case .ended = progress { throw .bad("there are items after the trailer") }
                 try item(&reader)
                 reader.commit()
             }
             wanted = 0
-        } catch .starved(let bytes) {
+        } catch .needsInput(let bytes) {
             wanted = bytes
         } catch {
             throw error
@@ -167,7 +167,7 @@ package final class StateLoader {
 
     // MARK: items
 
-    private func item(_ reader: inout StateReader) throws(StateHalt) {
+    private func item(_ reader: inout StateReader) throws(StateReadError) {
         if let open {
             if try open.builder.step(&reader) {
                 self.open = nil
@@ -186,30 +186,31 @@ package final class StateLoader {
             }
             database = number
             keyspace = machine.execution.keyspaces[number]
-        case StateFormat.pieceItem:
+        case StateFormat.fragmentItem:
             guard let node = UInt32(exactly: try reader.number()), let machine,
-                machine.pieces.restore(of: NodeID(node), try reader.bytes())
+                machine.fragments.restore(of: NodeID(node), try reader.bytes())
             else { throw .bad("a fragment belongs to no command, or is too long") }
         case StateFormat.endItem: try end(&reader)
         default: throw .bad("an item has an unknown kind")
         }
     }
 
-    private func head(_ reader: inout StateReader) throws(StateHalt) {
+    private func head(_ reader: inout StateReader) throws(StateReadError) {
         if machine != nil { throw .bad("the header is duplicated") }
-        let made = StateMachine(seed: try reader.integer(UInt64.self), table: table, version: .first)
-        made.time = WallTime(microseconds: try reader.integer(Int64.self))
-        made.appliedIndex = LogIndex(try reader.integer(UInt64.self))
-        made.appliedTerm = Term(try reader.integer(UInt64.self))
-        made.execution.changeTracker.restore(count: try reader.integer(UInt64.self))
-        made.execution.configuration.setActiveExpiry(try reader.byte() != 0)
-        let numbers = [made.appliedIndex.rawValue, made.appliedTerm.rawValue, made.execution.changes]
-        if made.time.microseconds < 0 || max(UInt64(made.time.microseconds), numbers.max() ?? 0) >= StateLoader.countEnd {
+        let created = StateMachine(seed: try reader.integer(UInt64.self), table: table, version: .first)
+        created.time = WallTime(microseconds: try reader.integer(Int64.self))
+        created.appliedIndex = LogIndex(try reader.integer(UInt64.self))
+        created.appliedTerm = Term(try reader.integer(UInt64.self))
+        created.execution.changeTracker.restore(count: try reader.integer(UInt64.self))
+        created.execution.configuration.setActiveExpiry(try reader.byte() != 0)
+        let numbers = [created.appliedIndex.rawValue, created.appliedTerm.rawValue, created.execution.changes]
+        if created.time.microseconds < 0 || max(UInt64(created.time.microseconds), numbers.max() ?? 0) >= StateLoader.counterLimit
+        {
             throw .bad("the header's time, index, term or change count is out of range")
         }
-        try made.restoreParameters(&reader)
-        try made.sessions.restore(&reader)
-        try made.pieces.restore(&reader)
+        try created.restoreParameters(&reader)
+        try created.sessions.restore(&reader)
+        try created.fragments.restore(&reader)
         let keyspaces = try reader.count()
         if keyspaces != Execution.databases + (version < 3 ? 0 : 1) { throw .bad("the header has the wrong number of databases") }
         keys = []
@@ -220,30 +221,30 @@ package final class StateLoader {
         }
         digests = [Digest](repeating: Digest(), count: keys.count)
         counts = [Int](repeating: 0, count: keys.count)
-        keyspace = made.execution.keyspaces[0]
-        machine = made
+        keyspace = created.execution.keyspaces[0]
+        machine = created
     }
 
     /// Counters at or above this are rejected, so that they can't overflow later.
-    static let countEnd: UInt64 = 1 << 62
+    static let counterLimit: UInt64 = 1 << 62
 
-    private func end(_ reader: inout StateReader) throws(StateHalt) {
+    private func end(_ reader: inout StateReader) throws(StateReadError) {
         let total = try reader.number()
         let digest = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
         guard let machine else { throw .bad("the header is missing") }
         if total != UInt64(keysTotal) { throw .bad("the total key count does not match the keys that were loaded") }
-        if !machine.pieces.completeRestore() { throw .bad("a command is missing fragments") }
-        var whole = machine.headDigest
+        if !machine.fragments.completeRestore() { throw .bad("a command is missing fragments") }
+        var combined = machine.headDigest
         for (number, count) in counts.enumerated() {
             if count != keys[number] { throw .bad("a database's key count does not match the keys that were loaded") }
             if number == Execution.databases && count == 0 { continue }
             var sum = digests[number]
             sum.append(UInt64(count))
-            whole.append(sum)
+            combined.append(sum)
         }
         // An empty message means a digest mismatch.
-        if checksDigest && whole != digest { throw .bad("") }
-        self.digest = whole
+        if checksDigest && combined != digest { throw .bad("") }
+        self.digest = combined
         progress = .ended
     }
 
@@ -254,20 +255,20 @@ package final class StateLoader {
         var type: ValueType
         var form: UInt8
         var version: UInt64
-        var deadline: Int64?
+        var expiryTime: Int64?
     }
 
     @inline(__always)
-    private func entry(_ code: UInt8, _ reader: inout StateReader) throws(StateHalt) {
+    private func entry(_ code: UInt8, _ reader: inout StateReader) throws(StateReadError) {
         guard let machine, let keyspace else { throw .bad("data precedes the header") }
         guard let type = ValueType(rawValue: code & 7) else { throw .bad("a value has an unknown type") }
         let changes = try reader.number()
         if changes >= machine.execution.changes { throw .bad("a key's change number is out of range") }
         var head = Head(type: type, form: code >> 4 & 7, version: machine.execution.changes - changes)
-        if code & StateFormat.deadlineBit != 0 {
-            let deadline = machine.time.milliseconds &+ (try reader.signed())
-            if deadline < 0 { throw .bad("an expiry time is out of range") }
-            head.deadline = deadline
+        if code & StateFormat.expiryBit != 0 {
+            let expiryTime = machine.time.milliseconds &+ (try reader.signed())
+            if expiryTime < 0 { throw .bad("an expiry time is out of range") }
+            head.expiryTime = expiryTime
         }
         let key = try reader.bytes()
         if type != .string {
@@ -289,10 +290,10 @@ package final class StateLoader {
             digest.append(withDecimal(integer) { Digest($0, seed: machine.seed) })
         case StateForm.plain, StateForm.raw:
             let count = try reader.count()
-            let isLong = count > Digest.pieceBytes
+            let isLong = count > Digest.chunkBytes
             var ahead = reader
             let bytes = try ahead.bytes(isLong ? count / LongStringBuilder.trustDivisor : count)
-            let fixed = key.count + StoredKey.headerBytes + (head.deadline == nil ? 0 : StoredKey.deadlineBytes)
+            let fixed = key.count + StoredKey.headerBytes + (head.expiryTime == nil ? 0 : StoredKey.expiryBytes)
             let capacity = StoredKey.capacity(for: count, fixed: fixed)
             if capacity > Int(UInt32.max) { throw .bad("a string is too long") }
             entry = allocate(key, head, flags: head.form == StateForm.raw ? [.raw] : [], capacity: capacity)
@@ -313,7 +314,7 @@ package final class StateLoader {
     func digest(_ key: ByteView, _ head: Head) -> Digest {
         var digest = Digest(key, seed: machine?.seed ?? 0)
         digest.append(UInt64(head.type.rawValue))
-        digest.append(UInt64(bitPattern: head.deadline ?? -1))
+        digest.append(UInt64(bitPattern: head.expiryTime ?? -1))
         digest.append(head.version)
         return digest
     }
@@ -321,16 +322,16 @@ package final class StateLoader {
     @inline(__always)
     private func allocate(_ key: ByteView, _ head: Head, flags: StoredKey.Flags, capacity: Int) -> StoredKey {
         var flags = flags
-        if head.deadline != nil { flags.insert(.hasDeadline) }
+        if head.expiryTime != nil { flags.insert(.hasExpiry) }
         let usage: UInt32 = machine.map { KeyUsage.stamp(at: $0.time, policy: $0.execution.memory.policy) } ?? 0
         let entry = StoredKey.allocate(key: key, type: head.type, flags: flags, capacity: capacity, usage: usage)
         entry.version = head.version
-        if let deadline = head.deadline { entry.deadlineField = deadline }
+        if let expiryTime = head.expiryTime { entry.expiryField = expiryTime }
         return entry
     }
 
     @inline(__always)
-    private func insert(_ entry: StoredKey, _ digest: Digest, _ keyspace: Keyspace) throws(StateHalt) {
+    private func insert(_ entry: StoredKey, _ digest: Digest, _ keyspace: Keyspace) throws(StateReadError) {
         let hash = keyspace.hashOf(entry.key)
         let location = keyspace.locate(hash)
         if location.subtable.find(entry.key, tag: location.tag) >= 0 || counts[database] == keys[database] {
@@ -349,13 +350,13 @@ package final class StateLoader {
     }
 
     /// Counts a key in verify-only mode. Duplicate keys are left to the digest check.
-    private func skip(_ digest: Digest) throws(StateHalt) {
+    private func skip(_ digest: Digest) throws(StateReadError) {
         if counts[database] == keys[database] { throw .bad("a database has more keys than declared") }
         count(digest)
     }
 
     /// Reads a string in verify-only mode, a long one in chunks.
-    private func skipString(_ key: ByteView, _ head: Head, _ reader: inout StateReader) throws(StateHalt) {
+    private func skipString(_ key: ByteView, _ head: Head, _ reader: inout StateReader) throws(StateReadError) {
         guard let seed = machine?.seed else { return }
         var digest = self.digest(key, head)
         switch head.form {
@@ -364,7 +365,7 @@ package final class StateLoader {
             digest.append(withDecimal(integer) { Digest($0, seed: seed) })
         case StateForm.plain, StateForm.raw:
             let bytes = try reader.count()
-            if bytes > Digest.pieceBytes {
+            if bytes > Digest.chunkBytes {
                 open = (key.array, head, StringSkipper(seed: seed, bytes: bytes))
                 return
             }
@@ -374,7 +375,7 @@ package final class StateLoader {
         try skip(digest)
     }
 
-    private func add(_ key: [UInt8], _ head: Head, _ builder: ValueBuilder) throws(StateHalt) {
+    private func add(_ key: [UInt8], _ head: Head, _ builder: ValueBuilder) throws(StateReadError) {
         guard let keyspace else { throw .bad("data precedes the header") }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
@@ -389,12 +390,12 @@ package final class StateLoader {
         try insert(entry, digest, keyspace)
         if value.isBarePage {
             value.entry = nil
-            entry.setBarePage(value.giveUpPage())
+            entry.setBarePage(value.detachPage())
             Unmanaged.passUnretained(value).release()
         }
         keyspace.accountMoved(entry)
-        if head.type == .hash && head.form & StateForm.fieldDeadlines != 0 {
-            keyspace.fieldDeadlinesChanged(entry)
+        if head.type == .hash && head.form & StateForm.fieldExpiries != 0 {
+            keyspace.fieldExpiriesChanged(entry)
             keyspace.open.close()
         }
     }

@@ -1,9 +1,9 @@
 import Base
 
 /// Why reading an item stopped.
-enum StateHalt: Error {
+enum StateReadError: Error {
     /// More input is needed: at least this many bytes from the start of the item.
-    case starved(Int)
+    case needsInput(Int)
     case bad(StaticString)
 }
 
@@ -18,34 +18,34 @@ struct StateReader {
     /// Marks the current item as consumed.
     mutating func commit() { start = reader.offset }
 
-    /// Whether everything is read.
+    /// Whether all input has been consumed.
     var isAtEnd: Bool { start == reader.view.count }
 
-    private func starved(_ bytes: Int) -> StateHalt { .starved(reader.offset - start + bytes) }
+    private func needsInput(_ bytes: Int) -> StateReadError { .needsInput(reader.offset - start + bytes) }
 
     @inline(__always)
-    mutating func byte() throws(StateHalt) -> UInt8 {
-        guard let byte = reader.integer(UInt8.self) else { throw starved(1) }
+    mutating func byte() throws(StateReadError) -> UInt8 {
+        guard let byte = reader.integer(UInt8.self) else { throw needsInput(1) }
         return byte
     }
 
     @inline(__always)
-    mutating func integer<Value: FixedWidthInteger & BitwiseCopyable>(_ type: Value.Type) throws(StateHalt) -> Value {
-        guard let value = reader.integer(type) else { throw starved(MemoryLayout<Value>.size) }
+    mutating func integer<Value: FixedWidthInteger & BitwiseCopyable>(_ type: Value.Type) throws(StateReadError) -> Value {
+        guard let value = reader.integer(type) else { throw needsInput(MemoryLayout<Value>.size) }
         return value
     }
 
     @inline(__always)
-    mutating func number() throws(StateHalt) -> UInt64 {
+    mutating func number() throws(StateReadError) -> UInt64 {
         let offset = reader.offset
         if let value = reader.variable() { return value }
         reader.offset = offset
         if reader.remaining >= 10 { throw .bad("a number has more than 64 bits") }
-        throw starved(reader.remaining + 1)
+        throw needsInput(reader.remaining + 1)
     }
 
     /// Reads a number and requires its shortest encoding, which is the one the encoder writes.
-    mutating func shortestNumber() throws(StateHalt) -> UInt64 {
+    mutating func shortestNumber() throws(StateReadError) -> UInt64 {
         let offset = reader.offset
         let value = try number()
         let bytes = reader.offset - offset
@@ -53,11 +53,11 @@ struct StateReader {
         return value
     }
 
-    mutating func signed() throws(StateHalt) -> Int64 { StateFormat.unzigzag(try number()) }
+    mutating func signed() throws(StateReadError) -> Int64 { StateFormat.unzigzag(try number()) }
 
     /// Reads a count of at most `max`.
     @inline(__always)
-    mutating func count(max: Int = Int(UInt32.max)) throws(StateHalt) -> Int {
+    mutating func count(max: Int = Int(UInt32.max)) throws(StateReadError) -> Int {
         let value = try number()
         if value > UInt64(max) { throw .bad("a count is out of range") }
         return Int(value)
@@ -65,20 +65,20 @@ struct StateReader {
 
     /// Reads `count` bytes.
     @inline(__always)
-    mutating func bytes(_ count: Int) throws(StateHalt) -> ByteView {
-        guard let bytes = reader.bytes(count) else { throw starved(count) }
+    mutating func bytes(_ count: Int) throws(StateReadError) -> ByteView {
+        guard let bytes = reader.bytes(count) else { throw needsInput(count) }
         return bytes
     }
 
     /// Reads a length and that many bytes.
     @inline(__always)
-    mutating func bytes() throws(StateHalt) -> ByteView { try bytes(try count()) }
+    mutating func bytes() throws(StateReadError) -> ByteView { try bytes(try count()) }
 
-    mutating func id() throws(StateHalt) -> StreamID { StreamID(milliseconds: try number(), sequence: try number()) }
+    mutating func id() throws(StateReadError) -> StreamID { StreamID(milliseconds: try number(), sequence: try number()) }
 
-    /// An element of a collection.
+    /// Reads a collection element. An odd prefix encodes an integer; an even one is twice the length of the bytes that follow.
     @inline(__always)
-    mutating func element() throws(StateHalt) -> PackedElement {
+    mutating func element() throws(StateReadError) -> PackedElement {
         let head = try number()
         if head & 1 == 1 {
             if head == 1 { return PackedElement(integer: try integer(Int64.self)) }

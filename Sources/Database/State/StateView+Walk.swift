@@ -35,9 +35,9 @@ extension StateView {
         let isInTag = bound & ((1 << below) - 1) != 0
         var lastTag: UInt64?
         visits += 1
-        var warmed = 0
+        var prefetched = 0
         for slot in Subtable.home(firstTag)..<Subtable.slots {
-            if slot >= warmed { warmed = warm(subtable, from: slot) }
+            if slot >= prefetched { prefetched = prefetchAhead(subtable, from: slot) }
             guard let entry = subtable.entry(at: slot) else { continue }
             let tag = subtable.tag(at: slot)
             if tag < firstTag { continue }
@@ -58,10 +58,10 @@ extension StateView {
     /// How many entries are prefetched together, so that their cache misses overlap (as in `KeyPrefetcher`).
     private static let window = 16
     /// How much of each entry is prefetched, one cache line at a time.
-    private static let warmedBytes = 256
+    private static let prefetchedBytes = 256
 
     /// Prefetches the entries of the next slots; returns the first slot after them.
-    private func warm(_ subtable: Subtable, from slot: Int) -> Int {
+    private func prefetchAhead(_ subtable: Subtable, from slot: Int) -> Int {
         let end = min(slot + StateView.window, Subtable.slots)
         var sum: UInt64 = 0
         for index in slot..<end {
@@ -69,13 +69,13 @@ extension StateView {
         }
         for index in slot..<end {
             guard let entry = subtable.entry(at: index) else { continue }
-            let last = min(entry.byteCount, StateView.warmedBytes) - 1
+            let last = min(entry.byteCount, StateView.prefetchedBytes) - 1
             for offset in stride(from: 64, to: last, by: 64) {
                 sum &+= UInt64(entry.pointer.load(fromByteOffset: offset, as: UInt8.self))
             }
             sum &+= UInt64(entry.pointer.load(fromByteOffset: last, as: UInt8.self))
         }
-        warmth &+= sum
+        prefetchSink &+= sum
         return end
     }
 }

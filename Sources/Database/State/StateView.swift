@@ -40,7 +40,7 @@ package final class StateView {
     let version: UInt64
     let seed: UInt64
     private let head: Digest
-    private let records: OpenViews
+    private let openViews: OpenViews
     private let lazyFreeQueue: LazyFreeQueue
 
     /// The databases by number.
@@ -61,7 +61,7 @@ package final class StateView {
     var bound: UInt64 = 0
     var isAtEnd = false
     /// Accumulates prefetched bytes, so that the compiler can't optimize the loads away.
-    var warmth: UInt64 = 0
+    var prefetchSink: UInt64 = 0
     /// The number of keys visited in the current step.
     var visits = 0
 
@@ -72,7 +72,7 @@ package final class StateView {
     /// Earlier `pending` buffers, each with complete items. Using several buffers avoids large copies on growth.
     private var filled = RingBuffer<ByteBuffer>()
     private var filledBytes = 0
-    var queue = RingBuffer<RecordedValue>()
+    var queue = RingBuffer<ViewValue>()
     private var valueBytes = 0
     /// The addresses of keys that were preserved without a version change. A later key at the same address has a newer version.
     var taken = Set<UInt>()
@@ -88,17 +88,17 @@ package final class StateView {
         let execution = machine.execution
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         (version, seed) = (execution.changes, machine.seed)
-        (records, lazyFreeQueue) = (execution.services.openViews, execution.lazyFreeQueue)
+        (openViews, lazyFreeQueue) = (execution.services.openViews, execution.lazyFreeQueue)
         head = machine.headDigest
         partials = RingBuffer()
-        for partial in machine.pieces.partials { partials.append(partial) }
+        for partial in machine.fragments.partials { partials.append(partial) }
         sources = execution.keyspaces.map { Source(keyspace: $0, keys: $0.count) }
         var numberOf = [Int](repeating: 0, count: execution.keyspaces.count)
         for (number, keyspace) in execution.keyspaces.enumerated() { numberOf[keyspace.identity] = number }
         self.numberOf = numberOf
         keysTotal = sources.reduce(0) { $0 + $1.keys }
         StateView.append(headOf: machine, to: draining)
-        records.add(self)
+        openViews.add(self)
     }
 
     deinit { cancel() }
@@ -181,7 +181,7 @@ package final class StateView {
         selected = -1
     }
 
-    private func encode(_ value: RecordedValue, _ output: ByteBuffer, _ limit: Int) {
+    private func encode(_ value: ViewValue, _ output: ByteBuffer, _ limit: Int) {
         if !value.isBegun {
             value.isBegun = true
             select(value.database, &selected, output)
@@ -191,15 +191,15 @@ package final class StateView {
         value.digest.append(value.encoder.digest)
         sources[value.database].digest.add(value.digest)
         valueBytes -= value.bytes
-        value.bury(in: lazyFreeQueue)
+        value.enqueueForFreeing(in: lazyFreeQueue)
         _ = queue.popFirst()
     }
 
     /// Appends bytes of a partial command. Fragments applied later only append to its buffer, so the view's bytes are stable.
     private func encode(_ partial: FragmentTable.Partial, _ output: ByteBuffer, _ limit: Int) {
         let count = min(partial.count - partialBytesDone, max(1, limit - output.count))
-        meets("piecesRecorded")
-        output.append(byte: StateFormat.pieceItem)
+        markCoverage("piecesRecorded")
+        output.append(byte: StateFormat.fragmentItem)
         output.append(variable: UInt64(partial.owner.rawValue))
         output.append(variable: UInt64(count))
         output.append(partial.bytes.view.slice(partialBytesDone, count))
@@ -210,20 +210,20 @@ package final class StateView {
     }
 
     private func end(_ output: ByteBuffer) {
-        var whole = head
+        var total = head
         for (number, source) in sources.enumerated() {
             check(source.keysDone == source.keys, "a view encodes every key exactly once")
             // As in `StateMachine.digest`.
             if number == Execution.databases && source.keys == 0 { continue }
             var sum = source.digest
             sum.append(UInt64(source.keys))
-            whole.append(sum)
+            total.append(sum)
         }
         output.append(byte: StateFormat.endItem)
         output.append(variable: UInt64(keysTotal))
-        output.append(integer: whole.high)
-        output.append(integer: whole.low)
-        digest = whole
+        output.append(integer: total.high)
+        output.append(integer: total.low)
+        digest = total
         cancel()
     }
 
@@ -231,8 +231,8 @@ package final class StateView {
     package func cancel() {
         if !isOpen { return }
         isOpen = false
-        records.remove(self)
-        while let value = queue.popFirst() { value.bury(in: lazyFreeQueue) }
+        openViews.remove(self)
+        while let value = queue.popFirst() { value.enqueueForFreeing(in: lazyFreeQueue) }
         sources = []
         partials = RingBuffer()
         filled = RingBuffer()
@@ -259,7 +259,7 @@ package final class StateView {
     private func isOld(_ entry: StoredKey) -> Bool {
         if !taken.isEmpty && taken.contains(UInt(bitPattern: entry.pointer)) { return false }
         if entry.type != .stream { return true }
-        return unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion <= version
+        return unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion <= version
     }
 
     /// Whether a string is pinned instead of copied.
@@ -271,7 +271,7 @@ package final class StateView {
     /// Whether this is a long string that the scan has queued and that is still in its keyspace.
     func isReading(_ entry: StoredKey) -> Bool { reading(entry) != nil }
 
-    private func reading(_ entry: StoredKey) -> RecordedValue? {
+    private func reading(_ entry: StoredKey) -> ViewValue? {
         for index in 0..<queue.count {
             if case .reading(let other) = queue[index].content, other.pointer == entry.pointer { return queue[index] }
         }
@@ -315,7 +315,7 @@ package final class StateView {
     func takeOver(_ table: DroppedTable, of keyspace: Keyspace) -> Bool {
         let number = numberOf[keyspace.identity]
         if number < database || sources[number].dropped != nil { return false }
-        meets("flushUnderRecord")
+        markCoverage("flushUnderRecord")
         sources[number].dropped = table
         return true
     }
@@ -340,7 +340,7 @@ package final class StateView {
         appendString(entry, database, output)
     }
 
-    private func add(_ content: RecordedValue.Content, of entry: StoredKey, _ database: Int, bytes: Int) {
+    private func add(_ content: ViewValue.Content, of entry: StoredKey, _ database: Int, bytes: Int) {
         let head = ByteBuffer(capacity: 64 + entry.keyCount)
         var form = StateForm.raw
         if case .collection(let value) = content {
@@ -353,7 +353,7 @@ package final class StateView {
         sources[database].keysDone += 1
         let encoder = ValueEncoder(seed: seed, form: form)
         queue.append(
-            RecordedValue(database: database, head: head, digest: digest, content: content, bytes: bytes, encoder: encoder))
+            ViewValue(database: database, head: head, digest: digest, content: content, bytes: bytes, encoder: encoder))
     }
 
     // MARK: entries
@@ -380,15 +380,15 @@ package final class StateView {
     @inline(__always)
     private func appendHead(_ entry: StoredKey, form: UInt8, _ output: ByteBuffer) -> Digest {
         let type = entry.type.rawValue
-        let deadline = entry.deadline
-        output.append(byte: StateFormat.entryItem | form << 4 | (deadline == nil ? 0 : StateFormat.deadlineBit) | type)
+        let expiryTime = entry.expiryTime
+        output.append(byte: StateFormat.entryItem | form << 4 | (expiryTime == nil ? 0 : StateFormat.expiryBit) | type)
         output.append(variable: version - entry.version)
-        if let deadline { output.append(variable: StateFormat.zigzag(deadline &- time.milliseconds)) }
+        if let expiryTime { output.append(variable: StateFormat.zigzag(expiryTime &- time.milliseconds)) }
         output.append(variable: UInt64(entry.keyCount))
         output.append(entry.key)
         var digest = Digest(entry.key, seed: seed)
         digest.append(UInt64(type))
-        digest.append(UInt64(bitPattern: deadline ?? -1))
+        digest.append(UInt64(bitPattern: expiryTime ?? -1))
         digest.append(entry.version)
         return digest
     }

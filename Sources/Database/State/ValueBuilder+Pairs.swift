@@ -20,7 +20,7 @@ final class SortedSetBuilder: ValueBuilder {
         table?.index.root.release()
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         if packed == nil && table == nil {
             if isTable {
                 left = try reader.count()
@@ -44,7 +44,7 @@ final class SortedSetBuilder: ValueBuilder {
         return left == 0
     }
 
-    private func append(_ member: PackedElement, _ score: Double, to builder: PackedBuilder) throws(StateHalt) {
+    private func append(_ member: PackedElement, _ score: Double, to builder: PackedBuilder) throws(StateReadError) {
         if builder.list.find(member, from: builder.list.first, skipping: 1) != nil { throw .bad("a member is duplicated") }
         if let last {
             let order = last.member.withView { before in member.withBytes { before.compare($0) } }
@@ -53,14 +53,14 @@ final class SortedSetBuilder: ValueBuilder {
         last = (score, member.array)
         try packed?.append(member)
         // A typed throw does not pass through the closure.
-        var halt: StateHalt?
+        var halt: StateReadError?
         SortedSetValue.withElement(of: score) { element in
-            do throws(StateHalt) { try packed?.append(element, isScore: true) } catch { halt = error }
+            do throws(StateReadError) { try packed?.append(element, isScore: true) } catch { halt = error }
         }
         if let halt { throw halt }
     }
 
-    private func insert(_ member: PackedElement, _ score: Double) throws(StateHalt) {
+    private func insert(_ member: PackedElement, _ score: Double) throws(StateReadError) {
         if member.isInteger { throw .bad("a member of a hash table is encoded as an integer") }
         if !keeps { return }
         if table?.score(of: member.bytes) != nil { throw .bad("a member is duplicated") }
@@ -83,17 +83,17 @@ final class SortedSetBuilder: ValueBuilder {
 
 final class HashBuilder: ValueBuilder {
     private let isTable: Bool
-    private let hasDeadlines: Bool
+    private let hasExpiries: Bool
     private var packed: PackedBuilder?
     private var table: ByteStringTable?
-    private var deadlines: FieldDeadlines?
-    private var hasDeadline = false
+    private var expiryTimes: FieldExpiries?
+    private var hasExpiry = false
     private var left = 0
     private var bytes = 0
 
-    init(seed: UInt64, isTable: Bool, hasDeadlines: Bool, keeps: Bool) {
+    init(seed: UInt64, isTable: Bool, hasExpiries: Bool, keeps: Bool) {
         self.isTable = isTable
-        self.hasDeadlines = hasDeadlines
+        self.hasExpiries = hasExpiries
         super.init(seed: seed, keeps: keeps)
     }
 
@@ -102,38 +102,38 @@ final class HashBuilder: ValueBuilder {
         table?.root.release()
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         if packed == nil && table == nil {
             try begin(&reader)
             return false
         }
         let field = try reader.element()
         let value = try reader.element()
-        var deadline: Int64?
-        if hasDeadlines {
+        var expiryTime: Int64?
+        if hasExpiries {
             let number = try reader.number()
-            if number > UInt64(FieldDeadlines.deadlineMax) + 1 { throw .bad("a hash field's expiry time is out of range") }
-            if number > 0 { deadline = Int64(number - 1) }
+            if number > UInt64(FieldExpiries.expiryTimeMax) + 1 { throw .bad("a hash field's expiry time is out of range") }
+            if number > 0 { expiryTime = Int64(number - 1) }
         }
         try put(field, value)
         var pair = field.withBytes { Digest($0, seed: seed) }
         pair.append(value.withBytes { Digest($0, seed: seed) })
-        if let deadline {
-            hasDeadline = true
+        if let expiryTime {
+            hasExpiry = true
             if keeps {
-                let deadlines = self.deadlines ?? FieldDeadlines(seed: seed)
-                self.deadlines = deadlines
-                field.withBytes { deadlines.set($0, to: deadline) }
+                let expiryTimes = self.expiryTimes ?? FieldExpiries(seed: seed)
+                self.expiryTimes = expiryTimes
+                field.withBytes { expiryTimes.set($0, to: expiryTime) }
             }
-            pair.append(UInt64(bitPattern: deadline))
+            pair.append(UInt64(bitPattern: expiryTime))
         }
         digest.add(pair)
         left -= 1
-        if left == 0 && hasDeadlines && !hasDeadline { throw .bad("a hash is marked as having field TTLs but has none") }
+        if left == 0 && hasExpiries && !hasExpiry { throw .bad("a hash is marked as having field TTLs but has none") }
         return left == 0
     }
 
-    private func begin(_ reader: inout StateReader) throws(StateHalt) {
+    private func begin(_ reader: inout StateReader) throws(StateReadError) {
         if isTable {
             left = try reader.count()
             table = ByteStringTable(root: KeyedLeaf(hasValues: true).page, seed: seed)
@@ -145,7 +145,7 @@ final class HashBuilder: ValueBuilder {
         if left == 0 { throw .bad("a hash is empty") }
     }
 
-    private func put(_ field: PackedElement, _ value: PackedElement) throws(StateHalt) {
+    private func put(_ field: PackedElement, _ value: PackedElement) throws(StateReadError) {
         if let list = packed?.list {
             if list.find(field, from: list.first, skipping: 1) != nil { throw .bad("a hash field is duplicated") }
             try packed?.append(field)
@@ -169,7 +169,7 @@ final class HashBuilder: ValueBuilder {
         }
         packed = nil
         table = nil
-        if let deadlines { hash.deadlines = deadlines }
+        if let expiryTimes { hash.expiryTimes = expiryTimes }
         return hash
     }
 }

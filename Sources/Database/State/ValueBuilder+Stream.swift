@@ -15,7 +15,7 @@ final class StreamBuilder: ValueBuilder {
     private var lastConsumer: [UInt8]?
     private var lastPending: StreamID?
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         switch part {
         case .position: try position(&reader)
         case .node: try node(&reader)
@@ -37,7 +37,7 @@ final class StreamBuilder: ValueBuilder {
         return false
     }
 
-    private func position(_ reader: inout StateReader) throws(StateHalt) {
+    private func position(_ reader: inout StateReader) throws(StateReadError) {
         var position = StreamValue.Position()
         position.lastID = try reader.id()
         position.maxDeletedID = try reader.id()
@@ -48,7 +48,7 @@ final class StreamBuilder: ValueBuilder {
         part = left > 0 ? .node : .groups
     }
 
-    private func node(_ reader: inout StateReader) throws(StateHalt) {
+    private func node(_ reader: inout StateReader) throws(StateReadError) {
         let base = try reader.id()
         let (alive, dead, fields) = (try reader.count(), try reader.count(), try reader.count())
         let elements = try reader.bytes()
@@ -94,7 +94,7 @@ final class StreamBuilder: ValueBuilder {
 
     // MARK: groups
 
-    private func group(_ reader: inout StateReader) throws(StateHalt) {
+    private func group(_ reader: inout StateReader) throws(StateReadError) {
         let name = try reader.bytes()
         let lastID = try reader.id()
         let entriesRead = try reader.signed()
@@ -110,7 +110,7 @@ final class StreamBuilder: ValueBuilder {
         part = left == 0 ? .pendings : .consumer
     }
 
-    private func consumer(_ reader: inout StateReader) throws(StateHalt) {
+    private func consumer(_ reader: inout StateReader) throws(StateReadError) {
         let name = try reader.bytes()
         let consumer = StreamConsumer(
             number: try reader.number(), seenTime: try reader.integer(Int64.self), activeTime: try reader.integer(Int64.self))
@@ -128,7 +128,7 @@ final class StreamBuilder: ValueBuilder {
         if left == 0 { part = .pendings }
     }
 
-    private func pending(_ reader: inout StateReader) throws(StateHalt) {
+    private func pending(_ reader: inout StateReader) throws(StateReadError) {
         let milliseconds = (lastPending?.milliseconds ?? 0) &+ (try reader.number())
         let id = StreamID(milliseconds: milliseconds, sequence: try reader.number())
         let pending = StreamPending(

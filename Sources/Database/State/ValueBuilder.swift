@@ -15,7 +15,7 @@ class ValueBuilder {
     }
 
     /// Reads one part and keeps it. True when the value is complete.
-    func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         unreachable("a builder subclass overrides reading")
     }
 
@@ -25,7 +25,7 @@ class ValueBuilder {
     }
 
     /// A builder for a value of this type and form.
-    static func make(_ type: ValueType, form: UInt8, seed: UInt64, keeps: Bool = true) throws(StateHalt) -> ValueBuilder {
+    static func make(_ type: ValueType, form: UInt8, seed: UInt64, keeps: Bool = true) throws(StateReadError) -> ValueBuilder {
         if form > StateForm.last(of: type) { throw .bad("a value has an unknown encoding") }
         switch type {
         case .list: return ListBuilder(seed: seed, isChunked: form == StateForm.table, keeps: keeps)
@@ -34,7 +34,7 @@ class ValueBuilder {
         case .sortedSet: return SortedSetBuilder(seed: seed, isTable: form == StateForm.table, keeps: keeps)
         case .hash:
             return HashBuilder(
-                seed: seed, isTable: form & 1 == StateForm.table, hasDeadlines: form & StateForm.fieldDeadlines != 0,
+                seed: seed, isTable: form & 1 == StateForm.table, hasExpiries: form & StateForm.fieldExpiries != 0,
                 keeps: keeps)
         case .stream: return StreamBuilder(seed: seed, keeps: keeps)
         case .string: throw .bad("a string has a collection encoding")
@@ -51,10 +51,10 @@ final class StringSkipper: ValueBuilder {
         super.init(seed: seed, keeps: false)
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
-        let piece = try reader.bytes(min(left, Digest.pieceBytes))
-        digest.append(Digest(piece, seed: seed))
-        left -= piece.count
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
+        let chunk = try reader.bytes(min(left, Digest.chunkBytes))
+        digest.append(Digest(chunk, seed: seed))
+        left -= chunk.count
         return left == 0
     }
 }
@@ -66,13 +66,13 @@ struct PackedBuilder {
     private let bytes: Int
 
     /// The maximum initial allocation, whatever size the input declares.
-    private static let roomMax = 1 << 16
+    private static let reservedBytesMax = 1 << 16
 
-    init(_ reader: inout StateReader) throws(StateHalt) {
+    init(_ reader: inout StateReader) throws(StateReadError) {
         left = try reader.count()
         bytes = try reader.count(max: Int(Int32.max))
         if left > bytes / 2 { throw .bad("a packed collection is too small for its element count") }
-        list = PackedList(room: min(bytes, PackedBuilder.roomMax))
+        list = PackedList(capacity: min(bytes, PackedBuilder.reservedBytesMax))
     }
 
     /// Appends an element. An error leaves the list as it is.
@@ -80,7 +80,7 @@ struct PackedBuilder {
     /// - Parameter isScore: allows raw bytes that look like an integer, as a double's may. Other such elements are rejected,
     ///   because lookups would not find them.
     @inline(__always)
-    mutating func append(_ element: PackedElement, isScore: Bool = false) throws(StateHalt) {
+    mutating func append(_ element: PackedElement, isScore: Bool = false) throws(StateReadError) {
         if !element.isInteger, !isScore, PackedElement.canonicalInteger(element.bytes) != nil {
             throw .bad("an integer is encoded as a string")
         }
@@ -113,7 +113,7 @@ class ListBuilder: ValueBuilder {
         root?.release()
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         guard packed != nil else { return try begin(&reader) }
         let element = try reader.element()
         try packed?.append(element)
@@ -126,7 +126,7 @@ class ListBuilder: ValueBuilder {
         return root != nil
     }
 
-    private func begin(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    private func begin(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         if isChunked && height == 0 {
             height = Int(try reader.byte())
             if height == 0 || height > TreePath.depthMax { throw .bad("a list's tree height is out of range") }
@@ -137,7 +137,7 @@ class ListBuilder: ValueBuilder {
             if children == 0 || children > CountedNode.childrenMax {
                 throw .bad("a list node has an invalid number of children")
             }
-            nodes.append((CountedNode(level: UInt8(height - nodes.count), room: children), children))
+            nodes.append((CountedNode(level: UInt8(height - nodes.count), capacity: children), children))
             return false
         }
         packed = try PackedBuilder(&reader)
@@ -183,7 +183,7 @@ final class IntegerSetBuilder: ValueBuilder {
 
     deinit { set?.page.release() }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         guard var set else {
             let width = Int(try reader.byte())
             left = try reader.count()
@@ -231,7 +231,7 @@ final class SetBuilder: ValueBuilder {
         table?.root.release()
     }
 
-    override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
+    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         if packed == nil && table == nil {
             if isTable {
                 left = try reader.count()

@@ -1,7 +1,7 @@
 import Base
 
 /// The encoder's position within a stream.
-struct StreamPlace {
+struct StreamCursor {
     /// The number of entries in the nodes encoded so far.
     var entries = 0
     /// Whether the current node's header is written.

@@ -13,7 +13,7 @@ import Base
 ///     stream           last ID, greatest ID deleted, entries added, number of nodes, nodes, number of groups, groups
 ///
 /// The shape of a list's tree is kept because it decides which chunks will be merged, which DUMP and OBJECT ENCODING show. An
-/// element longer than `Digest.pieceBytes` is encoded in chunks.
+/// element longer than `Digest.chunkBytes` is encoded in chunks.
 struct ValueEncoder {
     let seed: UInt64
     /// The `StateForm` written in the entry's header. The encoder never derives it from the value again.
@@ -33,7 +33,7 @@ struct ValueEncoder {
     private var longBytes = 0
     private var longDigest = Digest()
     /// Progress within a stream.
-    var place = StreamPlace()
+    var place = StreamCursor()
 
     init(seed: UInt64, form: UInt8) {
         self.seed = seed
@@ -89,7 +89,7 @@ struct ValueEncoder {
 
     @inline(__always)
     mutating func bytes(_ bytes: ByteView, head: UInt64, _ output: ByteBuffer) -> Digest? {
-        if bytes.count > Digest.pieceBytes { return longBytes(bytes, head: head, output) }
+        if bytes.count > Digest.chunkBytes { return longBytes(bytes, head: head, output) }
         output.append(variable: head)
         output.append(bytes)
         return Digest(bytes, seed: seed)
@@ -97,10 +97,10 @@ struct ValueEncoder {
 
     private mutating func longBytes(_ bytes: ByteView, head: UInt64, _ output: ByteBuffer) -> Digest? {
         if longBytes == 0 { output.append(variable: head) }
-        let piece = bytes.slice(longBytes, min(Digest.pieceBytes, bytes.count - longBytes))
-        output.append(piece)
-        longDigest.append(Digest(piece, seed: seed))
-        longBytes += piece.count
+        let chunk = bytes.slice(longBytes, min(Digest.chunkBytes, bytes.count - longBytes))
+        output.append(chunk)
+        longDigest.append(Digest(chunk, seed: seed))
+        longBytes += chunk.count
         if longBytes < bytes.count { return nil }
         defer {
             longBytes = 0
@@ -205,7 +205,7 @@ struct ValueEncoder {
                 begin(PackedList(page: hash.page), output)
             }
         }
-        let deadlines = form & StateForm.fieldDeadlines == 0 ? nil : hash.deadlines
+        let expiryTimes = form & StateForm.fieldExpiries == 0 ? nil : hash.expiryTimes
         while rank < hash.storedCount {
             if output.count >= limit { return false }
             hash.forEachStored(from: rank) { field, value in
@@ -218,10 +218,10 @@ struct ValueEncoder {
                 guard let part = element(value, output) else { return false }
                 isInPair = false
                 pair.append(part)
-                if let deadlines {
-                    let deadline = field.withBytes { deadlines.deadline(of: $0) }
-                    output.append(variable: UInt64(bitPattern: (deadline ?? -1) &+ 1))
-                    if let deadline { pair.append(UInt64(bitPattern: deadline)) }
+                if let expiryTimes {
+                    let expiryTime = field.withBytes { expiryTimes.expiryTime(of: $0) }
+                    output.append(variable: UInt64(bitPattern: (expiryTime ?? -1) &+ 1))
+                    if let expiryTime { pair.append(UInt64(bitPattern: expiryTime)) }
                 }
                 digest.add(pair)
                 rank += 1

@@ -15,7 +15,7 @@ package final class ChangeAudit {
     private let databases: [Int]
     /// The keys of each audited database at the last check. Nil before the first check, and after all of its keys were reported.
     private var known: [[Key]?]
-    private var told: [UInt64] = []
+    private var reported: [UInt64] = []
     private let number = ByteBuffer(capacity: 32)
 
     private init(_ databases: [Int]) {
@@ -25,38 +25,38 @@ package final class ChangeAudit {
 
     /// Describes an unreported change since the last call for this machine; nil if there is none. Pass the same `databases` in
     /// every call.
-    package static func untold(_ machine: StateMachine, in databases: [Int]) -> String? {
+    package static func unreported(_ machine: StateMachine, in databases: [Int]) -> String? {
         let audit = machine.execution.changeTracker.audit ?? ChangeAudit(databases)
         machine.execution.changeTracker.attach(audit)
-        defer { audit.told.clear() }
-        return audit.databases.indices.compactMap { audit.look($0, machine.execution) }.first
+        defer { audit.reported.clear() }
+        return audit.databases.indices.compactMap { audit.probe($0, machine.execution) }.first
     }
 
-    func changed(_ name: ByteView, _ database: Int) { if databases.contains(database) { told.append(id(name, database)) } }
+    func changed(_ name: ByteView, _ database: Int) { if databases.contains(database) { reported.append(id(name, database)) } }
 
-    func changedAll(_ database: Int) { if let place = databases.firstIndex(of: database) { known[place] = nil } }
+    func changedAll(_ database: Int) { if let position = databases.firstIndex(of: database) { known[position] = nil } }
 
     private func id(_ name: ByteView, _ database: Int) -> UInt64 { hash(name, seed: UInt64(database)) }
 
-    private func look(_ place: Int, _ execution: Execution) -> String? {
-        let (database, before) = (databases[place], known[place])
+    private func probe(_ position: Int, _ execution: Execution) -> String? {
+        let (database, before) = (databases[position], known[position])
         let keyspace = execution.keyspaces[database]
         var present: [Key] = []
-        var untold: String?
+        var unreported: String?
         keyspace.forEachSubtable { subtable in
             subtable.forEachEntry { entry in
                 let id = id(entry.key, database)
                 let old = before?.first { $0.id == id }
                 if let old, old.version == entry.version { return present.append(old) }
                 var content = keyspace.content(entry, number)
-                content.append(UInt64(bitPattern: entry.deadline ?? -1))
+                content.append(UInt64(bitPattern: entry.expiryTime ?? -1))
                 present.append(Key(id: id, version: entry.version, content: content))
-                if before == nil || told.contains(id) || old?.content == content { return }
-                untold = "key \(String(decoding: entry.key.rawBuffer, as: UTF8.self)) of database \(database) has changed"
+                if before == nil || reported.contains(id) || old?.content == content { return }
+                unreported = "key \(String(decoding: entry.key.rawBuffer, as: UTF8.self)) of database \(database) has changed"
             }
         }
-        known[place] = present
-        let hasGone = before?.contains { old in !told.contains(old.id) && !present.contains { $0.id == old.id } } ?? false
-        return hasGone ? "a key of database \(database) has gone" : untold
+        known[position] = present
+        let isMissing = before?.contains { old in !reported.contains(old.id) && !present.contains { $0.id == old.id } } ?? false
+        return isMissing ? "a key of database \(database) has gone" : unreported
     }
 }

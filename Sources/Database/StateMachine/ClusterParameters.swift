@@ -19,7 +19,7 @@ package struct ClusterParameter: Sendable {
     package let range: ClosedRange<Int64>
     /// Whether every serialized state includes it. Parameters added later are omitted while they have their default value, so
     /// older states keep their digest.
-    var isAlwaysRecorded = false
+    var isAlwaysSerialized = false
     /// The names of the values 0, 1, …; empty for a numeric parameter.
     var words: [StaticString] = []
     /// The first cluster version that has this parameter.
@@ -65,7 +65,7 @@ package struct ClusterParameter: Sendable {
     private static func collection(
         _ name: StaticString, _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
     ) -> ClusterParameter {
-        ClusterParameter(name: name, range: Int64(Int32.min)...Int64(Int32.max), isAlwaysRecorded: true) {
+        ClusterParameter(name: name, range: Int64(Int32.min)...Int64(Int32.max), isAlwaysSerialized: true) {
             path(&$0.collections, $1)
         }
     }
@@ -120,18 +120,18 @@ extension StateMachine {
     }
 
     /// The parameters to serialize.
-    var recordedParameters: [(name: StaticString, value: Int)] {
+    var serializedParameters: [(name: StaticString, value: Int)] {
         var (values, first) = (execution.parameters, ClusterParameter.Values())
         var recorded: [(name: StaticString, value: Int)] = []
         recorded.reserveCapacity(ClusterParameter.all.count + 1)
         for parameter in ClusterParameter.all {
             let value = parameter.path(&values, nil)
-            if parameter.isAlwaysRecorded || value != parameter.path(&first, nil) { recorded.append((parameter.name, value)) }
+            if parameter.isAlwaysSerialized || value != parameter.path(&first, nil) { recorded.append((parameter.name, value)) }
         }
         if execution.clusterVersion != .first {
             recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
         }
-        if let next = execution.origin.clock.recordedValue(at: time) { recorded.append((CommandClock.recordedName, next)) }
+        if let next = execution.origin.clock.serializedValue(at: time) { recorded.append((CommandClock.serializedName, next)) }
         return recorded
     }
 
@@ -140,7 +140,7 @@ extension StateMachine {
 
     /// Appends the parameters to the header of a serialized state.
     func encodeParameters(into output: ByteBuffer) {
-        let parameters = recordedParameters
+        let parameters = serializedParameters
         output.append(variable: UInt64(parameters.count))
         for (parameter, value) in parameters {
             let name = ByteView(parameter)
@@ -150,12 +150,12 @@ extension StateMachine {
         }
     }
 
-    private static let recordedParametersMax = 1024
+    private static let serializedParametersMax = 1024
 
     /// Reads what `encodeParameters` wrote.
-    func restoreParameters(_ reader: inout StateReader) throws(StateHalt) {
+    func restoreParameters(_ reader: inout StateReader) throws(StateReadError) {
         var values = execution.parameters
-        for _ in 0..<(try reader.count(max: StateMachine.recordedParametersMax)) {
+        for _ in 0..<(try reader.count(max: StateMachine.serializedParametersMax)) {
             let name = try reader.bytes()
             let value = try reader.signed()
             if name.equals(ByteView(StateMachine.versionParameter)) {
@@ -165,7 +165,7 @@ extension StateMachine {
                 setVersion(ClusterVersion(rawValue: number))
                 continue
             }
-            if name.equals(ByteView(CommandClock.recordedName)), execution.origin.clock.raise(to: UInt64(bitPattern: value)) {
+            if name.equals(ByteView(CommandClock.serializedName)), execution.origin.clock.raise(to: UInt64(bitPattern: value)) {
                 continue
             }
             guard let parameter = ClusterParameter.named(name), parameter.range.contains(value) else {

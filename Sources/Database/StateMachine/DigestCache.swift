@@ -52,7 +52,7 @@ package final class DigestCache {
     }
 
     private func stamp(_ entry: StoredKey) -> Stamp {
-        let aside = entry.type == .stream ? unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion : 0
+        let aside = entry.type == .stream ? unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion : 0
         return Stamp(address: UInt(bitPattern: entry.pointer), version: max(entry.version, aside))
     }
 }

@@ -14,7 +14,7 @@ package enum FirstReleaseRules {
     package static let blockError: StaticString = "ERR BLOCK is not supported yet"
 
     /// Whether KV.SET-PARAMETER knew the parameter.
-    package static func hasParameter(_ name: ByteView) -> Bool { ClusterParameter.named(name)?.isAlwaysRecorded == true }
+    package static func hasParameter(_ name: ByteView) -> Bool { ClusterParameter.named(name)?.isAlwaysSerialized == true }
 
     // MARK: streams
 

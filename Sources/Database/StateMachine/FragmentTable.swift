@@ -16,11 +16,11 @@ struct FragmentTable {
         /// Combines the digests of the individual fragments.
         var digest = Digest()
 
-        fileprivate mutating func append(_ piece: ByteView) {
-            check(bytes.count == count && count + piece.count <= total, "a command's fragments don't exceed its declared size")
-            bytes.append(piece)
-            count += piece.count
-            digest.append(Digest(piece, seed: 0))
+        fileprivate mutating func append(_ fragment: ByteView) {
+            check(bytes.count == count && count + fragment.count <= total, "a command's fragments don't exceed its declared size")
+            bytes.append(fragment)
+            count += fragment.count
+            digest.append(Digest(fragment, seed: 0))
         }
     }
 
@@ -42,29 +42,29 @@ struct FragmentTable {
     ///   partial command, which then never executes.
     mutating func take(_ kind: CommandBatch.ItemKind, of owner: NodeID, _ arguments: Arguments) -> CommandBatch.Item? {
         let bytes = arguments[arguments.count - 1]
-        if kind == .firstPiece {
+        if kind == .firstFragment {
             drop(owner)
             guard arguments.count == 2, let total = size(arguments[0]), total > bytes.count else { return nil }
             var partial = Partial(owner: owner, total: total, bytes: ByteBuffer(capacity: total))
             partial.append(bytes)
-            let place = partials.firstIndex { owner < $0.owner } ?? partials.count
-            partials.insert(partial, at: place)
+            let position = partials.firstIndex { owner < $0.owner } ?? partials.count
+            partials.insert(partial, at: position)
             return nil
         }
-        guard let place = partials.firstIndex(where: { $0.owner == owner }) else { return nil }
-        let left = partials[place].total - partials[place].count
-        guard arguments.count == 1, kind == .piece ? bytes.count < left : bytes.count == left else {
+        guard let position = partials.firstIndex(where: { $0.owner == owner }) else { return nil }
+        let left = partials[position].total - partials[position].count
+        guard arguments.count == 1, kind == .fragment ? bytes.count < left : bytes.count == left else {
             drop(owner)
             return nil
         }
-        partials[place].append(bytes)
-        if kind == .piece { return nil }
-        let partial = partials.remove(at: place)
+        partials[position].append(bytes)
+        if kind == .fragment { return nil }
+        let partial = partials.remove(at: position)
         whole = partial.bytes
         var reader = ByteReader(partial.bytes.view)
         arguments.removeAll(over: partial.bytes.view)
         guard let item = CommandBatch.item(&reader, end: partial.total, arguments: arguments), reader.remaining == 0,
-            item.kind.isWhole
+            item.kind.isUnfragmented
         else { return nil }
         return item
     }
@@ -91,8 +91,8 @@ struct FragmentTable {
     }
 
     /// Reads what `encode` wrote.
-    mutating func restore(_ reader: inout StateReader) throws(StateHalt) {
-        for _ in 0..<(try reader.count(max: SessionTable.recordedMax)) {
+    mutating func restore(_ reader: inout StateReader) throws(StateReadError) {
+        for _ in 0..<(try reader.count(max: SessionTable.serializedMax)) {
             guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a fragment's node id is out of range") }
             let (owner, total) = (NodeID(node), try reader.count(max: CommandBatch.assembledBytesMax))
             let count = try reader.count()
@@ -114,11 +114,11 @@ struct FragmentTable {
 
     /// Finishes loading; false if bytes are missing.
     mutating func completeRestore() -> Bool {
-        for place in partials.indices {
-            let partial = partials[place]
+        for position in partials.indices {
+            let partial = partials[position]
             if partial.bytes.count != partial.count { return false }
-            partials[place].bytes = ByteBuffer(capacity: partial.total)
-            partials[place].bytes.append(partial.bytes.view)
+            partials[position].bytes = ByteBuffer(capacity: partial.total)
+            partials[position].bytes.append(partial.bytes.view)
         }
         return true
     }

@@ -3,27 +3,27 @@ import Base
 /// What one node wants to hear from its state machine. These settings are not replicated, and no reply or state depends on them.
 package struct LocalSettings {
     /// The node incarnation whose connections get `Deliveries`.
-    let audience: (owner: NodeID, incarnation: Incarnation)
+    let localIncarnation: (owner: NodeID, incarnation: Incarnation)
     /// Whether key changes are added to `Deliveries`, for clients with client-side caching.
     package var reportsChanges: Bool = false
     /// Whether the commands that scripts call are added to `Deliveries`, for MONITOR.
-    package var showsCalls: Bool = false
+    package var isMonitored: Bool = false
 
-    package init(owner: NodeID, incarnation: Incarnation) { audience = (owner, incarnation) }
+    package init(owner: NodeID, incarnation: Incarnation) { localIncarnation = (owner, incarnation) }
 }
 
 // Other modules can change what is local to a state machine only through these methods and `scriptSlice`.
 extension StateMachine {
     package func configure(_ settings: LocalSettings) {
-        execution.deliveries.audience = settings.audience
-        execution.deliveries.showsCalls = settings.showsCalls
+        execution.deliveries.localIncarnation = settings.localIncarnation
+        execution.deliveries.isMonitored = settings.isMonitored
         execution.changeTracker.set(.caches, isActive: settings.reportsChanges)
     }
 
     /// Sets the callbacks of `ScriptMeter`.
-    package func meterScripts(willWork: @escaping () -> Void, isTurnLong: (() -> Bool)?) {
+    package func meterScripts(willWork: @escaping () -> Void, isLongRunning: (() -> Bool)?) {
         execution.scripting.meter.willWork = willWork
-        execution.scripting.meter.isTurnLong = isTurnLong
+        execution.scripting.meter.isLongRunning = isLongRunning
     }
 
     /// CONFIG RESETSTAT.

@@ -13,7 +13,7 @@ struct Session: Equatable {
 struct SessionTable {
     private(set) var sessions: [Session] = []
     /// The maximum number of sessions in a serialized state.
-    static let recordedMax = 1 << 16
+    static let serializedMax = 1 << 16
 
     /// The session of a node.
     subscript(node: NodeID) -> Session? {
@@ -28,8 +28,8 @@ struct SessionTable {
             sessions[index] = Session(node: node, incarnation: incarnation, lastApplied: 0)
             return
         }
-        let place = sessions.firstIndex { node < $0.node } ?? sessions.count
-        sessions.insert(Session(node: node, incarnation: incarnation, lastApplied: 0), at: place)
+        let position = sessions.firstIndex { node < $0.node } ?? sessions.count
+        sessions.insert(Session(node: node, incarnation: incarnation, lastApplied: 0), at: position)
     }
 
     /// Marks the node's items up to `number` as applied.
@@ -66,8 +66,8 @@ struct SessionTable {
     }
 
     /// Reads what `encode` wrote.
-    mutating func restore(_ reader: inout StateReader) throws(StateHalt) {
-        for _ in 0..<(try reader.count(max: SessionTable.recordedMax)) {
+    mutating func restore(_ reader: inout StateReader) throws(StateReadError) {
+        for _ in 0..<(try reader.count(max: SessionTable.serializedMax)) {
             guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a session's node id is out of range") }
             let session = Session(
                 node: NodeID(node), incarnation: Incarnation(try reader.number()), lastApplied: try reader.number())

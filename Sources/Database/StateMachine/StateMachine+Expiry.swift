@@ -5,36 +5,36 @@ import Base
 extension StateMachine {
     /// The earliest expiry time of any key or system key, possibly in the past; nil if there is nothing to expire. At that time
     /// the leader proposes an entry, unless other entries advance the time.
-    package var nextDeadline: WallTime? {
-        guard let soonest else { return nil }
-        let (microseconds, overflow) = soonest.deadline.multipliedReportingOverflow(by: 1000)
+    package var nextExpiryTime: WallTime? {
+        guard let earliest else { return nil }
+        let (microseconds, overflow) = earliest.expiryTime.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)
     }
 
     /// Whether expired keys remain after the last entry. If so, the leader should propose another entry at once.
     package var hasExpiredKeys: Bool {
-        soonest.map { $0.deadline <= time.milliseconds } ?? false
+        earliest.map { $0.expiryTime <= time.milliseconds } ?? false
     }
 
-    /// Whether the lazy-free queue has data left for `freeDropped`.
-    package var hasDropped: Bool { !execution.lazyFreeQueue.isEmpty }
+    /// Whether the lazy-free queue has data left for `freePending`.
+    package var hasPendingFrees: Bool { !execution.lazyFreeQueue.isEmpty }
 
     /// Frees a bounded part of the lazy-free queue. The queue is not replicated, so a node may call this whenever it is idle.
-    package func freeDropped(budget: Int = StateMachine.freedPerEntry) {
+    package func freePending(budget: Int = StateMachine.freedPerEntry) {
         var budget = budget
         execution.lazyFreeQueue.free(budget: &budget)
     }
 
     /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 excludes user keys, but system keys still expire.
-    private var soonest: (deadline: Int64, keyspace: Keyspace)? {
-        var soonest: (deadline: Int64, keyspace: Keyspace)?
+    private var earliest: (expiryTime: Int64, keyspace: Keyspace)? {
+        var earliest: (expiryTime: Int64, keyspace: Keyspace)?
         for keyspace in execution.keyspaces[(execution.configuration.removesExpiredKeys ? 0 : Execution.databases)...]
         where keyspace.count > 0 {
-            guard let deadline = keyspace.nextDeadline else { continue }
-            if let known = soonest, known.deadline <= deadline { continue }
-            soonest = (deadline, keyspace)
+            guard let expiryTime = keyspace.nextExpiryTime else { continue }
+            if let known = earliest, known.expiryTime <= expiryTime { continue }
+            earliest = (expiryTime, keyspace)
         }
-        return soonest
+        return earliest
     }
 
     /// The maximum number of hash fields that one step removes.
@@ -45,12 +45,12 @@ extension StateMachine {
     func removeExpired() {
         let now = time.milliseconds
         for _ in 0..<StateMachine.expiredKeysPerEntry {
-            if let record = execution.system.heap.first, record.deadline <= now {
-                execution.systemRecordExpired(record.entry)
+            if let record = execution.system.heap.first, record.expiryTime <= now {
+                execution.systemKeyExpired(record.entry)
                 continue
             }
-            guard let (deadline, keyspace) = soonest, deadline <= now else { return }
-            if let first = keyspace.heap.first, first.deadline == deadline {
+            guard let (expiryTime, keyspace) = earliest, expiryTime <= now else { return }
+            if let first = keyspace.heap.first, first.expiryTime == expiryTime {
                 execution.expire(first.entry.key, in: keyspace)
             } else if let key = keyspace.nextFieldKey {
                 key.withView { execution.expireFields($0, in: keyspace, limit: StateMachine.expiredFieldsPerStep) }

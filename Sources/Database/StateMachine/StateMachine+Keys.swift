@@ -19,7 +19,7 @@ extension StateMachine {
     package func digest(of entry: StoredKey, seed: UInt64) -> Digest {
         var digest = Digest()
         digest.append(UInt64(entry.type.rawValue))
-        digest.append(UInt64(bitPattern: entry.deadline ?? -1))
+        digest.append(UInt64(bitPattern: entry.expiryTime ?? -1))
         if !entry.isString {
             digest.append(entry.collection.digest(seed: seed))
         } else if let integer = entry.integer {

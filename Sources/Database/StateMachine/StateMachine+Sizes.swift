@@ -3,7 +3,7 @@ import Base
 extension StateMachine {
     /// Estimates in constant time the size of a reply that holds the value of `key` or one of its elements: a string's length, or
     /// a collection's average element size. 0 if the key does not exist.
-    package func usualBytes(of key: ByteView, in database: Int) -> Int {
+    package func estimatedReplyBytes(of key: ByteView, in database: Int) -> Int {
         guard let entry = execution.keyspaces[database].find(key) else { return 0 }
         return entry.isString ? entry.stringCount : entry.collectionBytes / max(1, entry.elementCount)
     }

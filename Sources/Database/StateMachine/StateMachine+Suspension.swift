@@ -18,15 +18,15 @@ extension StateMachine {
     /// - Parameters:
     ///   - payload: the entry's payload, at the same address as in `begin`.
     ///   - willReply: called before the script replies, if it finishes.
-    package func goOn(payload: ByteView, willReply: () -> Void = {}) {
+    package func resumeScript(payload: ByteView, willReply: () -> Void = {}) {
         check(open?.reader.view.start == payload.start, "a suspended entry resumes with its payload at the same address")
-        execution.goOn(willReply)
+        execution.resumeScript(willReply)
     }
 
     /// Resumes the suspended read.
     package func resumeRead(willReply: () -> Void) {
         check(open == nil && execution.isRead, "only a suspended read is resumed")
-        execution.goOn(willReply)
+        execution.resumeScript(willReply)
     }
 
     /// Aborts the script of the suspended read. This is safe because no other node runs it.
@@ -36,18 +36,18 @@ extension StateMachine {
     }
 
     /// The suspended function's name or script's hash, and the arguments of the logged command that runs it.
-    package var runningScript: (name: [UInt8], isFunction: Bool, words: [[UInt8]])? {
-        guard isSuspended, let engine = execution.scripting.runner, let name = engine.nameAtWork else { return nil }
+    package var runningScript: (name: [UInt8], isFunction: Bool, arguments: [[UInt8]])? {
+        guard isSuspended, let engine = execution.scripting.runner, let name = engine.runningName else { return nil }
         if execution.isRead { return (name, engine.isFunctionRunning, []) }
-        let words = execution.arguments
-        return (name, engine.isFunctionRunning, (0..<words.count).map { words[$0].array })
+        let arguments = execution.arguments
+        return (name, engine.isFunctionRunning, (0..<arguments.count).map { arguments[$0].array })
     }
 
     /// How many scripts and functions this node has run.
-    package var scriptsBegun: UInt64 { execution.scripting.runner?.runCount ?? 0 }
+    package var scriptsStarted: UInt64 { execution.scripting.runner?.runCount ?? 0 }
 
     /// Drops the `TransactionHost` of the suspended transaction, after its client has disconnected.
-    package func forgetHost() { host = nil }
+    package func detachHost() { host = nil }
 
     /// Discards the suspended command and its entry. The state is unusable afterwards.
     package func dropSuspended() {
@@ -57,12 +57,12 @@ extension StateMachine {
 
     @inline(never)
     func suspendItem() {
-        execution.whenOver { [unowned self] in
+        execution.afterScriptEnds { [unowned self] in
             host = nil
             if execution.isObserved { execution.settle() }
         }
     }
 
     @inline(never)
-    func suspendCommand() { execution.whenOver { [unowned execution] in execution.endCommand() } }
+    func suspendCommand() { execution.afterScriptEnds { [unowned execution] in execution.endCommand() } }
 }

@@ -39,11 +39,11 @@ package final class StateMachine {
         /// How many items of the batch have been decoded.
         var batchItems = 0
         /// Whether the batch comes from an earlier incarnation of its node and must be skipped.
-        var batchIsOver = false
+        var batchIsStale = false
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
         /// Keys are already prefetched for the items before this offset.
-        var warmedEnd = 0
+        var prefetchedEnd = 0
     }
 
     /// The maximum number of expired keys removed at the end of an entry.
@@ -64,8 +64,8 @@ package final class StateMachine {
     var sessions = SessionTable()
     var open: OpenEntry?
     /// Incarnations that first appeared in the open entry. The clients of their predecessors have yet to be cleaned up.
-    private var runsBegun: [(owner: NodeID, incarnation: Incarnation)] = []
-    var pieces = FragmentTable()
+    private var newIncarnations: [(owner: NodeID, incarnation: Incarnation)] = []
+    var fragments = FragmentTable()
 
     /// The item that `nextItem` found.
     package var current: Item { execution.item }
@@ -86,7 +86,7 @@ package final class StateMachine {
     var host: (any TransactionHost)?
 
     var table: CommandTable
-    var warmer = KeyPrefetcher()
+    var prefetcher = KeyPrefetcher()
 
     /// Creates an empty state.
     ///
@@ -128,10 +128,10 @@ package final class StateMachine {
         check(open != nil, "items are read between begin and end")
         // The entry is changed in place: a copy out and back for every item is expensive.
         check(!open!.itemIsOpen && !execution.isSuspended, "every item is executed")
-        if open!.reader.offset >= open!.warmedEnd { warm(&open!) }
-        pieces.executed()
-        let found: Item? = StateMachine.advance(&open!, arguments, &sessions, &pieces, &execution.statistics, &runsBegun)
-        if !runsBegun.isEmpty { forgetEarlierRuns() }
+        if open!.reader.offset >= open!.prefetchedEnd { prefetchAhead(&open!) }
+        fragments.executed()
+        let found: Item? = StateMachine.advance(&open!, arguments, &sessions, &fragments, &execution.statistics, &newIncarnations)
+        if !newIncarnations.isEmpty { endEarlierIncarnations() }
         guard let found else { return false }
         execution.origin.setItem(found)
         sessions.applied(found.owner, upTo: found.number)
@@ -141,22 +141,22 @@ package final class StateMachine {
         return true
     }
 
-    private func forgetEarlierRuns() {
-        for run in runsBegun { runsOver(of: run.owner, before: run.incarnation) }
-        runsBegun.removeAll()
+    private func endEarlierIncarnations() {
+        for started in newIncarnations { incarnationsEnded(of: started.owner, before: started.incarnation) }
+        newIncarnations.removeAll()
     }
 
     /// Returns the next item, skipping duplicates, out-of-order items and items of earlier incarnations; nil at the end.
     private static func advance(
-        _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ pieces: inout FragmentTable,
-        _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
+        _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ fragments: inout FragmentTable,
+        _ statistics: inout DatabaseStatistics, _ newIncarnations: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Item? {
         while true {
             guard let batch = entry.batch, entry.batchItems < batch.count else {
-                if !beginBatch(&entry, &sessions, &pieces, &statistics, &runsBegun) { return nil }
+                if !beginBatch(&entry, &sessions, &fragments, &statistics, &newIncarnations) { return nil }
                 continue
             }
-            if entry.batchIsOver {
+            if entry.batchIsStale {
                 entry.reader.offset = entry.batchEnd
                 entry.batchItems = batch.count
                 continue
@@ -170,13 +170,13 @@ package final class StateMachine {
             guard let session = sessions[batch.owner], session.incarnation == batch.incarnation,
                 number == session.lastApplied + 1
             else {
-                meets("carriedOutOnce")
+                markCoverage("carriedOutOnce")
                 statistics.itemsSkipped += 1
                 continue
             }
-            if !item.kind.isWhole {
+            if !item.kind.isUnfragmented {
                 sessions.applied(batch.owner, upTo: number)
-                guard let whole = pieces.take(item.kind, of: batch.owner, arguments) else { continue }
+                guard let whole = fragments.take(item.kind, of: batch.owner, arguments) else { continue }
                 item = whole
             }
             statistics.itemsExecuted += 1
@@ -188,8 +188,8 @@ package final class StateMachine {
 
     /// Reads the next batch's header; false at the end of the payload.
     private static func beginBatch(
-        _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ pieces: inout FragmentTable,
-        _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
+        _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ fragments: inout FragmentTable,
+        _ statistics: inout DatabaseStatistics, _ newIncarnations: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Bool {
         if entry.batch != nil { check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes") }
         if entry.reader.remaining == 0 { return false }
@@ -199,15 +199,15 @@ package final class StateMachine {
         entry.batch = batch
         entry.batchItems = 0
         entry.batchEnd = entry.reader.offset + batch.byteCount
-        entry.batchIsOver = false
+        entry.batchIsStale = false
         if let session = sessions[batch.owner] {
             if batch.incarnation < session.incarnation {
-                entry.batchIsOver = true
+                entry.batchIsStale = true
                 statistics.itemsSkipped += UInt64(batch.count)
             } else if session.incarnation < batch.incarnation {
                 sessions.begin(batch.owner, batch.incarnation)
-                runsBegun.append((batch.owner, batch.incarnation))
-                pieces.drop(batch.owner)
+                newIncarnations.append((batch.owner, batch.incarnation))
+                fragments.drop(batch.owner)
             }
         } else {
             sessions.begin(batch.owner, batch.incarnation)
@@ -215,7 +215,7 @@ package final class StateMachine {
         return true
     }
 
-    /// Executes the current item. If `isSuspended` is true afterwards, call `goOn` until the script finishes.
+    /// Executes the current item. If `isSuspended` is true afterwards, call `resumeScript` until the script finishes.
     ///
     /// - Parameters:
     ///   - reply: receives the reply. Nodes that don't have the connection pass a writer that discards it.
@@ -226,12 +226,12 @@ package final class StateMachine {
         execution.blocking.beginItem()
         switch execution.item.kind {
         case .command: executeCommand(reply)
-        case .notice: takeNotice(reply)
+        case .internalCommand: executeInternalCommand(reply)
         case .transaction:
             self.host = host
             executeTransaction(reply)
             if !execution.isSuspended { self.host = nil }
-        case .firstPiece, .piece, .lastPiece: unreachable("only a complete item is executed, never a fragment")
+        case .firstFragment, .fragment, .lastFragment: unreachable("only a complete item is executed, never a fragment")
         }
         if execution.isSuspended { return suspendItem() }
         if execution.isObserved { execution.settle() }
@@ -248,7 +248,7 @@ package final class StateMachine {
     package var isWaiting: Bool { execution.blocking.isBlocked }
 
     /// The id of the pending delivery that the last command created (`PendingDeliveries`); 0 for none.
-    package var handover: UInt64 { execution.blocking.handover }
+    package var pendingDelivery: UInt64 { execution.blocking.pendingDelivery }
 
     private func executeCommand(_ reply: ReplyWriter) {
         guard let resolved, resolved._withUnsafeGuaranteedRef({ $0.body != nil }) else {
@@ -305,14 +305,15 @@ package final class StateMachine {
     ///   - random: a seed for commands that choose at random.
     ///   - user: the `User.id` whose permissions apply.
     ///   - connection: identifies the client in `Deliveries.denials`.
-    ///   - notesUse: whether the read counts as an access to its keys; false under CLIENT NO-TOUCH.
+    ///   - tracksAccess: whether the read counts as an access to its keys; false under CLIENT NO-TOUCH.
     package func read(
         _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
-        user: UInt64 = 0, connection: UInt64 = 0, notesUse: Bool = true
+        user: UInt64 = 0, connection: UInt64 = 0, tracksAccess: Bool = true
     ) {
         check(open == nil && !execution.isSuspended, "no read runs while an entry is being applied")
         check(command.scope(of: arguments) == .read || command.runsScript, "only read commands and scripts run as reads")
-        execution.origin.beginRead(logTime: time, readTime: readTime, user: user, connection: connection, notesUse: notesUse)
+        execution.origin.beginRead(
+            logTime: time, readTime: readTime, user: user, connection: connection, tracksAccess: tracksAccess)
         execution.random = RandomGenerator(seed: random)
         if !execution.notified.isEmpty { execution.events.removeAll() }
         execution.blocking.mayBlock = false
@@ -323,7 +324,7 @@ package final class StateMachine {
     @inline(__always)
     private func run(_ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter) {
         check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
-        if execution.checksRights, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
+        if execution.checksPermissions, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
         if !command._withUnsafeGuaranteedRef({ execution.admits($0, arguments.views, reply) }) { return }
         // These fields are not retained. The previous command's values may dangle, so they are overwritten without being read.
         execution.arguments = arguments.views

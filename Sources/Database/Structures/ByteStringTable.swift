@@ -18,7 +18,7 @@ import Base
     @inline(__always) package var root: Page { tree.root }
     @inline(__always) package var count: Int { tree.count }
 
-    /// Where `member` is, nil when it is not there. Valid until the next change.
+    /// Where `member` is; nil if it does not exist. Valid until the next change.
     @inlinable @inline(__always)
     package func find(_ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? { tree.find(hash(member, seed: seed), member) }
 
@@ -33,7 +33,7 @@ import Base
         tree.put(hash(member, seed: seed), KeyedElement(member, blob: blob), value: value, replacing: replacing)
     }
 
-    /// Removes a member; false when it was not there.
+    /// Removes a member; false if it did not exist.
     @inline(__always)
     mutating func remove(_ member: ByteView) -> Bool { tree.removeValue(hash(member, seed: seed), member) != nil }
 
@@ -58,15 +58,15 @@ import Base
         var last: UInt64 = 0
         var next: UInt64 = 0
         tree.forEach(from: tree.countBelow(cursor << shift)) { leaf, index in
-            let place = leaf.key(index) >> (shift + stepBits)
+            let position = leaf.key(index) >> (shift + stepBits)
             // Members with the same cursor position are returned together.
-            if seen >= count && place != last {
+            if seen >= count && position != last {
                 next = (last + 1) << stepBits
                 return false
             }
             body(leaf, index)
             seen += 1
-            last = place
+            last = position
             return true
         }
         return next

@@ -37,7 +37,7 @@ struct ChunkedList {
 
     /// A list of one chunk, whose page moves into it.
     init(chunk: PackedList, limit: ListChunkLimit) {
-        let node = CountedNode(level: 1, room: 4).inserting(chunk.page, key: 0, count: chunk.count, at: 0)
+        let node = CountedNode(level: 1, capacity: 4).inserting(chunk.page, key: 0, count: chunk.count, at: 0)
         self.init(root: node.page, limit: limit)
     }
 
@@ -74,7 +74,7 @@ struct ChunkedList {
     }
 
     private static func chunk(of element: PackedElement) -> Page {
-        var chunk = PackedList(room: PackedEntry.totalBytes(element))
+        var chunk = PackedList(capacity: PackedEntry.totalBytes(element))
         chunk.append(element)
         return chunk.page
     }
@@ -180,7 +180,7 @@ struct ChunkedList {
             if here == found.count {
                 // The whole chunk is removed, so it need not be copied.
                 if !path.isLeafShared { found.page.release() }
-                tree.commit(path, leaf: PackedList(room: 0).page, mayShrink: true)
+                tree.commit(path, leaf: PackedList(capacity: 0).page, mayShrink: true)
             } else {
                 var chunk = writable(path)
                 chunk.remove(fromIndex: inside, count: here)

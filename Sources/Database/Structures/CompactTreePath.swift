@@ -11,7 +11,7 @@ struct CompactTreePath {
     /// Whether any page on the path is shared.
     private(set) var isShared: Bool
     /// Whether a node below the root has so few children that it would try to merge.
-    private(set) var isThin = false
+    private(set) var isUnderfull = false
 
     private static let indexBits = 6
 
@@ -31,7 +31,7 @@ struct CompactTreePath {
         check(
             depth < TreePath.depthMax && index < 1 << CompactTreePath.indexBits, "a tree is not deeper than its limit, nor wider")
         let node = CountedNode(page: leaf)
-        if depth > 0 && node.count < CountedNode.childrenMin { isThin = true }
+        if depth > 0 && node.count < CountedNode.childrenMin { isUnderfull = true }
         indexes |= UInt64(index) << UInt64(CompactTreePath.indexBits * depth)
         depth += 1
         leaf = node.child(index)

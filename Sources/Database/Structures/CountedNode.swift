@@ -16,13 +16,13 @@ import Base
     @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// A node without children.
-    init(level: UInt8, room: Int) {
-        page = Page.allocate(.inner, level: level, bytes: 24 + 24 * min(max(room, 4), CountedNode.childrenMax + 1))
+    init(level: UInt8, capacity: Int) {
+        page = Page.allocate(.inner, level: level, bytes: 24 + 24 * min(max(capacity, 4), CountedNode.childrenMax + 1))
         total = 0
     }
 
     @inlinable @inline(__always) var count: Int { page.count }
-    @inlinable @inline(__always) var room: Int { (page.capacity - 24) / 24 }
+    @inlinable @inline(__always) var capacity: Int { (page.capacity - 24) / 24 }
 
     /// Number of elements below.
     @inlinable @inline(__always) var total: Int {
@@ -31,8 +31,8 @@ import Base
     }
 
     @inlinable @inline(__always) var keys: UnsafeMutableRawPointer { page.start + 24 }
-    @inlinable @inline(__always) var children: UnsafeMutableRawPointer { page.start + (24 + 8 * room) }
-    @inlinable @inline(__always) var counts: UnsafeMutableRawPointer { page.start + (24 + 16 * room) }
+    @inlinable @inline(__always) var children: UnsafeMutableRawPointer { page.start + (24 + 8 * capacity) }
+    @inlinable @inline(__always) var counts: UnsafeMutableRawPointer { page.start + (24 + 16 * capacity) }
 
     /// The smallest key below child `index`.
     @inlinable @inline(__always)
@@ -55,7 +55,7 @@ import Base
 
     /// Prefetches the count of child `index`.
     @inline(__always)
-    func warmCount(_ index: Int) { prefetch(counts + 8 * index, lines: 1) }
+    func prefetchCount(_ index: Int) { prefetch(counts + 8 * index, lines: 1) }
 
     /// Replaces or updates child `index`. The caller handles reference counts.
     @inline(__always)
@@ -120,8 +120,8 @@ import Base
     func childrenBelow(_ key: UInt64) -> Int { countBelow(key, from: keys, count: count, stride: 8) }
 
     /// A new node with the children in `range`, which it retains.
-    func copied(_ range: Range<Int>, room: Int) -> CountedNode {
-        let copy = CountedNode(level: page.level, room: room)
+    func copied(_ range: Range<Int>, capacity: Int) -> CountedNode {
+        let copy = CountedNode(level: page.level, capacity: capacity)
         copy.take(from: self, range)
         for index in 0..<copy.count { copy.child(index).retain() }
         return copy
@@ -130,7 +130,7 @@ import Base
     /// Appends children of `other` without changing their reference counts.
     func take(from other: CountedNode, _ range: Range<Int>) {
         let start = count
-        check(start + range.count <= room, "the copied children fit the node's capacity")
+        check(start + range.count <= capacity, "the copied children fit the node's capacity")
         (keys + 8 * start).copyMemory(from: other.keys + 8 * range.lowerBound, byteCount: 8 * range.count)
         (children + 8 * start).copyMemory(from: other.children + 8 * range.lowerBound, byteCount: 8 * range.count)
         (counts + 8 * start).copyMemory(from: other.counts + 8 * range.lowerBound, byteCount: 8 * range.count)
@@ -145,8 +145,8 @@ import Base
     func inserting(_ child: Page, key: UInt64, count elements: Int, at index: Int) -> CountedNode {
         check(index >= 0 && index <= count && page.isUnique, "a child is inserted at a valid index of an unshared node")
         var node = self
-        if count == room {
-            node = CountedNode(level: page.level, room: count + max(4, count / 4))
+        if count == capacity {
+            node = CountedNode(level: page.level, capacity: count + max(4, count / 4))
             node.take(from: self, 0..<count)
             page.deallocateMoved()
         }

@@ -32,10 +32,10 @@ struct TreePath {
     }
 
     /// Expands the compact form of a path.
-    init(root: Page, _ way: CompactTreePath) {
+    init(root: Page, _ treePath: CompactTreePath) {
         self.init(root: root)
-        for level in 0..<way.depth { descend(way[level]) }
-        check(leaf.isSame(way.leaf), "a tree path leads to its leaf")
+        for level in 0..<treePath.depth { descend(treePath[level]) }
+        check(leaf.isSame(treePath.leaf), "a tree path leads to its leaf")
     }
 
     @inline(__always) subscript(level: Int) -> Step { steps[level] }
@@ -74,7 +74,7 @@ struct TreePath {
     @inlinable @inline(__always)
     static func total(_ page: Page) -> Int { page.isInner ? CountedNode(page: page).total : page.count }
 
-    /// Smallest key in or below a page; 0 where there are no keys.
+    /// Smallest key in or below a page; 0 if there are no keys.
     @inline(__always)
     static func firstKey(_ page: Page) -> UInt64 {
         switch page.kind {
@@ -135,19 +135,19 @@ struct TreePath {
     /// Stores an unshared leaf that was changed in place or moved. Its count changed by `change`, its first element is the same,
     /// and it needs no merge or split.
     @inline(__always)
-    mutating func commit(_ way: CompactTreePath, leaf: Page, change: Int) {
-        check(!way.isShared, "only unshared pages are changed in place")
-        if way.depth == 0 {
+    mutating func commit(_ treePath: CompactTreePath, leaf: Page, change: Int) {
+        check(!treePath.isShared, "only unshared pages are changed in place")
+        if treePath.depth == 0 {
             root = leaf
             return
         }
         var node = CountedNode(page: root)
         var level = 0
         while true {
-            let index = way[level]
+            let index = treePath[level]
             node.add(change, below: index)
             level += 1
-            if level == way.depth {
+            if level == treePath.depth {
                 check(node.key(index) == CountedTree.firstKey(leaf), "the leaf's first element is unchanged")
                 return node.setChild(index, leaf)
             }
@@ -196,7 +196,7 @@ struct TreePath {
             level -= 1
             let step = path[level]
             var node = CountedNode(page: step.node)
-            if step.isShared { node = node.copied(0..<node.count, room: node.count + 1) }
+            if step.isShared { node = node.copied(0..<node.count, capacity: node.count + 1) }
             if isOldShared { old.release() }
             let index = Int(step.index)
             if let new {
@@ -235,7 +235,7 @@ struct TreePath {
         emptied?.release()
         root = new
         if let extra {
-            let node = CountedNode(level: CountedTree.height(new) + 1, room: 4)
+            let node = CountedNode(level: CountedTree.height(new) + 1, capacity: 4)
             var top = node.inserting(new, key: CountedTree.firstKey(new), count: CountedTree.total(new), at: 0)
             top = top.inserting(extra, key: CountedTree.firstKey(extra), count: CountedTree.total(extra), at: 1)
             root = top.page
@@ -253,9 +253,9 @@ struct TreePath {
     private static func split(_ node: inout CountedNode, atEnd: Bool) -> Page {
         let count = node.count
         let middle = atEnd ? count - 2 : count / 2
-        let right = CountedNode(level: node.page.level, room: count - middle + 4)
+        let right = CountedNode(level: node.page.level, capacity: count - middle + 4)
         right.take(from: node, middle..<count)
-        let left = CountedNode(level: node.page.level, room: middle + (atEnd ? 0 : 4))
+        let left = CountedNode(level: node.page.level, capacity: middle + (atEnd ? 0 : 4))
         left.take(from: node, 0..<middle)
         node.page.deallocateMoved()
         node = left
@@ -288,13 +288,13 @@ struct TreePath {
         }
     }
 
-    /// A new page with the content of both, nil where that would be nearly full.
+    /// A new page with the content of both, nil if that would be nearly full.
     private func merged(_ left: Page, _ right: Page) -> Page? {
         switch left.kind {
         case .inner:
             let sum = left.count + right.count
             if sum > CountedNode.childrenMax * 3 / 4 { return nil }
-            let node = CountedNode(page: left).copied(0..<left.count, room: sum)
+            let node = CountedNode(page: left).copied(0..<left.count, capacity: sum)
             let other = CountedNode(page: right)
             node.take(from: other, 0..<other.count)
             for index in 0..<other.count { other.child(index).retain() }

@@ -15,17 +15,17 @@ package struct SparseOpcode {
     /// The largest value.
     static let valueMax: UInt8 = 32
 
-    /// Reads the opcode at `place`; nil where it goes past the end.
+    /// Reads the opcode at `position`; nil if it goes past the end.
     @inline(__always)
-    package init?(_ view: ByteView, at place: Int) {
-        let byte = view[place]
+    package init?(_ view: ByteView, at position: Int) {
+        let byte = view[position]
         if byte & 0x80 != 0 {
             (value, count, bytes) = ((byte >> 2) & 0x1F + 1, Int(byte & 3) + 1, 1)
         } else if byte & 0x40 == 0 {
             (value, count, bytes) = (0, Int(byte) + 1, 1)
         } else {
-            if place + 1 >= view.count { return nil }
-            (value, count, bytes) = (0, Int(byte & 0x3F) << 8 | Int(view[place + 1]) + 1, 2)
+            if position + 1 >= view.count { return nil }
+            (value, count, bytes) = (0, Int(byte & 0x3F) << 8 | Int(view[position + 1]) + 1, 2)
         }
     }
 
@@ -60,14 +60,14 @@ private struct SparseReplacement {
         }
     }
 
-    /// Replaces the opcode of `old` bytes at `place`.
-    func replace(_ old: Int, at place: Int, of target: inout [UInt8]) {
-        check(place >= 0 && place + old <= target.count && count > 0, "the replaced opcodes are within the string")
-        let rest = target.count - place - old
+    /// Replaces the opcode of `old` bytes at `position`.
+    func replace(_ old: Int, at position: Int, of target: inout [UInt8]) {
+        check(position >= 0 && position + old <= target.count && count > 0, "the replaced opcodes are within the string")
+        let rest = target.count - position - old
         for _ in 0..<max(0, count - old) { target.append(0) }
         let bytes = bytes
         target.withUnsafeMutableBytes { target in
-            guard let start = target.baseAddress.map({ $0 + place }) else { return }
+            guard let start = target.baseAddress.map({ $0 + position }) else { return }
             (start + count).copyMemory(from: start + old, byteCount: rest)
             for index in 0..<count {
                 start.storeBytes(of: UInt8(truncatingIfNeeded: bytes >> UInt64(8 * index)), toByteOffset: index, as: UInt8.self)
@@ -78,34 +78,34 @@ private struct SparseReplacement {
 }
 
 /// Where an opcode of the sparse form begins, and the first register that it covers.
-package struct SparsePlace {
+package struct SparsePosition {
     var place: Int
     var register: Int
 
     /// The first opcode.
-    package static let first = SparsePlace(place: HyperLogLog.headerBytes, register: 0)
+    package static let first = SparsePosition(place: HyperLogLog.headerBytes, register: 0)
 }
 
 extension HyperLogLog {
     /// What raising a register did.
     @usableFromInline package enum Raised { case changed, unchanged, damaged }
 
-    /// The value of a register; nil where the bytes don't cover it.
+    /// The value of a register; nil if the bytes don't cover it.
     static func value(_ bytes: ByteView, _ register: Int) -> UInt8? {
         if isDense(bytes) { return denseValue(bytes, register) }
         return search(bytes, register)?.value
     }
 
-    /// Raises a register to `value` where it is less. A sparse form that can't hold it, or would become longer than `sparseBytesMax`,
+    /// Raises a register to `value` if it is less. A sparse form that can't hold it, or would become longer than `sparseBytesMax`,
     /// becomes dense.
     package static func raise(_ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int) -> Raised {
-        var start = SparsePlace.first
+        var start = SparsePosition.first
         return raise(&bytes, register, to: value, sparseBytesMax: sparseBytesMax, from: &start)
     }
 
     /// As `raise(_:_:to:sparseBytesMax:)`, for registers in ascending order: `start` is where the search begins, and is moved on.
     package static func raise(
-        _ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int, from start: inout SparsePlace
+        _ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int, from start: inout SparsePosition
     ) -> Raised {
         if bytes[4] == 0 { return raiseDense(&bytes, register, to: value) }
         if value > SparseOpcode.valueMax { return raisePromoted(&bytes, register, to: value) }
@@ -133,12 +133,12 @@ extension HyperLogLog {
         /// The offset of the previous opcode, or its own if it is the first.
         var previous: Int
         /// Where the search for a greater register can begin.
-        var start: SparsePlace
+        var start: SparsePosition
     }
 
     /// A register's value in the sparse form, and where a later search for it can start; nil if the bytes before it are corrupt.
     /// A cheaper, read-only `find`, because most added elements change nothing.
-    package static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePlace)? {
+    package static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePosition)? {
         check(register >= 0 && register < registers, "a register index is within bounds")
         // Go back as far as `find` does for its restart position.
         guard let start = covering(bytes, max(0, register - 2 * SparseOpcode.valuesMax), from: .first),
@@ -148,31 +148,31 @@ extension HyperLogLog {
         return found.register + opcode.count <= registers ? (opcode.value, start) : nil
     }
 
-    /// The opcode that covers a register; nil where there is none.
+    /// The opcode that covers a register; nil if there is none.
     @inline(__always)
-    private static func covering(_ bytes: ByteView, _ register: Int, from start: SparsePlace) -> SparsePlace? {
-        var place = bytes.start + start.place
+    private static func covering(_ bytes: ByteView, _ register: Int, from start: SparsePosition) -> SparsePosition? {
+        var position = bytes.start + start.place
         let end = bytes.start + bytes.count
         var left = register - start.register
-        while place < end {
-            let byte = place.load(as: UInt8.self)
+        while position < end {
+            let byte = position.load(as: UInt8.self)
             var (covered, length) = (Int(byte) + 1, 1)
             if byte & 0x80 != 0 {
                 covered = Int(byte & 3) + 1
             } else if byte & 0x40 != 0 {
-                if place + 1 >= end { return nil }
-                covered = (Int(byte & 0x3F) << 8 | Int(place.load(fromByteOffset: 1, as: UInt8.self))) + 1
+                if position + 1 >= end { return nil }
+                covered = (Int(byte & 0x3F) << 8 | Int(position.load(fromByteOffset: 1, as: UInt8.self))) + 1
                 length = 2
             }
-            if left < covered { return SparsePlace(place: place - bytes.start, register: register - left) }
+            if left < covered { return SparsePosition(place: position - bytes.start, register: register - left) }
             left -= covered
-            place += length
+            position += length
         }
         return nil
     }
 
     @inline(__always)
-    private static func find(_ bytes: ByteView, _ register: Int, from start: SparsePlace) -> Found? {
+    private static func find(_ bytes: ByteView, _ register: Int, from start: SparsePosition) -> Found? {
         check(register >= 0 && register < registers && start.place >= headerBytes, "a register index is within bounds")
         var (start, place, previous, first) = (start, start.place, start.place, start.register)
         let end = bytes.count
@@ -188,7 +188,7 @@ extension HyperLogLog {
             }
             // A non-zero opcode covers at most four registers. So anything that is merged with the found opcode, now or later,
             // starts after this position, and a search for a greater register can start here.
-            if first + 2 * SparseOpcode.valuesMax <= register { start = SparsePlace(place: place, register: first) }
+            if first + 2 * SparseOpcode.valuesMax <= register { start = SparsePosition(place: place, register: first) }
             if register < first + covered {
                 // An opcode that extends past the last register can't be split into valid ones.
                 guard first + covered <= registers, let opcode = SparseOpcode(bytes, at: place) else { return nil }
@@ -203,20 +203,20 @@ extension HyperLogLog {
 
     /// Merges adjacent opcodes with equal values, looking at up to five from `start`, as Redis does.
     private static func joinNeighbours(_ bytes: inout [UInt8], from start: Int) {
-        var place = start
+        var position = start
         var left = 5
-        while place < bytes.count, left > 0 {
+        while position < bytes.count, left > 0 {
             left -= 1
-            guard let opcode = bytes.withView({ SparseOpcode($0, at: place) }) else { return }
-            if opcode.value > 0, place + 1 < bytes.count,
-                let next = bytes.withView({ SparseOpcode($0, at: place + 1) }), next.value == opcode.value,
+            guard let opcode = bytes.withView({ SparseOpcode($0, at: position) }) else { return }
+            if opcode.value > 0, position + 1 < bytes.count,
+                let next = bytes.withView({ SparseOpcode($0, at: position + 1) }), next.value == opcode.value,
                 opcode.count + next.count <= SparseOpcode.valuesMax
             {
-                bytes[place + 1] = SparseOpcode.values(opcode.value, opcode.count + next.count)
-                bytes.remove(at: place)
+                bytes[position + 1] = SparseOpcode.values(opcode.value, opcode.count + next.count)
+                bytes.remove(at: position)
                 continue
             }
-            place += opcode.bytes
+            position += opcode.bytes
         }
     }
 
@@ -232,7 +232,7 @@ extension HyperLogLog {
         return raiseDense(&bytes, register, to: value)
     }
 
-    /// The dense form of any valid bytes, with their header; nil where they are damaged.
+    /// The dense form of any valid bytes, with their header; nil if they are damaged.
     package static func dense(_ bytes: ByteView) -> [UInt8]? {
         if isDense(bytes) { return bytes.array }
         var dense = bytes.slice(0, headerBytes).array + [UInt8](repeating: 0, count: denseBytes - headerBytes)
@@ -241,7 +241,7 @@ extension HyperLogLog {
         let isWhole = dense.withUnsafeMutableBytes { target in
             forEachRun(bytes) { value, count in
                 if value > 0 {
-                    for place in register..<(register + count) { setDenseValue(target, place, value) }
+                    for position in register..<(register + count) { setDenseValue(target, position, value) }
                 }
                 register += count
             }

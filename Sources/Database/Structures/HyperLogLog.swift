@@ -83,8 +83,8 @@ import Base
     @inline(__always)
     package static func denseValue(_ bytes: ByteView, _ register: Int) -> UInt8 {
         let bit = register * 6
-        let place = headerBytes + bit >> 3
-        let low = UInt16(bytes[place]) | (place + 1 < bytes.count ? UInt16(bytes[place + 1]) << 8 : 0)
+        let position = headerBytes + bit >> 3
+        let low = UInt16(bytes[position]) | (position + 1 < bytes.count ? UInt16(bytes[position + 1]) << 8 : 0)
         return UInt8(truncatingIfNeeded: low >> UInt16(bit & 7)) & 63
     }
 
@@ -92,13 +92,13 @@ import Base
     package static func setDenseValue(_ bytes: UnsafeMutableRawBufferPointer, _ register: Int, _ value: UInt8) {
         check(bytes.count == denseBytes && value < 64, "a register of the dense form has six bits")
         let bit = register * 6
-        let place = headerBytes + bit >> 3
+        let position = headerBytes + bit >> 3
         let shift = UInt16(bit & 7)
         let mask = UInt16(63) << shift
         let content = UInt16(value) << shift
-        bytes[place] = bytes[place] & ~UInt8(truncatingIfNeeded: mask) | UInt8(truncatingIfNeeded: content)
+        bytes[position] = bytes[position] & ~UInt8(truncatingIfNeeded: mask) | UInt8(truncatingIfNeeded: content)
         if mask >> 8 != 0 {
-            bytes[place + 1] = bytes[place + 1] & ~UInt8(mask >> 8) | UInt8(content >> 8)
+            bytes[position + 1] = bytes[position + 1] & ~UInt8(mask >> 8) | UInt8(content >> 8)
         }
     }
 
@@ -106,15 +106,15 @@ import Base
     @inlinable @inline(__always)
     package static func forEachDense(_ bytes: ByteView, _ body: (_ register: Int, _ value: UInt8) -> Void) {
         check(bytes.count == denseBytes, "the dense form has its length")
-        var place = bytes.start + headerBytes
+        var position = bytes.start + headerBytes
         for register in stride(from: 0, to: registers, by: 4) {
-            let low = UInt32(UInt16(littleEndian: place.loadUnaligned(as: UInt16.self)))
-            let word = low | UInt32(place.load(fromByteOffset: 2, as: UInt8.self)) << 16
+            let low = UInt32(UInt16(littleEndian: position.loadUnaligned(as: UInt16.self)))
+            let word = low | UInt32(position.load(fromByteOffset: 2, as: UInt8.self)) << 16
             body(register, UInt8(truncatingIfNeeded: word) & 63)
             body(register + 1, UInt8(truncatingIfNeeded: word >> 6) & 63)
             body(register + 2, UInt8(truncatingIfNeeded: word >> 12) & 63)
             body(register + 3, UInt8(truncatingIfNeeded: word >> 18))
-            place += 3
+            position += 3
         }
     }
 
@@ -126,12 +126,12 @@ import Base
             return true
         }
         var covered = 0
-        var place = headerBytes
-        while place < bytes.count {
-            guard let opcode = SparseOpcode(bytes, at: place), covered + opcode.count <= registers else { return false }
+        var position = headerBytes
+        while position < bytes.count {
+            guard let opcode = SparseOpcode(bytes, at: position), covered + opcode.count <= registers else { return false }
             body(opcode.value, opcode.count)
             covered += opcode.count
-            place += opcode.bytes
+            position += opcode.bytes
         }
         return covered == registers
     }
@@ -175,7 +175,7 @@ import Base
         }
     }
 
-    /// The estimated number of elements; nil where the bytes are damaged.
+    /// The estimated number of elements; nil if the bytes are damaged.
     package static func count(_ bytes: ByteView) -> UInt64? {
         Histogram.with { histogram in
             if isDense(bytes) {
@@ -190,12 +190,12 @@ import Base
     /// Adds the registers of a sparse form to the histogram; false if its bytes don't cover them exactly. A faster special case
     /// of `forEachRun`.
     private static func addSparse(_ bytes: ByteView, to histogram: Histogram) -> Bool {
-        var place = bytes.start + headerBytes
+        var position = bytes.start + headerBytes
         let end = bytes.start + bytes.count
         var (zeros, values) = (0, 0)
-        while place < end {
-            let byte = place.load(as: UInt8.self)
-            place += 1
+        while position < end {
+            let byte = position.load(as: UInt8.self)
+            position += 1
             if byte & 0x80 != 0 {
                 let count = Int(byte & 3) + 1
                 histogram.add((byte >> 2) & 0x1F + 1, count)
@@ -203,9 +203,9 @@ import Base
             } else if byte & 0x40 == 0 {
                 zeros += Int(byte) + 1
             } else {
-                if place == end { return false }
-                zeros += (Int(byte & 0x3F) << 8 | Int(place.load(as: UInt8.self))) + 1
-                place += 1
+                if position == end { return false }
+                zeros += (Int(byte & 0x3F) << 8 | Int(position.load(as: UInt8.self))) + 1
+                position += 1
             }
         }
         histogram.add(0, min(zeros, registers))
@@ -223,8 +223,8 @@ import Base
                         histogram.add(0, 8)
                         continue
                     }
-                    for place in 0..<8 {
-                        histogram.add(UInt8(truncatingIfNeeded: word >> UInt64(8 * place)), 1, column: place)
+                    for position in 0..<8 {
+                        histogram.add(UInt8(truncatingIfNeeded: word >> UInt64(8 * position)), 1, column: position)
                     }
                 }
             }
@@ -243,7 +243,7 @@ import Base
             var register = 0
             return forEachRun(bytes) { value, count in
                 if value > 0 {
-                    for place in register..<(register + count) where target[place] < value { target[place] = value }
+                    for position in register..<(register + count) where target[position] < value { target[position] = value }
                 }
                 register += count
             }
@@ -254,14 +254,14 @@ import Base
     package static func setDense(_ bytes: inout [UInt8], to values: [UInt8]) {
         check(bytes.count == denseBytes && values.count == registers, "the dense form has all registers")
         bytes.withUnsafeMutableBytes { target in
-            var place = headerBytes
+            var position = headerBytes
             for register in stride(from: 0, to: registers, by: 4) {
                 let low = UInt32(values[register]) | UInt32(values[register + 1]) << 6
                 let word = low | UInt32(values[register + 2]) << 12 | UInt32(values[register + 3]) << 18
-                target[place] = UInt8(truncatingIfNeeded: word)
-                target[place + 1] = UInt8(truncatingIfNeeded: word >> 8)
-                target[place + 2] = UInt8(truncatingIfNeeded: word >> 16)
-                place += 3
+                target[position] = UInt8(truncatingIfNeeded: word)
+                target[position + 1] = UInt8(truncatingIfNeeded: word >> 8)
+                target[position + 2] = UInt8(truncatingIfNeeded: word >> 16)
+                position += 3
             }
         }
     }

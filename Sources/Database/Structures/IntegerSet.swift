@@ -88,14 +88,14 @@ import Base
     mutating func makeUnique() {
         if page.isUnique { return }
         let old = page
-        page = reallocated(width: width, room: count)
+        page = reallocated(width: width, capacity: count)
         old.release()
     }
 
-    /// A new page with the same integers in `width` bytes each and room for `room` of them.
-    private func reallocated(width newWidth: Int, room: Int) -> Page {
+    /// A new page with the same integers in `width` bytes each and room for `capacity` of them.
+    private func reallocated(width newWidth: Int, capacity: Int) -> Page {
         let copy = IntegerSet(
-            page: Page.allocate(.integerSet, level: UInt8(newWidth), bytes: IntegerSet.capacity(for: room * newWidth)))
+            page: Page.allocate(.integerSet, level: UInt8(newWidth), bytes: IntegerSet.capacity(for: capacity * newWidth)))
         copy.page.count = count
         if newWidth == width {
             (copy.page.start + IntegerSet.dataOffset)
@@ -113,8 +113,8 @@ import Base
         if needed == width && index < count && self[index] == value { return false }
         check(page.isUnique, "a set is changed by its only owner")
         if needed > width || IntegerSet.dataOffset + (count + 1) * width > page.capacity {
-            let room = count + 1 + (count >= 64 ? count / 8 : 0)
-            let larger = reallocated(width: needed, room: room)
+            let capacity = count + 1 + (count >= 64 ? count / 8 : 0)
+            let larger = reallocated(width: needed, capacity: capacity)
             page.deallocateMoved()
             page = larger
         }
@@ -135,7 +135,7 @@ import Base
         from.copyMemory(from: from + width, byteCount: (count - index - 1) * width)
         page.count -= 1
         if page.capacity > 256 && count * width * 4 < page.capacity {
-            let smaller = reallocated(width: width, room: count + count / 8)
+            let smaller = reallocated(width: width, capacity: count + count / 8)
             page.deallocateMoved()
             page = smaller
         }

@@ -35,8 +35,8 @@ struct KeyedElement {
     @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// An empty leaf.
-    package init(hasValues: Bool, room: Int = 64) {
-        let bytes = min(KeyedLeaf.slotsOffset + room + room / 8, 65520)
+    package init(hasValues: Bool, capacity: Int = 64) {
+        let bytes = min(KeyedLeaf.slotsOffset + capacity + capacity / 8, 65520)
         page = Page.allocate(.keyedLeaf, level: hasValues ? 1 : 0, bytes: (bytes + 7) / 16 * 16 + 8)
         heapBytes = 0
         waste = 0
@@ -106,13 +106,13 @@ struct KeyedElement {
     /// The member of entry `index`; valid until the next change.
     @inlinable @inline(__always) package func member(_ index: Int) -> ByteView { KeyedLeaf.read(entry(index)) }
 
-    /// The blob that holds the member of entry `index`, where it is a long one.
+    /// The blob that holds the member of entry `index`, if it is a long one.
     func memberBlob(_ index: Int) -> Page? {
         let pointer = entry(index)
         return pointer.load(as: UInt8.self) == 255 ? KeyedLeaf.blob(pointer) : nil
     }
 
-    /// The value of entry `index`; valid until the next change. Empty where the tree has no values.
+    /// The value of entry `index`; valid until the next change. Empty if the tree has no values.
     @inlinable @inline(__always)
     package func value(_ index: Int) -> ByteView {
         if !hasValues { return .empty }
@@ -205,7 +205,7 @@ struct KeyedElement {
     /// Removes entry `index`.
     mutating func remove(at index: Int) {
         drop(index)
-        squeeze()
+        compactIfWasteful()
     }
 
     /// Removes entry `index` and leaves the page as large as it is.
@@ -221,7 +221,7 @@ struct KeyedElement {
     /// Removes the entries in `range`.
     mutating func remove(_ range: Range<Int>) {
         if range.isEmpty { return }
-        let kept = KeyedLeaf(hasValues: hasValues, room: liveBytes)
+        let kept = KeyedLeaf(hasValues: hasValues, capacity: liveBytes)
         kept.copyEntries(of: self, 0..<range.lowerBound)
         kept.copyEntries(of: self, range.upperBound..<count)
         page.release()
@@ -251,7 +251,7 @@ struct KeyedElement {
             insert(at: index, key: key, member: KeyedElement(member, blob: blob), value: value, inlineMax: inlineMax)
         }
         blob?.release()
-        squeeze()
+        compactIfWasteful()
     }
 
     /// Writes an entry below the others and points slot `index` to it.
@@ -315,7 +315,7 @@ struct KeyedElement {
     }
 
     /// Compacts the page if a third of it is waste, or if it is large and half empty.
-    private mutating func squeeze() {
+    private mutating func compactIfWasteful() {
         if waste * 3 < page.capacity && (page.capacity <= 256 || liveBytes * 2 > page.capacity) { return }
         if page.capacity <= 96 { return }
         replace(with: rebuilt(0..<count))
@@ -333,7 +333,7 @@ struct KeyedElement {
             live = range.count * KeyedLeaf.slotBytes
             for index in range { live += entryBytes(entry(index)) }
         }
-        let copy = KeyedLeaf(hasValues: hasValues, room: live + extra)
+        let copy = KeyedLeaf(hasValues: hasValues, capacity: live + extra)
         copy.copyEntries(of: self, range)
         return copy
     }

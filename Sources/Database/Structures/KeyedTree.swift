@@ -34,7 +34,7 @@ import Base
     /// Prefetches what a search in a page reads: the header and a node's keys or a leaf's slots. In a tree too large for any
     /// cache it prefetches the whole leaf, because the matching entry would also miss.
     @inlinable @inline(__always)
-    func warm(_ page: Page, below node: CountedNode) {
+    func prefetchAhead(_ page: Page, below node: CountedNode) {
         prefetch(page.start, lines: KeyedTree.slotLines)
         if count > 1 << 17 && node.page.level == 1 {
             prefetch(page.start + 64 * KeyedTree.slotLines, lines: KeyedLeaf.bytesMax / 64 - KeyedTree.slotLines)
@@ -85,7 +85,7 @@ import Base
         while page.isInner {
             let node = CountedNode(page: page)
             page = node.child(KeyedTree.childIndex(node, key, member))
-            if isLarge { warm(page, below: node) }
+            if isLarge { prefetchAhead(page, below: node) }
         }
         let leaf = KeyedLeaf(page: page)
         let (index, isEqual) = leaf.lowerBound(key, member)
@@ -101,7 +101,7 @@ import Base
             let node = CountedNode(page: page)
             let index = KeyedTree.childIndex(node, key, member)
             page = node.child(index)
-            if isLarge { warm(page, below: node) }
+            if isLarge { prefetchAhead(page, below: node) }
             rank += node.countBefore(index)
         }
         let (index, isEqual) = KeyedLeaf(page: page).lowerBound(key, member)
@@ -179,20 +179,20 @@ import Base
 
     /// The path to where (`key`, `member`) is or would be.
     @inline(__always)
-    private func way(_ key: UInt64, _ member: ByteView) -> CompactTreePath {
-        var way = CompactTreePath(root: root)
+    private func treePath(_ key: UInt64, _ member: ByteView) -> CompactTreePath {
+        var treePath = CompactTreePath(root: root)
         let isLarge = self.isLarge
-        while way.leaf.isInner {
-            let node = CountedNode(page: way.leaf)
+        while treePath.leaf.isInner {
+            let node = CountedNode(page: treePath.leaf)
             let index = KeyedTree.childIndex(node, key, member)
-            way.descend(index)
+            treePath.descend(index)
             if isLarge {
-                warm(way.leaf, below: node)
+                prefetchAhead(treePath.leaf, below: node)
                 // Prefetch the count that the change will update.
-                node.warmCount(index)
+                node.prefetchCount(index)
             }
         }
-        return way
+        return treePath
     }
 
     /// The path's leaf, or a copy if it is shared.
@@ -212,34 +212,34 @@ import Base
 
     /// Inserts an entry, or gives an existing one the value (where `replacing`).
     mutating func put(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty, replacing: Bool = true) -> Put {
-        let way = self.way(key, member.bytes)
-        var leaf = KeyedLeaf(page: way.leaf)
+        let treePath = self.treePath(key, member.bytes)
+        var leaf = KeyedLeaf(page: treePath.leaf)
         let found = leaf.lowerBound(key, member.bytes)
         if found.isEqual {
-            if !replacing || way.leaf.level == 0 { return .unchanged }
+            if !replacing || treePath.leaf.level == 0 { return .unchanged }
             let before = leaf.value(found.index).count
-            if way.isShared {
-                replaceShared(way, found.index, value)
+            if treePath.isShared {
+                replaceShared(treePath, found.index, value)
             } else {
                 leaf.replaceValue(at: found.index, with: value, inlineMax: inlineMax)
-                if !leaf.page.isSame(way.leaf) { tree.commit(way, leaf: leaf.page, change: 0) }
+                if !leaf.page.isSame(treePath.leaf) { tree.commit(treePath, leaf: leaf.page, change: 0) }
             }
             return .replaced(valueBytes: before)
         }
         let bytes = leaf.bytes(of: member, value, inlineMax: inlineMax) + 10
         let fits = leaf.liveBytes + bytes <= KeyedLeaf.bytesMax || leaf.count < 2
-        if fits && !way.isShared && (found.index > 0 || way.depth == 0) {
+        if fits && !treePath.isShared && (found.index > 0 || treePath.depth == 0) {
             leaf.insert(at: found.index, key: key, member: member, value: value, inlineMax: inlineMax)
-            tree.commit(way, leaf: leaf.page, change: 1)
+            tree.commit(treePath, leaf: leaf.page, change: 1)
         } else {
-            insert(way, at: found.index, key, member, value, fits: fits)
+            insert(treePath, at: found.index, key, member, value, fits: fits)
         }
         return .inserted
     }
 
     @inline(never)
-    private mutating func replaceShared(_ way: CompactTreePath, _ index: Int, _ value: ByteView) {
-        let path = TreePath(root: root, way)
+    private mutating func replaceShared(_ treePath: CompactTreePath, _ index: Int, _ value: ByteView) {
+        let path = TreePath(root: root, treePath)
         var leaf = writable(path)
         leaf.replaceValue(at: index, with: value, inlineMax: inlineMax)
         tree.commit(path, leaf: leaf.page)
@@ -248,9 +248,9 @@ import Base
     /// The part of `put` that changes more than a leaf.
     @inline(never)
     private mutating func insert(
-        _ way: CompactTreePath, at index: Int, _ key: UInt64, _ member: KeyedElement, _ value: ByteView, fits: Bool
+        _ treePath: CompactTreePath, at index: Int, _ key: UInt64, _ member: KeyedElement, _ value: ByteView, fits: Bool
     ) {
-        let path = TreePath(root: root, way)
+        let path = TreePath(root: root, treePath)
         var leaf = writable(path)
         if fits {
             leaf.insert(at: index, key: key, member: member, value: value, inlineMax: inlineMax)
@@ -290,27 +290,27 @@ import Base
     /// As `removeValue(_:_:)`; `body` gets the value before it goes.
     @inline(__always)
     mutating func removeValue(_ key: UInt64, _ member: ByteView, _ body: (ByteView) -> Void) -> Int? {
-        let way = self.way(key, member)
-        var leaf = KeyedLeaf(page: way.leaf)
+        let treePath = self.treePath(key, member)
+        var leaf = KeyedLeaf(page: treePath.leaf)
         let found = leaf.lowerBound(key, member)
         if !found.isEqual { return nil }
         let value = leaf.value(found.index)
         let valueBytes = value.count
         body(value)
         let staysLarge = leaf.liveBytes - leaf.entryBytes(found.index) >= KeyedLeaf.bytesMin
-        if !way.isShared && (way.depth == 0 || found.index > 0 && staysLarge && !way.isThin) {
+        if !treePath.isShared && (treePath.depth == 0 || found.index > 0 && staysLarge && !treePath.isUnderfull) {
             leaf.remove(at: found.index)
-            tree.commit(way, leaf: leaf.page, change: -1)
+            tree.commit(treePath, leaf: leaf.page, change: -1)
         } else {
-            remove(way, at: found.index)
+            remove(treePath, at: found.index)
         }
         return valueBytes
     }
 
     /// The part of `removeValue` that changes more than a leaf.
     @inline(never)
-    private mutating func remove(_ way: CompactTreePath, at index: Int) {
-        let path = TreePath(root: root, way)
+    private mutating func remove(_ treePath: CompactTreePath, at index: Int) {
+        let path = TreePath(root: root, treePath)
         var leaf = writable(path)
         leaf.remove(at: index)
         tree.commit(path, leaf: leaf.page, mayShrink: true)

@@ -23,7 +23,7 @@ struct KeyedTreeBuilder {
 
     private static func emptyLeaf(_ hasValues: Bool) -> KeyedLeaf {
         // With the slack that `KeyedLeaf` adds, this is slightly more than `leafBytes`.
-        KeyedLeaf(hasValues: hasValues, room: leafBytes * 15 / 16)
+        KeyedLeaf(hasValues: hasValues, capacity: leafBytes * 15 / 16)
     }
 
     /// Appends an entry, which is greater than all before it.
@@ -54,7 +54,7 @@ struct KeyedTreeBuilder {
         nodes.append(KeyedTreeBuilder.appending(page, to: KeyedTreeBuilder.emptyNode(level)))
     }
 
-    private static func emptyNode(_ level: Int) -> CountedNode { CountedNode(level: UInt8(level + 1), room: children + 4) }
+    private static func emptyNode(_ level: Int) -> CountedNode { CountedNode(level: UInt8(level + 1), capacity: children + 4) }
 
     private static func appending(_ page: Page, to node: CountedNode) -> CountedNode {
         node.inserting(page, key: CountedTree.firstKey(page), count: CountedTree.total(page), at: node.count)

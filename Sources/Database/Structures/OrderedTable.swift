@@ -37,7 +37,7 @@ import Base
     @inlinable @inline(__always)
     static func score(_ key: UInt64) -> Double { Double(bitPattern: key >> 63 == 1 ? key & ~(1 << 63) : ~key) }
 
-    /// The score of a member, nil when it is not there.
+    /// The score of a member; nil if it does not exist.
     @inlinable @inline(__always)
     func score(of member: ByteView) -> Double? {
         guard let (leaf, place) = index.find(member) else { return nil }
@@ -51,7 +51,7 @@ import Base
         return rank
     }
 
-    /// Adds a member that is not there.
+    /// Adds a new member.
     mutating func insert(_ member: ByteView, score: Double) {
         let key = OrderedTable.key(score)
         let blob = member.count > OrderedTable.inlineMax ? Page.blob(member) : nil

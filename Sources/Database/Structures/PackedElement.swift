@@ -1,6 +1,6 @@
 import Base
 
-/// One element of a packed list: an integer, where the bytes are exactly its decimal text, or the bytes.
+/// One element of a packed list: an integer, if the bytes are exactly its decimal text, or the bytes.
 @usableFromInline package struct PackedElement {
     /// The value where `isInteger`.
     @usableFromInline package let integer: Int64
@@ -14,14 +14,14 @@ import Base
         isInteger = true
     }
 
-    /// The bytes as they are, even where they look like a number.
+    /// The bytes as they are, even if they look like a number.
     @inlinable @inline(__always) package init(raw bytes: ByteView) {
         integer = 0
         self.bytes = bytes
         isInteger = false
     }
 
-    /// An element that is stored as an integer where the text allows it.
+    /// An element that is stored as an integer if the text allows it.
     @inlinable @inline(__always) package init(_ bytes: ByteView) {
         if let value = PackedElement.canonicalInteger(bytes) {
             self.init(integer: value)
@@ -30,7 +30,7 @@ import Base
         }
     }
 
-    /// The value of `text` where it is a decimal that prints as the same text again: no plus sign, no leading zero, at most 20
+    /// The value of `text` if it is a decimal that prints as the same text again: no plus sign, no leading zero, at most 20
     /// bytes.
     @usableFromInline static func canonicalInteger(_ text: ByteView) -> Int64? {
         let count = text.count

@@ -25,7 +25,7 @@ import Base
     @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// An empty list with room for `bytes` of entries.
-    init(room bytes: Int = 16) {
+    init(capacity bytes: Int = 16) {
         page = Page.allocate(.packedList, bytes: PackedList.capacity(for: bytes))
         head = PackedList.dataOffset
         tail = PackedList.dataOffset
@@ -168,7 +168,7 @@ import Base
 
     /// A copy with one owner.
     func copied() -> PackedList {
-        let copy = PackedList(room: byteCount)
+        let copy = PackedList(capacity: byteCount)
         (copy.page.start + copy.head).copyMemory(from: page.start + head, byteCount: byteCount)
         copy.tail = copy.head + byteCount
         copy.count = count
@@ -186,17 +186,17 @@ import Base
     mutating func push(_ element: PackedElement, bodyBytes body: Int, atHead: Bool) {
         check(page.isUnique, "a list is changed by its only owner")
         let bytes = body + PackedEntry.backBytes(body)
-        let place: Int
+        let position: Int
         if atHead {
-            place = head - bytes
-            if place < PackedList.dataOffset { return pushGrowing(element, at: head) }
-            head = place
+            position = head - bytes
+            if position < PackedList.dataOffset { return pushGrowing(element, at: head) }
+            head = position
         } else {
-            place = tail
-            if place + bytes > page.capacity { return pushGrowing(element, at: place) }
-            tail = place + bytes
+            position = tail
+            if position + bytes > page.capacity { return pushGrowing(element, at: position) }
+            tail = position + bytes
         }
-        PackedEntry.encode(element, bodyBytes: body, to: page.start + place)
+        PackedEntry.encode(element, bodyBytes: body, to: page.start + position)
         noteKind(of: element)
         count += 1
     }
@@ -254,7 +254,7 @@ import Base
     mutating func split(atIndex index: Int) -> PackedList {
         let position = self.position(ofIndex: index)
         let rest = tail - position
-        let other = PackedList(room: rest)
+        let other = PackedList(capacity: rest)
         (other.page.start + other.head).copyMemory(from: page.start + position, byteCount: rest)
         other.tail = other.head + rest
         other.count = count - index
@@ -275,7 +275,7 @@ import Base
     /// Shrinks the page if three quarters of it are empty. Returns the new value of `position`.
     private mutating func trimmed(keeping position: Int) -> Int {
         if page.capacity <= 128 || byteCount * 4 > page.capacity { return position }
-        return position - head + move(room: byteCount + byteCount / 4, gapInFront: 0)
+        return position - head + move(capacity: byteCount + byteCount / 4, gapInFront: 0)
     }
 
     /// Replaces `removing` bytes at `position` with `inserting` uninitialized bytes and returns their position. Moves the shorter
@@ -298,14 +298,14 @@ import Base
             tail += delta
             return position
         }
-        let frontRoom = head - PackedList.dataOffset
-        let backRoom = page.capacity - tail
-        if frontRoom >= delta && (before < after || backRoom < delta) {
+        let frontSpace = head - PackedList.dataOffset
+        let backSpace = page.capacity - tail
+        if frontSpace >= delta && (before < after || backSpace < delta) {
             (start + head - delta).copyMemory(from: start + head, byteCount: before)
             head -= delta
             return position - delta
         }
-        if backRoom >= delta {
+        if backSpace >= delta {
             (start + position + inserting).copyMemory(from: start + position + removing, byteCount: after)
             tail += delta
             return position
@@ -328,8 +328,8 @@ import Base
             target.count = count
             target.blobs = page.blobs
         }
-        let room = target.capacity - PackedList.dataOffset - used
-        let newHead = PackedList.dataOffset + (atFront ? room : 0)
+        let capacity = target.capacity - PackedList.dataOffset - used
+        let newHead = PackedList.dataOffset + (atFront ? capacity : 0)
         let source = page.start
         let gap = newHead + before
         // Within one page, order the two moves so that neither overwrites data that has not moved yet.
@@ -349,8 +349,8 @@ import Base
     }
 
     /// Moves the entries to a page of another size; returns the new head.
-    private mutating func move(room: Int, gapInFront: Int) -> Int {
-        let target = PackedList(room: room)
+    private mutating func move(capacity: Int, gapInFront: Int) -> Int {
+        let target = PackedList(capacity: capacity)
         (target.page.start + target.head).copyMemory(from: page.start + head, byteCount: byteCount)
         target.tail = target.head + byteCount
         target.count = count

@@ -84,7 +84,7 @@ import Synchronization
         nonmutating set { start.storeBytes(of: newValue, toByteOffset: 9, as: UInt8.self) }
     }
 
-    /// Number of long elements of a leaf that live in blobs. Of a packed list: 0 where it is plain, else 1.
+    /// Number of long elements of a leaf that live in blobs. Of a packed list: 0 if it is plain, else 1.
     @inline(__always) var blobs: Int {
         get { Int(start.load(fromByteOffset: 10, as: UInt16.self)) }
         nonmutating set { start.storeBytes(of: UInt16(newValue), toByteOffset: 10, as: UInt16.self) }

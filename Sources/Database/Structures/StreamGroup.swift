@@ -317,7 +317,7 @@ package struct StreamGroup {
         }
         check((put == .inserted) == (old == nil), "a pending entry is new exactly when no old value is given")
         if old?.consumer == pending.consumer { return }
-        if let old { disown(id, old.consumer) }
+        if let old { removeOwnership(id, old.consumer) }
         let owned = id.withBytes { bytes in change(.owned) { $0.put(pending.consumer, KeyedElement(bytes)) } }
         check(owned == .inserted, "a pending entry has one consumer")
     }
@@ -330,7 +330,7 @@ package struct StreamGroup {
                 tree.removeValue(id.milliseconds, sequence) { consumer = $0.integer(at: 0, as: UInt64.self) } != nil
             }
         }
-        if let consumer { disown(id, consumer) }
+        if let consumer { removeOwnership(id, consumer) }
         check(removed == (consumer != nil), "a pending entry has a consumer")
         return removed
     }
@@ -339,10 +339,10 @@ package struct StreamGroup {
     package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only an existing pending entry is removed")
-        disown(id, old.consumer)
+        removeOwnership(id, old.consumer)
     }
 
-    private func disown(_ id: StreamID, _ consumer: UInt64) {
+    private func removeOwnership(_ id: StreamID, _ consumer: UInt64) {
         let removed = id.withBytes { bytes in change(.owned) { $0.remove(consumer, bytes) } }
         check(removed, "a pending entry has a consumer")
     }

@@ -2,7 +2,7 @@ import Base
 
 /// The groups of a stream in the order of their names: a counted tree whose leaves are one group each.
 package struct StreamGroupTree {
-    /// Nil where there are no groups.
+    /// Nil if there are no groups.
     private var tree: CountedTree?
     /// Bytes of all groups.
     private(set) var bytes = 0
@@ -90,7 +90,7 @@ package struct StreamGroupTree {
 
     private static func elements(_ group: StreamGroup) -> Int { group.pendingCount + group.consumerCount }
 
-    /// Begins to change the group of a name; nil where there is none. Nothing else may be changed until `finish`.
+    /// Begins to change the group of a name; nil if there is none. Nothing else may be changed until `finish`.
     mutating func edit(_ name: ByteView) -> Edit? {
         guard let group = findUnshared(name) ?? unshare(name) else { return nil }
         return Edit(group: group, bytes: group.bytes, elements: StreamGroupTree.elements(group))

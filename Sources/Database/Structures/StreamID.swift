@@ -88,10 +88,10 @@ extension StreamID {
     /// The maximum length of an ID's text.
     private static let parsedBytesMax = 127
 
-    /// Reads an ID; nil where it is none.
+    /// Parses an ID; nil if it is invalid.
     ///
     /// - Parameters:
-    ///   - missingSequence: the sequence number where the text has none.
+    ///   - missingSequence: the sequence number to use if the text has none.
     ///   - allowsEnds: whether `-` and `+` stand for the least and the last ID.
     ///   - allowsStar: whether `milliseconds-*` is allowed.
     package static func parse(

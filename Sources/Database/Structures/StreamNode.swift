@@ -185,7 +185,7 @@ package struct StreamNode {
     /// The ID of the last entry, tombstones included.
     var lastID: StreamID { entry(before: tail).id }
 
-    /// The entry of an ID, where it is there and alive.
+    /// The entry with this ID; nil if it does not exist or was deleted.
     func find(_ id: StreamID) -> StreamEntry? {
         var offset = firstAlive
         while offset < tail {

@@ -6,7 +6,7 @@ import RESP
 /// Appending costs O(1) in practice, as the path to the last node stays in the cache; finding an ID costs O(log n) and a walk
 /// through one node. Where nodes begin is part of the replicated state, because approximate trimming removes whole nodes.
 package struct StreamTree {
-    /// The root is a node without entries where there are none.
+    /// The root is a node without entries if there are none.
     private(set) var tree: CountedTree
     /// Nodes with entries.
     package private(set) var nodeCount = 0
@@ -68,17 +68,17 @@ package struct StreamTree {
         return (StreamNode(page: page), before)
     }
 
-    /// The entry of an ID, where it is there; valid until the next change.
+    /// The entry with this ID, if it exists; valid until the next change.
     package func find(_ id: StreamID) -> StreamEntry? { count == 0 ? nil : seek(id).node.find(id) }
 
-    /// The ID of the first entry; nil where there is none.
+    /// The ID of the first entry; nil if there is none.
     var firstID: StreamID? {
         if count == 0 { return nil }
         let node = StreamNode(page: tree.locate(0).leaf)
         return node.entry(at: node.firstAlive).id
     }
 
-    /// The ID of the last entry; nil where there is none.
+    /// The ID of the last entry; nil if there is none.
     package var lastID: StreamID? {
         var last: StreamID?
         forEachReversed { entry in
@@ -192,7 +192,7 @@ package struct StreamTree {
         let (path, _) = tree.path(to: count)
         let last = StreamNode(page: path.leaf)
         if limits.isFull(last, entryBytes: bytes) {
-            add(StreamNode(id: id, arguments, from: first), behind: path)
+            add(StreamNode(id: id, arguments, from: first), after: path)
             return
         }
         let before = StreamTree.allocated(last)
@@ -206,7 +206,7 @@ package struct StreamTree {
     mutating func add(_ node: StreamNode) {
         check(node.count > 0, "a node has entries")
         if count > 0 {
-            add(node, behind: tree.path(to: count).path)
+            add(node, after: tree.path(to: count).path)
             return
         }
         tree.root.release()
@@ -216,7 +216,7 @@ package struct StreamTree {
     }
 
     /// Appends a node after the last one, which is full and is shrunk to fit.
-    private mutating func add(_ node: StreamNode, behind path: TreePath) {
+    private mutating func add(_ node: StreamNode, after path: TreePath) {
         var last = StreamNode(page: path.leaf)
         check(last.lastID < node.base, "nodes ascend")
         bytes += StreamTree.allocated(node) - StreamTree.allocated(last)
@@ -226,7 +226,7 @@ package struct StreamTree {
         tree.commit(path, leaf: last.page, sibling: node.page)
     }
 
-    /// Removes an entry; false where it is not there.
+    /// Removes an entry; false if it does not exist.
     mutating func remove(_ id: StreamID) -> Bool {
         if count == 0 { return false }
         let path = path(id)

@@ -8,8 +8,9 @@ import RESP
 package final class Deliveries {
     package enum Delivery {
         /// The reply to a blocked command, as a range of `bytes`, and the id of its pending delivery (0 for none).
-        case reply(connection: UInt64, Range<Int>, handover: UInt64)
-        /// The answer to `Notice.claim`: true if the pending delivery is still the connection's, false if it was undone.
+        case reply(connection: UInt64, Range<Int>, pendingDelivery: UInt64)
+        /// The answer to `InternalCommand.claimDelivery`: true if the pending delivery is still the connection's, false if it was
+        /// undone.
         case claimed(connection: UInt64, Bool)
         /// A `redis.log` message for the node's log, as a range of `bytes`.
         case log(level: Int, Range<Int>)
@@ -30,9 +31,9 @@ package final class Deliveries {
     }
 
     /// Whether a local client is running MONITOR, and so sees the commands that scripts call.
-    var showsCalls = false
+    var isMonitored = false
     /// The node incarnation whose connections get deliveries; nil for none.
-    var audience: (owner: NodeID, incarnation: Incarnation)?
+    var localIncarnation: (owner: NodeID, incarnation: Incarnation)?
     /// The deliveries in order of creation.
     package private(set) var list: [Delivery] = []
     /// The data that the deliveries refer to.
@@ -40,12 +41,12 @@ package final class Deliveries {
     package private(set) var connections: [UInt64] = []
     package private(set) var denials: [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
     /// Other nodes whose clients have deliveries. The leader tells them at once that the entry is committed.
-    package private(set) var awaitedBy: [NodeID] = []
+    package private(set) var nodesToNotify: [NodeID] = []
     /// Nodes known to have clients with client-side caching. They need every commit at once. Not replicated.
-    package private(set) var copyKeepers: [NodeID] = []
+    package private(set) var trackingNodes: [NodeID] = []
 
     /// The connection whose blocked command is being retried (`Delivery.changedKey`).
-    private var changer: UInt64?
+    private var changingConnection: UInt64?
 
     /// Limits on `redis.log`. Its lines stay in memory until the script or transaction has ended.
     package static let logLineBytesMax: Int = 1024
@@ -55,9 +56,9 @@ package final class Deliveries {
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
     /// Whether a client is connected to this node's current incarnation.
-    func reaches(_ client: ClientReference) -> Bool {
-        guard let audience else { return false }
-        return audience.owner == client.owner && audience.incarnation == client.incarnation
+    func isLocal(_ client: ClientReference) -> Bool {
+        guard let localIncarnation else { return false }
+        return localIncarnation.owner == client.owner && localIncarnation.incarnation == client.incarnation
     }
 
     /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local. `body` returns the id
@@ -65,13 +66,13 @@ package final class Deliveries {
     ///
     /// - Parameter bytesMax: the reply is replaced with an error if more than this is waiting for other clients. Only for reads.
     func reply(to client: ClientReference, version: RESPVersion, bytesMax: Int = .max, _ body: (ReplyWriter) -> UInt64) {
-        let isHere = reaches(client)
-        note(awaitedBy: client.owner)
+        let isHere = isLocal(client)
+        note(nodeToNotify: client.owner)
         // Use a separate buffer, because the command may append other deliveries to `bytes` meanwhile.
         let output = ByteBuffer(capacity: 64)
-        changer = isHere ? client.connection : 0
-        let handover = body(ReplyWriter(output, version: version, discards: !isHere))
-        changer = nil
+        changingConnection = isHere ? client.connection : 0
+        let pendingDelivery = body(ReplyWriter(output, version: version, discards: !isHere))
+        changingConnection = nil
         if isHere && !output.isEmpty && bytes.count > bytesMax {
             output.removeAll()
             ReplyWriter(output, version: version).error(text: Execution.replyTooLarge(limit: bytesMax, wasExecuted: false))
@@ -79,13 +80,13 @@ package final class Deliveries {
         if isHere && !output.isEmpty {
             let start = bytes.count
             bytes.append(output.view)
-            list.append(.reply(connection: client.connection, start..<bytes.count, handover: handover))
+            list.append(.reply(connection: client.connection, start..<bytes.count, pendingDelivery: pendingDelivery))
         }
     }
 
     /// Queues a line for the node's log if a local client runs the script. `owner` is nil for a read.
     package func log(level: Int, _ text: ByteView, by owner: NodeID?) {
-        guard let audience, owner == nil || owner == audience.owner else { return }
+        guard let localIncarnation, owner == nil || owner == localIncarnation.owner else { return }
         logLineCount += 1
         if logLineCount > Deliveries.logLinesMax + 1 { return }
         let start = bytes.count
@@ -98,37 +99,39 @@ package final class Deliveries {
     }
 
     /// Reports a command that a local client's script called. `owner` is nil for a read.
-    package func called(_ command: Command, _ words: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
-        guard let audience, owner == nil || owner == audience.owner else { return }
+    package func called(_ command: Command, _ arguments: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
+        guard let localIncarnation, owner == nil || owner == localIncarnation.owner else { return }
         let start = bytes.count
-        if showsCalls && command.flags.isDisjoint(with: [.admin, .skipMonitor]) {
-            for index in 0..<words.count { bytes.append(shown: words[index]) }
+        if isMonitored && command.flags.isDisjoint(with: [.admin, .skipMonitor]) {
+            for index in 0..<arguments.count { bytes.append(shown: arguments[index]) }
         }
         list.append(.called(.passUnretained(command), database: database, hasFailed: hasFailed, start..<bytes.count))
     }
 
     /// Tells the client's node whether a pending delivery is still the client's.
-    func claimed(by client: ClientReference, _ isItsOwn: Bool) {
-        if reaches(client) { list.append(.claimed(connection: client.connection, isItsOwn)) }
+    func claimed(by client: ClientReference, _ isStillValid: Bool) {
+        if isLocal(client) { list.append(.claimed(connection: client.connection, isStillValid)) }
     }
 
     /// Notes that a client of `node` has a delivery.
-    func note(awaitedBy node: NodeID) {
-        if audience != nil && node != audience?.owner && !awaitedBy.contains(node) { awaitedBy.append(node) }
+    func note(nodeToNotify node: NodeID) {
+        if localIncarnation != nil && node != localIncarnation?.owner && !nodesToNotify.contains(node) {
+            nodesToNotify.append(node)
+        }
     }
 
     /// Notes whether a node has clients with client-side caching.
-    func note(_ node: NodeID, keepsCopies: Bool) {
-        copyKeepers.removeAll { $0 == node }
-        if keepsCopies { copyKeepers.append(node) }
+    func note(_ node: NodeID, hasTrackingClients: Bool) {
+        trackingNodes.removeAll { $0 == node }
+        if hasTrackingClients { trackingNodes.append(node) }
     }
 
     /// Sends a message to a topic's local subscribers. `body` writes it once for all of them.
     func send(to topic: Topic, _ body: (ReplyWriter) -> Void) {
-        guard let audience else { return }
-        topic.forEachNode(note(awaitedBy:))
+        guard let localIncarnation else { return }
+        topic.forEachNode(note(nodeToNotify:))
         let (start, first) = (bytes.count, connections.count)
-        topic.forEachConnection(of: audience.owner, audience.incarnation) { connections.append($0) }
+        topic.forEachConnection(of: localIncarnation.owner, localIncarnation.incarnation) { connections.append($0) }
         if connections.count == first { return }
         body(ReplyWriter(bytes, version: .two))
         list.append(.message(start..<bytes.count, to: first..<connections.count))
@@ -136,7 +139,7 @@ package final class Deliveries {
 
     /// Sends a message to one client, if it is local.
     func send(to client: ClientReference, _ body: (ReplyWriter) -> Void) {
-        if !reaches(client) { return }
+        if !isLocal(client) { return }
         let (start, first) = (bytes.count, connections.count)
         body(ReplyWriter(bytes, version: .two))
         connections.append(client.connection)
@@ -147,16 +150,16 @@ package final class Deliveries {
     func changed(_ key: ByteView) {
         let start = bytes.count
         bytes.append(key)
-        list.append(.changedKey(start..<bytes.count, by: changer))
+        list.append(.changedKey(start..<bytes.count, by: changingConnection))
     }
 
     /// Attributes a change, such as an expiry, to no client. The client whose command triggered it is then notified even with
     /// NOLOOP.
-    func byNobody(_ change: () -> Void) {
-        let before = changer
-        changer = 0
+    func withoutClient(_ change: () -> Void) {
+        let before = changingConnection
+        changingConnection = 0
         change()
-        changer = before
+        changingConnection = before
     }
 
     /// Queues an invalidation of all keys. Consecutive calls are merged.
@@ -168,12 +171,12 @@ package final class Deliveries {
     /// Reports that users have changed. Consecutive calls are merged.
     package func accessChanged() {
         if case .accessChanged = list.last { return }
-        if audience != nil { list.append(.accessChanged) }
+        if localIncarnation != nil { list.append(.accessChanged) }
     }
 
     /// Reports that a local client was denied permission. The number is capped, since a script may retry in a loop.
     func denied(_ denial: Denial, _ command: Command, _ context: Denial.Context, to connection: UInt64) {
-        if audience == nil || denials.count >= 1024 { return }
+        if localIncarnation == nil || denials.count >= 1024 { return }
         list.append(.denied(denials.count))
         denials.append((denial, command, context, connection))
     }
@@ -187,8 +190,8 @@ package final class Deliveries {
         if !denials.isEmpty { denials = [] }
     }
 
-    /// Resets `awaitedBy` after a series of entries has been applied.
-    package func entriesApplied() { awaitedBy.removeAll(keepingCapacity: true) }
+    /// Resets `nodesToNotify` after a series of entries has been applied.
+    package func entriesApplied() { nodesToNotify.removeAll(keepingCapacity: true) }
 }
 
 extension ByteBuffer {

@@ -55,14 +55,14 @@ package struct OrderedSet<Element: Comparable>: Sequence {
     /// Returns false if the set already has the element.
     @discardableResult
     package mutating func insert(_ element: Element) -> Bool {
-        let place = position { $0 < element }
-        if self.element(at: place) == element { return false }
+        let index = position { $0 < element }
+        if self.element(at: index) == element { return false }
         count += 1
         let lower =
-            place.page < pages.count
-            ? OrderedSet.insert(element, at: place.index, into: &pages[place.page])
-            : OrderedSet.insert(element, at: place.index, into: &tail)
-        if let lower { pages.insert(lower, at: place.page) }
+            index.page < pages.count
+            ? OrderedSet.insert(element, at: index.index, into: &pages[index.page])
+            : OrderedSet.insert(element, at: index.index, into: &tail)
+        if let lower { pages.insert(lower, at: index.page) }
         return true
     }
 
@@ -78,14 +78,14 @@ package struct OrderedSet<Element: Comparable>: Sequence {
     /// Returns false if the set does not have the element.
     @discardableResult
     package mutating func remove(_ element: Element) -> Bool {
-        let place = position { $0 < element }
-        if self.element(at: place) != element { return false }
+        let index = position { $0 < element }
+        if self.element(at: index) != element { return false }
         count -= 1
-        if place.page < pages.count {
-            pages[place.page].remove(at: place.index)
-            if pages[place.page].isEmpty { pages.remove(at: place.page) }
+        if index.page < pages.count {
+            pages[index.page].remove(at: index.index)
+            if pages[index.page].isEmpty { pages.remove(at: index.page) }
         } else {
-            tail.remove(at: place.index)
+            tail.remove(at: index.index)
             if tail.isEmpty, let previous = pages.popLast() { tail = previous }
         }
         return true

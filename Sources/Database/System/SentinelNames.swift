@@ -8,7 +8,7 @@ package enum SentinelNames {
     static let first = ["mymaster"]
     private static let namesMax = 16
     private static let bytesMax = 1024
-    package static let objection =
+    package static let rejectionReason =
         "sentinel-master-names has 1 to \(namesMax) names of printable characters, and at most \(bytesMax) bytes"
 
     /// Parses the space-separated names; nil if they are invalid.
@@ -24,7 +24,7 @@ extension Execution {
     package func setSentinelNames(_ text: ByteView) {
         let names = SentinelNames.names(text) ?? SentinelNames.first
         if names == SentinelNames.first {
-            removeRecord(.sentinelNames, .empty)
+            removeSystemKey(.sentinelNames, .empty)
         } else {
             setSystemKey(.sentinelNames, .empty, text)
         }
@@ -33,7 +33,7 @@ extension Execution {
 }
 
 /// A single system key, present only if the names differ from the default.
-struct SentinelNameRecords: SystemTable {
+struct SentinelNameSystemTable: SystemTable {
     static let kind = SystemKeyKind.sentinelNames
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
@@ -42,7 +42,7 @@ struct SentinelNameRecords: SystemTable {
 
     static func index(_ execution: Execution) {
         execution.configuration.setSentinelNames(
-            execution.record(kind, .empty).flatMap(SentinelNames.names) ?? SentinelNames.first)
+            execution.systemValue(kind, .empty).flatMap(SentinelNames.names) ?? SentinelNames.first)
     }
 }
 

@@ -3,8 +3,8 @@ import RESP
 /// The in-memory indexes of the system keys, and the buffers with which their records are written and read. Each `SystemTable`
 /// rebuilds its index when a state is loaded. The two indexes that are values are in `PubSubState`.
 struct SystemIndexes {
-    let waiters: WaitingLines
-    let handovers: PendingDeliveries = PendingDeliveries()
+    let waiters: WaiterIndex
+    let pendingDeliveries: PendingDeliveries = PendingDeliveries()
     let watches: WatchTable
     let onceReplies: OnceReplyStore = OnceReplyStore()
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
@@ -13,13 +13,13 @@ struct SystemIndexes {
     let storedArguments: Arguments = Arguments()
 
     init(seed: UInt64) {
-        waiters = WaitingLines(seed: seed)
+        waiters = WaiterIndex(seed: seed)
         watches = WatchTable(seed: seed)
     }
 }
 
 extension Execution {
     /// The blocked commands.
-    @inline(__always) package var waiters: WaitingLines { indexes.waiters }
+    @inline(__always) package var waiters: WaiterIndex { indexes.waiters }
     @inline(__always) var systemKeys: SystemKeyEncoder { indexes.encoder }
 }

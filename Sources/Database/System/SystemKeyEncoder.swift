@@ -3,13 +3,13 @@ import Base
 /// Builds the names and values of system keys in reused buffers. The names are part of the state file format.
 struct SystemKeyEncoder {
     /// The values that have a buffer of their own, because one may be in use while another is built.
-    enum Value { case waiter, handover, history }
+    enum Value { case waiter, pendingDelivery, history }
 
     private let fullKey: ByteBuffer = ByteBuffer(capacity: 64)
     private let numberName: ByteBuffer = ByteBuffer(capacity: 16)
     private let compoundName: ByteBuffer = ByteBuffer(capacity: 64)
     private let waiterValue: ByteBuffer = ByteBuffer(capacity: 256)
-    private let handoverValue: ByteBuffer = ByteBuffer(capacity: 256)
+    private let pendingDeliveryValue: ByteBuffer = ByteBuffer(capacity: 256)
     private let historyValue: ByteBuffer = ByteBuffer(capacity: 64)
 
     /// The key in the system keyspace; valid until the next call.
@@ -32,7 +32,7 @@ struct SystemKeyEncoder {
         let buffer: ByteBuffer =
             switch value {
             case .waiter: waiterValue
-            case .handover: handoverValue
+            case .pendingDelivery: pendingDeliveryValue
             case .history: historyValue
             }
         buffer.removeAll()

@@ -8,7 +8,7 @@ import RESP
 protocol SystemTable: SendableMetatype {
     static var kind: SystemKeyKind { get }
     /// Which of its keys have an expiry time.
-    static var deadlines: SystemTables.Deadlines { get }
+    static var expiryRule: SystemTables.ExpiryRule { get }
 
     // MARK: loading
 
@@ -31,41 +31,41 @@ protocol SystemTable: SendableMetatype {
     /// Removes the state of a connection that was closed or reset.
     ///
     /// - Parameter sequence: if it was closed, the sequence number up to which it received all pub/sub messages.
-    static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution)
+    static func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution)
     /// Removes the state of all connections of a node's incarnations before `incarnation`.
-    static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution)
+    static func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution)
     /// Whether the table holds anything for clients of those incarnations.
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool
 }
 
 extension SystemTable {
-    static var deadlines: SystemTables.Deadlines { .none }
+    static var expiryRule: SystemTables.ExpiryRule { .none }
     var fits: Bool { true }
     static func index(_ execution: Execution) {}
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {}
-    static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {}
-    static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {}
+    static func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {}
+    static func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {}
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool { false }
 }
 
 enum SystemTables {
     /// All tables. Cleanup runs in this order and changes replicated state, so changing the order needs a new `ClusterVersion`.
     static let all: [any SystemTable.Type] = [
-        SubscriptionRecords.self,
-        HistoryRecords.self,
-        ListenerNameRecords.self,
-        DepartureRecords.self,
-        ListeningRunRecords.self,
-        VolatileChannelRecords.self,
-        AbsentNodeRecords.self,
-        WaiterRecords.self,
-        HandoverRecords.self,
-        WatchRecords.self,
-        OnceRecords.self,
-        UserOnceRecords.self,
-        ScriptRecords.self,
-        SentinelNameRecords.self,
-        UserRecords.self,
+        SubscriptionSystemTable.self,
+        HistorySystemTable.self,
+        SubscriberNameSystemTable.self,
+        DepartureSystemTable.self,
+        DeliveryProgressSystemTable.self,
+        VolatileChannelSystemTable.self,
+        AbsentNodeSystemTable.self,
+        WaiterSystemTable.self,
+        PendingDeliverySystemTable.self,
+        WatchSystemTable.self,
+        OnceSystemTable.self,
+        UserOnceSystemTable.self,
+        ScriptSystemTable.self,
+        SentinelNameSystemTable.self,
+        UserSystemTable.self,
     ]
 
     /// The table of a kind.
@@ -76,14 +76,14 @@ enum SystemTables {
         return table
     }
 
-    enum Deadlines {
+    enum ExpiryRule {
         case none, some, all
 
-        func allows(_ deadline: Int64?) -> Bool {
+        func allows(_ expiryTime: Int64?) -> Bool {
             switch self {
-            case .none: deadline == nil
+            case .none: expiryTime == nil
             case .some: true
-            case .all: deadline != nil
+            case .all: expiryTime != nil
             }
         }
     }
@@ -94,7 +94,7 @@ enum SystemTables {
         let changes: UInt64
         let table: CommandTable
         /// Scratch space for the arguments of stored commands.
-        let words = Arguments()
+        let arguments = Arguments()
 
         /// Decodes a sequence number written by `Execution.sequenceKey`; nil if it is invalid.
         func sequence(_ key: ByteView) -> UInt64? {
@@ -112,7 +112,7 @@ enum SystemTables {
 
 extension Execution {
     /// Whether all system keys of a loaded state are well-formed and consistent.
-    func provesSystemRecords() -> Bool {
+    func validateSystemKeys() -> Bool {
         if system.count == 0 { return true }
         let state = SystemTables.LoadedState(changes: changes, table: table)
         var tables = SystemTables.all.map { $0.init() }
@@ -122,20 +122,20 @@ extension Execution {
                 guard isSound, let entry = subtable.entry(at: index) else { continue }
                 guard entry.isString, entry.integer == nil, !entry.key.isEmpty,
                     let kind = SystemKeyKind(rawValue: entry.key[0]),
-                    let place = SystemTables.all.firstIndex(where: { $0.kind == kind }),
-                    SystemTables.all[place].deadlines.allows(entry.deadline)
+                    let position = SystemTables.all.firstIndex(where: { $0.kind == kind }),
+                    SystemTables.all[position].expiryRule.allows(entry.expiryTime)
                 else {
                     isSound = false
                     continue
                 }
-                isSound = tables[place].accepts(entry.key.dropFirst(1), entry.bytes, state)
+                isSound = tables[position].accepts(entry.key.dropFirst(1), entry.bytes, state)
             }
         }
         return isSound && tables.allSatisfy(\.fits)
     }
 
     /// Removes an expired system key and notifies its table.
-    func systemRecordExpired(_ entry: StoredKey) {
+    func systemKeyExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system key has a known kind") }
         changeTracker.countChange()
@@ -147,7 +147,7 @@ extension Execution {
 
 extension StateMachine {
     /// Rebuilds the indexes of the system keys after a state was loaded.
-    func indexSystemRecords() {
+    func indexSystemKeys() {
         check(open == nil, "indexes are rebuilt between entries")
         for table in SystemTables.all { table.index(execution) }
     }
@@ -155,14 +155,14 @@ extension StateMachine {
     /// Removes a connection's blocked command, watches and subscriptions.
     ///
     /// - Parameter sequence: if it was closed, the sequence number up to which it received all pub/sub messages.
-    func clientGone(_ client: ClientReference, after sequence: UInt64? = nil) {
-        for table in SystemTables.all { table.clientGone(client, after: sequence, execution) }
+    func clientDisconnected(_ client: ClientReference, after sequence: UInt64? = nil) {
+        for table in SystemTables.all { table.clientDisconnected(client, after: sequence, execution) }
     }
 
     /// Removes the state of all connections of a node's earlier incarnations.
-    func runsOver(of owner: NodeID, before incarnation: Incarnation) {
-        for table in SystemTables.all { table.runsOver(of: owner, before: incarnation, execution) }
-        execution.deliveries.note(owner, keepsCopies: false)
+    func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
+        for table in SystemTables.all { table.incarnationsEnded(of: owner, before: incarnation, execution) }
+        execution.deliveries.note(owner, hasTrackingClients: false)
     }
 
     /// Whether the state holds anything for clients of a node's incarnations before `incarnation`.

@@ -1,8 +1,8 @@
 /// The version of the rules by which a cluster applies its log. It is replicated state, so all nodes agree on it.
 ///
 /// A release that adds to the log format, or changes the effect of entries, adds a version. The version takes effect at a
-/// `Notice.clusterVersion` entry, which the leader proposes once every member supports it. So nodes can be upgraded one at a
-/// time, and earlier entries always keep their meaning.
+/// `InternalCommand.clusterVersion` entry, which the leader proposes once every member supports it. So nodes can be upgraded one
+/// at a time, and earlier entries always keep their meaning.
 @frozen @usableFromInline
 package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt8

@@ -67,9 +67,9 @@ package final class Command: Sendable {
         claimsEntries = definition.traits.contains(.claimsEntries)
         isConditional = !definition.readsWithout.isEmpty
         body = definition.body?.function
-        var made: [Command] = []
-        for subcommand in definition.subcommands { made.append(Command(subcommand, container: definition, index: &index)) }
-        subcommands = made
+        var created: [Command] = []
+        for subcommand in definition.subcommands { created.append(Command(subcommand, container: definition, index: &index)) }
+        subcommands = created
     }
 
     /// Whether the reply to these arguments may contain stored values, and so be of any length.
@@ -127,13 +127,15 @@ package final class Command: Sendable {
     /// The indexes and access flags of the keys in a command's arguments; nil if the arguments are invalid.
     package func keys(in arguments: Arguments) -> [(index: Int, flags: KeyFlags)]? {
         // With KEYS, MIGRATE's first key argument is only a placeholder.
-        if access == .migrate { return guardedKeys(in: arguments).map { ($0.index, $0.flags.union(.readWrite)) } }
+        if access == .migrate { return keysToAuthorize(in: arguments).map { ($0.index, $0.flags.union(.readWrite)) } }
         var indexes: [(index: Int, flags: KeyFlags)] = []
         for specification in definition.keys {
             if !specification.appendKeys(of: arguments, to: &indexes) { return nil }
         }
         if let variable = definition.variableKeyFlags?(arguments) {
-            for place in indexes.indices where indexes[place].flags.contains(.variableFlags) { indexes[place].flags = variable }
+            for position in indexes.indices where indexes[position].flags.contains(.variableFlags) {
+                indexes[position].flags = variable
+            }
         }
         return indexes
     }

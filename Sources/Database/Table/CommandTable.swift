@@ -81,8 +81,8 @@ package final class CommandTable: Sendable {
 
     /// This table, restricted to the commands of a cluster version.
     func at(_ version: ClusterVersion) -> CommandTable {
-        let place = Int(version.rawValue)
-        return place < all.earlier.count ? CommandTable(all, all.earlier[place]) : all
+        let position = Int(version.rawValue)
+        return position < all.earlier.count ? CommandTable(all, all.earlier[position]) : all
     }
 
     /// The default users, for a state in which no user was ever set.
@@ -177,9 +177,9 @@ package final class CommandTable: Sendable {
         let shown = ByteBuffer()
         for index in 1..<max(1, arguments.count) {
             if shown.count >= 128 { break }
-            let room = 128 - shown.count
+            let space = 128 - shown.count
             shown.append("'")
-            CommandTable.append(arguments[index], max: room, to: shown)
+            CommandTable.append(arguments[index], max: space, to: shown)
             shown.append("' ")
         }
         let text = ByteBuffer()

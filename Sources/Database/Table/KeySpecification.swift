@@ -106,8 +106,8 @@ package struct KeySpecification: Sendable {
                 indexes.append((index, flags))
                 index += step
             }
-        case .count(let place, let start, let step):
-            guard first + place < arguments.count, let count = parseInteger(arguments[first + place]), count > 0,
+        case .count(let position, let start, let step):
+            guard first + position < arguments.count, let count = parseInteger(arguments[first + position]), count > 0,
                 count <= Int64(arguments.count)
             else { return false }
             let begin = first + start
@@ -125,7 +125,7 @@ package struct KeySpecification: Sendable {
             var index = from > 0 ? from : arguments.count + from
             let step = from > 0 ? 1 : -1
             while index > 0, index < arguments.count {
-                if sameWord(arguments[index], word), index + 1 < arguments.count { return index + 1 }
+                if isSameKeyword(arguments[index], word), index + 1 < arguments.count { return index + 1 }
                 index += step
             }
             return nil
@@ -139,7 +139,7 @@ package struct KeySpecification: Sendable {
         while index < arguments.count {
             if let skipped = values[arguments[index].text.lowercased()] {
                 index += skipped
-            } else if sameWord(arguments[index], option), index + 1 < arguments.count {
+            } else if isSameKeyword(arguments[index], option), index + 1 < arguments.count {
                 found = index + 1
             }
             index += 1
@@ -147,7 +147,7 @@ package struct KeySpecification: Sendable {
         return found
     }
 
-    private func sameWord(_ view: ByteView, _ word: String) -> Bool {
+    private func isSameKeyword(_ view: ByteView, _ word: String) -> Bool {
         let bytes = word.utf8
         if bytes.count != view.count { return false }
         var index = 0

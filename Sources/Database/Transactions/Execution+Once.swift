@@ -4,8 +4,8 @@ import RESP
 /// KV.ONCE executes a command once per id. A retry with the same id, through any node, gets the original reply. So after a
 /// connection failure, a client can safely resend a command that got no reply.
 ///
-/// Each user has ids of its own. The replies are system keys with an expiry time, named by user and id (`UserOnceRecords`). Those
-/// stored before cluster version 4 are named by the id alone (`OnceRecords`) and are still found. Both have this value:
+/// Each user has ids of its own. The replies are system keys with an expiry time, named by user and id (`UserOnceSystemTable`).
+/// Those stored before cluster version 4 are named by the id alone (`OnceSystemTable`) and are still found. Both have this value:
 ///
 ///     Digest of the command | UInt64 sequence | UInt8 form | the reply, or its length
 extension Execution {
@@ -28,15 +28,15 @@ extension Execution {
     }
 
     /// Executes KV.ONCE; `arguments` holds the id and the command.
-    package func carryOutOnce() {
+    package func executeOnce() {
         let id = arguments[1]
-        if let objection = Execution.objection(toID: id) { return reply.error(objection) }
+        if let rejectionReason = Execution.rejectionReason(toID: id) { return reply.error(rejectionReason) }
         if isOnceRunning { return reply.error("ERR KV.ONCE can't stand within another, nothing was executed") }
-        let words = onceCapture.arguments
-        words.take(arguments, from: 2, count: arguments.count - 2)
-        let resolution = table.resolve(words)
+        let commandArguments = onceCapture.arguments
+        commandArguments.take(arguments, from: 2, count: arguments.count - 2)
+        let resolution = table.resolve(commandArguments)
         guard case .command(let inner) = resolution else {
-            table.replyError(resolution, words, reply)
+            table.replyError(resolution, commandArguments, reply)
             return
         }
         if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }
@@ -50,18 +50,20 @@ extension Execution {
         var digest = Array(inner.fullName.utf8).withView { Digest($0, seed: seed) }
         digest.append(UInt64(database))
         appendUser(to: &digest)
-        for index in inner.words..<words.count { digest.append(Digest(words[index], seed: seed)) }
+        for index in inner.words..<commandArguments.count { digest.append(Digest(commandArguments[index], seed: seed)) }
         let sent = OnceID(id: id.array, digest: digest, user: item.user)
         if repeatReply(of: sent, reply) { return }
-        if refuses(inner, words.views, forMemory: reply) { return }
+        if refuses(inner, commandArguments.views, forMemory: reply) { return }
         let outer = reply
         // Nothing runs, and the client is expected to load the script and try again.
-        if clusterVersion >= .third && lacksScript(inner, words) { return call(inner, words.views, reply: outer) }
-        once(sent, outer) { call(inner, words.views, reply: $0, mayWait: blocking.mayBlock) }
+        if clusterVersion >= .third && isScriptMissing(inner, commandArguments) {
+            return call(inner, commandArguments.views, reply: outer)
+        }
+        once(sent, outer) { call(inner, commandArguments.views, reply: $0, mayWait: blocking.mayBlock) }
     }
 
     /// The error for an invalid id; nil if it is valid.
-    package static func objection(toID id: ByteView) -> StaticString? {
+    package static func rejectionReason(toID id: ByteView) -> StaticString? {
         id.isEmpty || id.count > onceIDBytesMax ? "ERR the id of KV.ONCE has 1 to 128 bytes; nothing was executed" : nil
     }
 
@@ -71,7 +73,7 @@ extension Execution {
         let writer: ReplyWriter = onceCapture.restart(item.version, at: clusterVersion)
         onceCapture.begin(once, changes: changes, replyBytesMax: budget.workBytes)
         body(writer)
-        if isSuspended { return whenOver { [unowned self] in end(once, outer) } }
+        if isSuspended { return afterScriptEnds { [unowned self] in end(once, outer) } }
         end(once, outer)
     }
 
@@ -84,7 +86,7 @@ extension Execution {
         if blocking.isStillBlocked { return }
         rememberCaptured(once)
         write(onceCapture.reply, onceCapture.form, to: outer)
-        if !blocking.isRetry { answerOthers(with: once) }
+        if !blocking.isRetry { replyToDuplicates(with: once) }
     }
 
     private func write(_ reply: ByteView, _ form: OnceForm, to writer: ReplyWriter) {
@@ -102,27 +104,27 @@ extension Execution {
     }
 
     /// Stores and sends the reply of a blocked KV.ONCE command that ended without data.
-    func onceGaveUp(_ once: OnceID, _ version: RESPVersion, _ outer: ReplyWriter, _ body: (ReplyWriter) -> Void) {
+    func onceUnblockedWithoutData(_ once: OnceID, _ version: RESPVersion, _ outer: ReplyWriter, _ body: (ReplyWriter) -> Void) {
         body(onceCapture.restart(version, at: clusterVersion))
         rememberCaptured(once)
         write(onceCapture.reply, onceCapture.form, to: outer)
     }
 
     /// Sends the captured reply to all other waiters with this id: retries by the same client, on connections that it has lost.
-    func answerOthers(with once: OnceID) {
+    func replyToDuplicates(with once: OnceID) {
         for waiter in waiters.waiting(with: once.id, user: scope(of: once)) {
             deliveries.reply(to: waiter.client, version: waiter.version) {
                 write(onceCapture.reply, onceCapture.form, to: $0)
                 return 0
             }
-            forget(waiter)
+            removeWaiter(waiter)
         }
     }
 
     /// Replies for an id that was already used. Returns false if the id is new, or if the same command is still blocked.
     func repeatReply(of once: OnceID, _ reply: ReplyWriter) -> Bool {
         guard let known = indexes.onceReplies.find(once, self) else {
-            guard let digest = waiters.digestWaiting(with: once.id, user: scope(of: once)), digest != once.digest else {
+            guard let digest = waiters.blockedCommandDigest(with: once.id, user: scope(of: once)), digest != once.digest else {
                 return false
             }
             reply.error("ERR this id was given to another command, which waits for data; this one was not executed")
@@ -147,7 +149,7 @@ extension Execution {
     func rememberLostWatch(_ once: OnceID) { indexes.onceReplies.remember(once, .empty, as: .lostWatch, self) }
 
     /// Whether an id may be reused: its transaction was aborted by WATCH, and the retry has new watches or different commands.
-    func mayTryAgain(_ once: OnceID, watches: Bool) -> Bool {
+    func mayReuseID(_ once: OnceID, watches: Bool) -> Bool {
         guard let known = indexes.onceReplies.find(once, self), known.count >= Execution.onceHeadBytes,
             known[Execution.onceHeadBytes - 1] == OnceForm.lostWatch.rawValue
         else { return false }

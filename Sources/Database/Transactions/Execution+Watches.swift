@@ -4,8 +4,9 @@ import RESP
 /// WATCH. Watches are replicated, keyed by `ClientReference`, and change only through log entries. So a watch survives leader
 /// changes and restarts of other nodes, and sees every change of its key.
 ///
-/// While its watches are intact, a client has one system key (`WatchRecords`) per watched key. It is named by client, database
-/// and key, and holds the key's state at WATCH. After a change, a single system key named by the client alone replaces them.
+/// While its watches are intact, a client has one system key (`WatchSystemTable`) per watched key. It is named by client,
+/// database and key, and holds the key's state at WATCH. After a change, a single system key named by the client alone replaces
+/// them.
 extension Execution {
     /// The maximum number of keys that one client may watch.
     static let watchedKeysMax = 1 << 16
@@ -21,17 +22,17 @@ extension Execution {
         if watcher?.isBroken ?? false { return reply.ok() }
         var bytes = 0
         for index in 1..<arguments.count { bytes += arguments[index].count }
-        if let objection = objection(toWatching: arguments.count - 1, bytes: bytes, watcher) {
+        if let rejectionReason = rejectionReason(toWatching: arguments.count - 1, bytes: bytes, watcher) {
             // The keys are not watched, so the transaction that depends on them must abort.
             if let watcher { indexes.watches.break(watcher) }
-            return reply.error(text: objection)
+            return reply.error(text: rejectionReason)
         }
         for index in 1..<arguments.count { watch(arguments[index], client) }
         changeTracker.set(.watches, isActive: true)
         reply.ok()
     }
 
-    private func objection(toWatching keys: Int, bytes: Int, _ watcher: WatchTable.Watcher?) -> String? {
+    private func rejectionReason(toWatching keys: Int, bytes: Int, _ watcher: WatchTable.Watcher?) -> String? {
         if (watcher?.keys.count ?? 0) + keys > Execution.watchedKeysMax {
             return "ERR a connection can watch \(Execution.watchedKeysMax) keys at most; none was added"
         }
@@ -42,14 +43,14 @@ extension Execution {
     }
 
     private func watch(_ name: ByteView, _ client: ClientReference) {
-        let recordKey = systemKeys.watch(client, database, name)
-        if record(.watch, recordKey) != nil { return }
+        let watchKey = systemKeys.watch(client, database, name)
+        if systemValue(.watch, watchKey) != nil { return }
         let entry = peek(name)
-        let fields = entry.map { $0.hasFieldDeadlines ? visibleFields($0) : -1 } ?? -1
+        let fields = entry.map { $0.hasFieldExpiries ? visibleFields($0) : -1 } ?? -1
         let value = ByteBuffer(capacity: 16)
         value.append(byte: entry == nil ? 0 : 1)
         value.append(integer: Int64(fields))
-        setSystemKey(.watch, recordKey, value.view)
+        setSystemKey(.watch, watchKey, value.view)
         indexes.watches.add(
             WatchTable.Key(
                 database: database, name: name.array, wasAlive: entry != nil, fields: fields),
@@ -58,9 +59,9 @@ extension Execution {
 
     /// The number of unexpired fields of a hash.
     private func visibleFields(_ entry: StoredKey) -> Int {
-        guard entry.hasFieldDeadlines else { return entry.elementCount }
+        guard entry.hasFieldExpiries else { return entry.elementCount }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        hash.show(at: now.milliseconds)
+        hash.setReaderTime(at: now.milliseconds)
         return hash.count
     }
 
@@ -70,11 +71,11 @@ extension Execution {
     @discardableResult
     package func stopWatching(_ client: ClientReference) -> Bool {
         guard let watcher = indexes.watches.watcher(client) else { return true }
-        let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isAsItWas)
+        let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isUnexpiredSinceWatch)
         if watcher.isBroken && watcher.keys.isEmpty {
-            removeRecord(.watch, systemKeys.client(client))
+            removeSystemKey(.watch, systemKeys.client(client))
         } else {
-            forgetRecords(watcher)
+            removeWatchKeys(watcher)
         }
         indexes.watches.remove(watcher)
         if indexes.watches.isEmpty { changeTracker.set(.watches, isActive: false) }
@@ -82,7 +83,7 @@ extension Execution {
     }
 
     /// Whether the key and its hash fields have not expired since WATCH. Expiry can happen without any command.
-    private func isAsItWas(_ key: WatchTable.Key) -> Bool {
+    private func isUnexpiredSinceWatch(_ key: WatchTable.Key) -> Bool {
         if !key.wasAlive { return true }
         return key.name.withView { name in
             guard let entry = keyspaces[key.database].find(name), isAlive(entry)
@@ -91,9 +92,9 @@ extension Execution {
         }
     }
 
-    private func forgetRecords(_ watcher: WatchTable.Watcher) {
+    private func removeWatchKeys(_ watcher: WatchTable.Watcher) {
         for key in watcher.keys {
-            let removed = key.name.withView { removeRecord(.watch, systemKeys.watch(watcher.client, key.database, $0)) }
+            let removed = key.name.withView { removeSystemKey(.watch, systemKeys.watch(watcher.client, key.database, $0)) }
             check(removed, "every watched key has a system key")
         }
     }
@@ -115,23 +116,23 @@ extension Execution {
         indexes.watches.changedAny { key in
             if key.database != database { return false }
             return key.name.withView { name in
-                if key.wasAlive || isThere(name, database) { return true }
-                return other.map { isThere(name, $0) } ?? false
+                if key.wasAlive || exists(name, database) { return true }
+                return other.map { exists(name, $0) } ?? false
             }
         }
     }
 
-    private func isThere(_ name: ByteView, _ database: Int) -> Bool {
+    private func exists(_ name: ByteView, _ database: Int) -> Bool {
         keyspaces[database].find(name).map { isAlive($0) } ?? false
     }
 
     /// At the end of an item, stores which watches it broke.
-    func settleWatches() {
+    func storeBrokenWatches() {
         let broken = indexes.watches.takeBroken()
         if broken.isEmpty { return }
         for watcher in broken {
-            forgetRecords(watcher)
-            indexes.watches.forgetKeys(watcher)
+            removeWatchKeys(watcher)
+            indexes.watches.removeWatchedKeys(watcher)
             setSystemKey(.watch, systemKeys.client(watcher.client), ByteView("!"))
         }
         endCommand()

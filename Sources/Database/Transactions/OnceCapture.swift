@@ -19,7 +19,7 @@ struct OnceCapture {
     mutating func restart(_ version: RESPVersion, at clusterVersion: ClusterVersion) -> ReplyWriter {
         buffer.removeAll()
         form = clusterVersion >= .second ? .shaped : version == .two ? .version2 : .version3
-        return clusterVersion < .second ? ReplyWriter(buffer, version: version) : ReplyWriter(shapedIn: buffer)
+        return clusterVersion < .second ? ReplyWriter(buffer, version: version) : ReplyWriter(versionNeutralIn: buffer)
     }
 
     /// Call after `restart`, before the command runs.

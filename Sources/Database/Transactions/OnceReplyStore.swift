@@ -17,7 +17,7 @@ final class OnceReplyStore {
     /// The stored value for an id; nil if there is none or it has expired.
     func find(_ once: OnceID, _ execution: Execution) -> ByteView? {
         if execution.clusterVersion >= .fourth,
-            let entry = userKey(once, execution).withView({ execution.recordEntry(.userOnceReply, $0) }), execution.isAlive(entry)
+            let entry = userKey(once, execution).withView({ execution.systemEntry(.userOnceReply, $0) }), execution.isAlive(entry)
         {
             return entry.bytes
         }
@@ -28,7 +28,7 @@ final class OnceReplyStore {
     ///
     /// Such a reply does not name its user, but the user is part of its digest: an equal digest proves a retry by the same user.
     private func findShared(_ once: OnceID, _ execution: Execution) -> ByteView? {
-        guard sharedWindow.count > 0, let entry = once.id.withView({ execution.recordEntry(.onceReply, $0) }),
+        guard sharedWindow.count > 0, let entry = once.id.withView({ execution.systemEntry(.onceReply, $0) }),
             execution.isAlive(entry)
         else {
             return nil
@@ -43,8 +43,8 @@ final class OnceReplyStore {
     func remember(_ once: OnceID, _ reply: ByteView, as form: Execution.OnceForm, _ execution: Execution) {
         let key = execution.clusterVersion >= .fourth ? userKey(once, execution) : nil
         // The id may still have a stored reply: an expired one, or that of a transaction aborted by WATCH.
-        if key == nil || findShared(once, execution) != nil { once.id.withView { forgetShared($0, execution) } }
-        key?.withView { forget($0, execution) }
+        if key == nil || findShared(once, execution) != nil { once.id.withView { removeShared($0, execution) } }
+        key?.withView { removeReply($0, execution) }
         let isKept = form != .tooLong
         let sequence = execution.changes + 1
         let value = ByteBuffer(capacity: Execution.onceHeadBytes + (isKept ? reply.count : 8))
@@ -53,46 +53,46 @@ final class OnceReplyStore {
         value.append(integer: sequence)
         value.append(byte: form.rawValue)
         if isKept { value.append(reply) } else { value.append(integer: UInt64(reply.count)) }
-        let deadline = execution.nowMilliseconds + Int64(limits.seconds) * 1000
+        let expiryTime = execution.nowMilliseconds + Int64(limits.seconds) * 1000
         guard let key else {
             once.id.withView { id in
-                execution.setSystemKey(.onceReply, id, value.view, deadline: deadline)
+                execution.setSystemKey(.onceReply, id, value.view, expiryTime: expiryTime)
                 sharedWindow.add(sequence, id, bytes: id.count + value.count)
             }
-            return forgetOldest(execution)
+            return removeOldest(execution)
         }
         key.withView { key in
-            execution.setSystemKey(.userOnceReply, key, value.view, deadline: deadline)
+            execution.setSystemKey(.userOnceReply, key, value.view, expiryTime: expiryTime)
             userWindows.add(key, sequence: sequence, valueBytes: value.count)
-            while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { forget($0, execution) } }
+            while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { removeReply($0, execution) } }
         }
     }
 
-    private func forget(_ key: ByteView, _ execution: Execution) {
-        guard let entry = execution.recordEntry(.userOnceReply, key) else { return }
+    private func removeReply(_ key: ByteView, _ execution: Execution) {
+        guard let entry = execution.systemEntry(.userOnceReply, key) else { return }
         userWindows.remove(key, valueBytes: entry.bytes.count)
-        execution.removeRecord(.userOnceReply, key)
+        execution.removeSystemKey(.userOnceReply, key)
     }
 
     /// Removes the oldest replies while the limits are exceeded.
-    private func forgetOldest(_ execution: Execution) {
+    private func removeOldest(_ execution: Execution) {
         while let oldest = sharedWindow.oldest {
-            let isThere = oldest.id.withView { id in
-                execution.recordEntry(.onceReply, id).map { $0.bytes.integer(at: 16, as: UInt64.self) == oldest.sequence }
+            let exists = oldest.id.withView { id in
+                execution.systemEntry(.onceReply, id).map { $0.bytes.integer(at: 16, as: UInt64.self) == oldest.sequence }
                     ?? false
             }
-            if isThere {
+            if exists {
                 if sharedWindow.count <= limits.replies && sharedWindow.byteCount <= limits.bytes { return }
-                oldest.id.withView { forgetShared($0, execution) }
+                oldest.id.withView { removeShared($0, execution) }
             }
             sharedWindow.dropOldest()
         }
     }
 
-    private func forgetShared(_ id: ByteView, _ execution: Execution) {
-        guard let entry = execution.recordEntry(.onceReply, id) else { return }
+    private func removeShared(_ id: ByteView, _ execution: Execution) {
+        guard let entry = execution.systemEntry(.onceReply, id) else { return }
         sharedWindow.removed(bytes: id.count + entry.bytes.count)
-        execution.removeRecord(.onceReply, id)
+        execution.removeSystemKey(.onceReply, id)
     }
 
     // MARK: expiry and loading
@@ -103,14 +103,14 @@ final class OnceReplyStore {
 
     func load(_ execution: Execution) {
         userWindows = UserOnceWindows()
-        execution.forEachRecord(.userOnceReply) { key, value, _ in
+        execution.forEachSystemKey(.userOnceReply) { key, value, _ in
             userWindows.add(key, sequence: value.integer(at: 16, as: UInt64.self), valueBytes: value.count)
         }
     }
 
     func loadShared(_ execution: Execution) {
         var found: [(sequence: UInt64, id: [UInt8], bytes: Int)] = []
-        execution.forEachRecord(.onceReply) { id, value, _ in
+        execution.forEachSystemKey(.onceReply) { id, value, _ in
             found.append((value.integer(at: 16, as: UInt64.self), id.array, id.count + value.count))
         }
         found = found.ordered { $0.sequence < $1.sequence }

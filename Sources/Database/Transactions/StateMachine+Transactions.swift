@@ -7,10 +7,10 @@ package protocol TransactionHost: AnyObject {
     /// Answers a node-local command (PING, CLIENT, INFO, …).
     ///
     /// - Returns: the writer for the following replies, since the command may change the connection's reply mode.
-    func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter
+    func answer(_ command: Command, _ arguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter
 
     /// Called after a command of the transaction has executed and replied.
-    func didExecute(_ command: Command, _ words: Arguments)
+    func didExecute(_ command: Command, _ arguments: Arguments)
 }
 
 /// Transactions. A transaction is one log item, so it is atomic and no other command runs in between.
@@ -33,7 +33,7 @@ extension StateMachine {
             let watches = item.flags & TransactionItem.watches != 0
             let sent = OnceID(id: id.array, digest: digest, user: execution.item.user)
             once = sent
-            if !execution.mayTryAgain(sent, watches: watches), execution.repeatReply(of: sent, reply) {
+            if !execution.mayReuseID(sent, watches: watches), execution.repeatReply(of: sent, reply) {
                 execution.stopWatching(client)
                 return
             }
@@ -46,54 +46,54 @@ extension StateMachine {
         // If the client claims to watch keys but has no watch here, its WATCH was refused, so the transaction must abort.
         let isUnknown = item.flags & TransactionItem.watches != 0 && execution.indexes.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown
-        guard let once else { return holds ? carryOut(item, reply) : reply.nullArray() }
-        if holds { return execution.once(once, reply) { carryOut(item, $0) } }
+        guard let once else { return holds ? runCommands(item, reply) : reply.nullArray() }
+        if holds { return execution.once(once, reply) { runCommands(item, $0) } }
         execution.rememberLostWatch(once)
         reply.nullArray()
     }
 
-    private func carryOut(_ item: TransactionItem.Reader, _ reply: ReplyWriter) {
+    private func runCommands(_ item: TransactionItem.Reader, _ reply: ReplyWriter) {
         reply.array(item.commands)
-        carryOut(item, behind: 0, from: 0, reply)
+        runCommands(item, after: 0, from: 0, reply)
     }
 
     /// Executes the commands after the first `done`; their arguments start at index `first`.
-    private func carryOut(_ item: TransactionItem.Reader, behind done: Int, from first: Int, _ reply: ReplyWriter) {
+    private func runCommands(_ item: TransactionItem.Reader, after done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
         for number in done..<item.commands {
-            if number % KeyPrefetcher.window == 0 { warm(item, from: first) }
+            if number % KeyPrefetcher.window == 0 { prefetchAhead(item, from: first) }
             let count = item.next()
             innerArguments.take(arguments.views, from: first, count: count)
             first += count
-            reply = carryOutInner(reply)
+            reply = executeInner(reply)
             if execution.isSuspended {
                 let (rest, next, writer) = (item, first, reply)
-                return execution.whenOver { [unowned self] in
+                return execution.afterScriptEnds { [unowned self] in
                     if case .command(let command) = execution.table.resolve(innerArguments) {
                         host?.didExecute(command, innerArguments)
                     }
-                    carryOut(rest, behind: number + 1, from: next, writer)
+                    runCommands(rest, after: number + 1, from: next, writer)
                 }
             }
         }
     }
 
     /// Executes the command in `innerArguments`; returns the writer for the next reply.
-    private func carryOutInner(_ reply: ReplyWriter) -> ReplyWriter {
+    private func executeInner(_ reply: ReplyWriter) -> ReplyWriter {
         var reply = reply
         let resolution = execution.table.resolve(innerArguments)
         guard case .command(let command) = resolution else {
             execution.table.replyError(resolution, innerArguments, reply)
             return reply
         }
-        if execution.checksRights, execution.refuses(command, innerArguments, .multi, reply) { return reply }
+        if execution.checksPermissions, execution.refuses(command, innerArguments, .multi, reply) { return reply }
         if execution.isOnceRunning && command.isNodeSpecific {
             reply.error(Execution.nodeSpecificError)
         } else if command.body != nil {
             execution.call(command, innerArguments.views, reply: reply)
             if execution.isSuspended { return reply }
         } else if command.kind == .select {
-            selectWithin(reply)
+            selectInTransaction(reply)
         } else if execution.isOnceRunning {
             reply.error(text: "ERR a node answers '\(command.fullName)' by itself, which KV.ONCE can't repeat")
         } else if let host {
@@ -104,7 +104,7 @@ extension StateMachine {
     }
 
     /// Applies SELECT to the rest of the transaction. The client's node then adopts the database for the connection.
-    private func selectWithin(_ reply: ReplyWriter) {
+    private func selectInTransaction(_ reply: ReplyWriter) {
         guard let number = parseInteger(innerArguments[1]) else { return reply.error(StateMachine.notInteger) }
         if number < 0 || number >= Int64(Execution.databases) { return reply.error("ERR DB index is out of range") }
         execution.select(Int(number))

@@ -41,7 +41,7 @@ struct UserOnceWindows {
         }
 
         /// The user who must give up a reply after `user` has added one; nil if all limits hold.
-        func userInExcess(of limit: Int, after user: UInt64) -> UInt64? {
+        func userOverLimit(of limit: Int, after user: UInt64) -> UInt64? {
             if amounts[user] ?? 0 > limit { return user }
             return total > limit * UserOnceWindows.windowsMax ? ranking.last?.user : nil
         }
@@ -55,11 +55,11 @@ struct UserOnceWindows {
     private static func user(of key: ByteView) -> UInt64 { key.integer(at: 0, as: UInt64.self) }
 
     mutating func add(_ key: ByteView, sequence: UInt64, valueBytes: Int) {
-        let place = Place(user: UserOnceWindows.user(of: key), sequence: sequence, key: key.array)
-        places.insert(place)
-        sequences[place.key] = sequence
-        replies.add(1, to: place.user)
-        bytes.add(key.count - UserOnceWindows.tagBytes + valueBytes, to: place.user)
+        let position = Place(user: UserOnceWindows.user(of: key), sequence: sequence, key: key.array)
+        places.insert(position)
+        sequences[position.key] = sequence
+        replies.add(1, to: position.user)
+        bytes.add(key.count - UserOnceWindows.tagBytes + valueBytes, to: position.user)
     }
 
     mutating func remove(_ key: ByteView, valueBytes: Int) {
@@ -73,20 +73,21 @@ struct UserOnceWindows {
     /// The next reply to remove after the reply `key` was added; nil if all limits hold.
     func excess(over limits: OnceLimits, after key: ByteView) -> [UInt8]? {
         let writer = UserOnceWindows.user(of: key)
-        let user = bytes.userInExcess(of: limits.bytes, after: writer) ?? replies.userInExcess(of: limits.replies, after: writer)
+        let user =
+            bytes.userOverLimit(of: limits.bytes, after: writer) ?? replies.userOverLimit(of: limits.replies, after: writer)
         return user.flatMap { user in places.first(skipping: { $0.user < user })?.key }
     }
 }
 
-/// The replies of KV.ONCE from cluster version 4 on, when ids belong to a user. Values are those of `OnceRecords`.
-struct UserOnceRecords: SystemTable {
+/// The replies of KV.ONCE from cluster version 4 on, when ids belong to a user. Values are those of `OnceSystemTable`.
+struct UserOnceSystemTable: SystemTable {
     static let kind: SystemKeyKind = .userOnceReply
-    static let deadlines: SystemTables.Deadlines = .all
+    static let expiryRule: SystemTables.ExpiryRule = .all
 
     private var sequences: Set<UInt64> = []
 
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        key.count > UserOnceWindows.tagBytes && OnceRecords().accepts(key.dropFirst(UserOnceWindows.tagBytes), value, state)
+        key.count > UserOnceWindows.tagBytes && OnceSystemTable().accepts(key.dropFirst(UserOnceWindows.tagBytes), value, state)
             && sequences.insert(value.integer(at: 16, as: UInt64.self)).inserted
     }
 

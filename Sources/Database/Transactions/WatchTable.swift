@@ -76,7 +76,7 @@ final class WatchTable {
     }
 
     /// Drops a client's keys from the index.
-    func forgetKeys(_ watcher: Watcher) {
+    func removeWatchedKeys(_ watcher: Watcher) {
         if !watcher.isBroken { unlink(watcher) }
         for key in watcher.keys { byteCount -= key.name.count }
         watcher.keys.removeAll()
@@ -84,7 +84,7 @@ final class WatchTable {
 
     /// Drops a client.
     func remove(_ watcher: Watcher) {
-        forgetKeys(watcher)
+        removeWatchedKeys(watcher)
         watchers[watcher.client] = nil
         clients.remove(watcher.client)
     }

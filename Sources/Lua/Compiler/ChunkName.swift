@@ -12,14 +12,14 @@ enum ChunkName {
         if name[0] == UInt8(ascii: "@") {
             let rest = name.dropFirst(1)
             // Keep the end of a long name, which is more informative.
-            let room = bytesMax - 8
-            if rest.count <= room { return rest.array }
-            return Array("...".utf8) + rest.dropFirst(rest.count - room).array
+            let space = bytesMax - 8
+            if rest.count <= space { return rest.array }
+            return Array("...".utf8) + rest.dropFirst(rest.count - space).array
         }
-        let room = bytesMax - 17
+        let space = bytesMax - 17
         var end = 0
-        while end < min(name.count, room + 1) && name[end] != 10 && name[end] != 13 && name[end] != 0 { end += 1 }
-        let isWhole = (end == name.count || name[end] == 0) && end <= room
-        return Array("[string \"".utf8) + name.slice(0, min(end, room)).array + Array((isWhole ? "\"]" : "...\"]").utf8)
+        while end < min(name.count, space + 1) && name[end] != 10 && name[end] != 13 && name[end] != 0 { end += 1 }
+        let isWhole = (end == name.count || name[end] == 0) && end <= space
+        return Array("[string \"".utf8) + name.slice(0, min(end, space)).array + Array((isWhole ? "\"]" : "...\"]").utf8)
     }
 }

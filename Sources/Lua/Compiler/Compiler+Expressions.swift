@@ -176,10 +176,10 @@ extension Compiler {
                     count = builder.freeRegister - base
                 }
                 builder.line = line
-                let place = builder.emit(Instruction(.call, a: base, b: count, c: 2))
+                let position = builder.emit(Instruction(.call, a: base, b: count, c: 2))
                 // The call replaces the function and its arguments with one result.
                 builder.freeRegister = base + 1
-                return place
+                return position
             })
     }
 
@@ -188,8 +188,8 @@ extension Compiler {
     private mutating func parseTable() throws(SyntaxError) -> Expression {
         let line = lexer.line
         function.line = lexer.lastLine
-        let place = function.emit(Instruction(.newTable))
-        var table = Expression(.relocatable, place)
+        let position = function.emit(Instruction(.newTable))
+        var table = Expression(.relocatable, position)
         try build { builder throws(FunctionBuilder.BuildError) in try builder.putIntoNextRegister(&table) }
         try expect(.openBrace)
         var item = Expression(.void)
@@ -230,8 +230,8 @@ extension Compiler {
             storeElements(table.place, elements, &stored, isOpen: false)
         }
         // The number of values of a trailing call or `...` is known only at run time.
-        function.code[place].b = Instruction.packed(isOpen ? elements - 1 : elements)
-        function.code[place].c = Instruction.packed(fields)
+        function.code[position].b = Instruction.packed(isOpen ? elements - 1 : elements)
+        function.code[position].c = Instruction.packed(fields)
         return table
     }
 

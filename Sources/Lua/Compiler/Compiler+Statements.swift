@@ -55,7 +55,7 @@ extension Compiler {
 
     // MARK: conditions and loops
 
-    /// A condition; returns the jumps that are taken where it is false.
+    /// A condition; returns the jumps that are taken if it is false.
     private mutating func parseCondition() throws(SyntaxError) -> Int {
         var condition = try parseExpression()
         if condition.kind == .nil { condition.kind = .false }

@@ -17,9 +17,9 @@ struct Compiler {
     {
         let shown = ChunkName.shown(name, ChunkName.runBytes)
         let chunk = shown.withView { heap.makeString($0) }
-        let most = heap.state.pointee.limits.sourceBytesMax
-        if source.count > most {
-            throw SyntaxError(message: Array("source text of \(source.count) bytes, and \(most) are the limit".utf8))
+        let maximum = heap.state.pointee.limits.sourceBytesMax
+        if source.count > maximum {
+            throw SyntaxError(message: Array("source text of \(source.count) bytes, and \(maximum) are the limit".utf8))
         }
         let main = FunctionBuilder(parent: nil, heap: heap, line: 0)
         main.isVariadic = true

@@ -17,7 +17,7 @@ struct Expression {
         case global
         /// An element of the table in register `place`, by `key`.
         case indexed
-        /// A conditional jump at `place`, taken where the expression is true.
+        /// A conditional jump at `place`, taken if the expression is true.
         case jump
         /// The instruction at `place` gives the value and can put it into any register.
         case relocatable
@@ -40,13 +40,13 @@ struct Expression {
     var key = Key.element(0)
     var number: Double = 0
     var string: ByteString?
-    /// Jumps out of the expression that are taken where it is true, and false: the first of a list.
+    /// Jumps out of the expression that are taken if it is true, and false: the first of a list.
     var trueJumps = FunctionBuilder.noJump
     var falseJumps = FunctionBuilder.noJump
 
-    init(_ kind: Kind, _ place: Int = 0) {
+    init(_ kind: Kind, _ position: Int = 0) {
         self.kind = kind
-        self.place = place
+        self.place = position
     }
 
     var hasJumps: Bool { trueJumps != falseJumps }

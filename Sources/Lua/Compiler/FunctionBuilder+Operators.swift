@@ -33,7 +33,7 @@ extension FunctionBuilder {
         code[expression.place].operation = code[expression.place].operation.opposite
     }
 
-    /// Emits a jump that is taken where the truth of the expression is `truth`.
+    /// Emits a jump that is taken if the truth of the expression is `truth`.
     private func jumpOn(_ expression: inout Expression, _ truth: Bool) throws(BuildError) -> Int {
         if expression.kind == .relocatable, code[expression.place].operation == .not, expression.place == code.count - 1 {
             // Fold "not" into the jump by inverting it.

@@ -155,43 +155,43 @@ final class FunctionBuilder {
 
     /// Jumps that bring their value along put it into `register` and go to `valueTarget`; the others go to `otherTarget`.
     func patch(_ list: Int, _ valueTarget: Int, _ register: Int, _ otherTarget: Int) {
-        var place = list
-        while place != FunctionBuilder.noJump {
-            let next = code[place].d
-            let target = setKeptRegister(place, register) ? valueTarget : otherTarget
-            code[place].d = target - place - 1
-            place = next
+        var position = list
+        while position != FunctionBuilder.noJump {
+            let next = code[position].d
+            let target = setKeptRegister(position, register) ? valueTarget : otherTarget
+            code[position].d = target - position - 1
+            position = next
         }
     }
 
     /// Lets a jump that keeps its value put it into `register`; false for other jumps.
     @discardableResult
-    private func setKeptRegister(_ place: Int, _ register: Int) -> Bool {
-        let operation = code[place].operation
+    private func setKeptRegister(_ position: Int, _ register: Int) -> Bool {
+        let operation = code[position].operation
         guard operation == .keepIfTrue || operation == .keepIfFalse else { return false }
-        if register != FunctionBuilder.noRegister && register != code[place].b {
-            code[place].a = register
+        if register != FunctionBuilder.noRegister && register != code[position].b {
+            code[position].a = register
         } else {
-            code[place].operation = operation == .keepIfTrue ? .jumpIfTrue : .jumpIfFalse
+            code[position].operation = operation == .keepIfTrue ? .jumpIfTrue : .jumpIfFalse
         }
         return true
     }
 
     func dropValues(_ list: Int) {
-        var place = list
-        while place != FunctionBuilder.noJump {
-            setKeptRegister(place, FunctionBuilder.noRegister)
-            place = code[place].d
+        var position = list
+        while position != FunctionBuilder.noJump {
+            setKeptRegister(position, FunctionBuilder.noRegister)
+            position = code[position].d
         }
     }
 
     /// Whether some jump of the list brings no value along.
     func needsValue(_ list: Int) -> Bool {
-        var place = list
-        while place != FunctionBuilder.noJump {
-            let operation = code[place].operation
+        var position = list
+        while position != FunctionBuilder.noJump {
+            let operation = code[position].operation
             if operation != .keepIfTrue && operation != .keepIfFalse { return true }
-            place = code[place].d
+            position = code[position].d
         }
         return false
     }

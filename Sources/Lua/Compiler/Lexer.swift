@@ -216,8 +216,10 @@ struct Lexer {
         }
         if NumberScanner.isLong(source.slice(start, place - start)) {
             longNumbers += 1
-            let most = heap.state.pointee.limits.longNumbersMax
-            if longNumbers > most { throw failure("more than \(most) very long, large or small numbers, which is the limit") }
+            let maximum = heap.state.pointee.limits.longNumbersMax
+            if longNumbers > maximum {
+                throw failure("more than \(maximum) very long, large or small numbers, which is the limit")
+            }
         }
         number = value
         return .number

@@ -19,7 +19,7 @@ extension Prototype {
                     "a captured register or variable exists")
             }
         }
-        for place in 0..<count { verify(fields.pointee.code[place], place, count) }
+        for position in 0..<count { verify(fields.pointee.code[position], position, count) }
     }
 
     private func register(_ register: Int, _ more: Int = 0) {
@@ -30,23 +30,23 @@ extension Prototype {
         check(constant >= 0 && constant < Int(fields.pointee.constantCount), "a constant exists")
     }
 
-    private func field(_ place: Int) {
-        constant(place)
-        check(fields.pointee.constants[place].isString, "the name of a field is a string")
+    private func field(_ position: Int) {
+        constant(position)
+        check(fields.pointee.constants[position].isString, "the name of a field is a string")
     }
 
-    private func number(_ place: Int) {
-        constant(place)
-        check(fields.pointee.constants[place].isNumber, "a constant operand is a number")
+    private func number(_ position: Int) {
+        constant(position)
+        check(fields.pointee.constants[position].isNumber, "a constant operand is a number")
     }
 
-    private func target(_ instruction: Instruction, _ place: Int, _ count: Int) {
-        let target = place + 1 + instruction.d
+    private func target(_ instruction: Instruction, _ position: Int, _ count: Int) {
+        let target = position + 1 + instruction.d
         check(target >= 0 && target < count, "a jump leads into its function")
         check(instruction.d >= 0 || !instruction.operation.isConditional, "a conditional jump leads forward")
     }
 
-    private func verify(_ instruction: Instruction, _ place: Int, _ count: Int) {
+    private func verify(_ instruction: Instruction, _ position: Int, _ count: Int) {
         let (a, b, c) = (instruction.a, instruction.b, instruction.c)
         let operation = instruction.operation
         switch operation {
@@ -58,7 +58,7 @@ extension Prototype {
             check(a <= b, "a range has a first register")
         case .loadBoolean:
             register(a)
-            check(place + 1 + (c != 0 ? 1 : 0) < count, "an instruction follows")
+            check(position + 1 + (c != 0 ? 1 : 0) < count, "an instruction follows")
         case .loadConstant:
             register(a)
             constant(instruction.d)
@@ -91,27 +91,27 @@ extension Prototype {
             register(a)
             number(b)
             register(c)
-        case .jump: target(instruction, place, count)
+        case .jump: target(instruction, position, count)
         case .jumpIfEqual, .jumpIfNotEqual, .jumpIfLess, .jumpIfNotLess, .jumpIfLessEqual, .jumpIfNotLessEqual:
             register(a)
             register(b)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .jumpIfEqualConstant, .jumpIfNotEqualConstant:
             register(a)
             constant(b)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .jumpIfLessConstant, .jumpIfNotLessConstant, .jumpIfConstantLess, .jumpIfNotConstantLess, .jumpIfLessEqualConstant,
             .jumpIfNotLessEqualConstant, .jumpIfConstantLessEqual, .jumpIfNotConstantLessEqual:
             register(a)
             number(b)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .jumpIfTrue, .jumpIfFalse:
             register(b)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .keepIfTrue, .keepIfFalse:
             register(a)
             register(b)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .call: register(a, max(b - 1, c - 2, 0))
         case .tailCall: register(a, max(b - 1, 0))
         case .setList:
@@ -122,11 +122,11 @@ extension Prototype {
         case .returnOne: register(a)
         case .forPrepare, .forLoop:
             register(a, 3)
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .forEach:
             register(a, b + 3)
             check(b > 0, "a generic loop has at least one variable")
-            target(instruction, place, count)
+            target(instruction, position, count)
         case .close: register(a)
         case .closure:
             register(a)

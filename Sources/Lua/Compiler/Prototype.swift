@@ -10,16 +10,18 @@ struct Prototype {
     var fields: UnsafeMutablePointer<PrototypeObject> { object.assumingMemoryBound(to: PrototypeObject.self) }
 
     /// The line of an instruction.
-    func line(at place: Int) -> Int {
-        check(place >= 0 && place < Int(fields.pointee.codeCount), "a line number is looked up only for an existing instruction")
-        return Int(fields.pointee.lines[place])
+    func line(at position: Int) -> Int {
+        check(
+            position >= 0 && position < Int(fields.pointee.codeCount),
+            "a line number is looked up only for an existing instruction")
+        return Int(fields.pointee.lines[position])
     }
 
     /// The name of the variable that lives in a register at an instruction.
-    func variable(_ register: Int, at place: Int) -> ByteString? {
+    func variable(_ register: Int, at position: Int) -> ByteString? {
         for index in 0..<Int(fields.pointee.variableCount) {
             let variable = fields.pointee.variables[index]
-            if variable.register == register && variable.start <= place && place < variable.end {
+            if variable.register == register && variable.start <= position && position < variable.end {
                 return ByteString(variable.name)
             }
         }

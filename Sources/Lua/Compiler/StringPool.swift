@@ -1,16 +1,16 @@
 import Base
 
-/// Strings by their bytes, so that equal names in a program are one object: a lookup then mostly compares addresses.
+/// Interns strings, so that equal names in a script are one object and most lookups only compare addresses.
 struct StringPool {
     private var slots: [ByteString?] = Array(repeating: nil, count: 64)
     private var count = 0
 
-    /// The string with these bytes, if it is there.
+    /// The interned string with these bytes, or nil.
     func find(_ bytes: ByteView, hash: UInt32) -> ByteString? {
-        var place = Int(hash) & (slots.count - 1)
-        while let string = slots[place] {
+        var position = Int(hash) & (slots.count - 1)
+        while let string = slots[position] {
             if string.storedHash == hash && string.view.equals(bytes) { return string }
-            place = (place + 1) & (slots.count - 1)
+            position = (position + 1) & (slots.count - 1)
         }
         return nil
     }
@@ -23,9 +23,9 @@ struct StringPool {
     }
 
     private mutating func insert(_ string: ByteString) {
-        var place = Int(string.storedHash) & (slots.count - 1)
-        while slots[place] != nil { place = (place + 1) & (slots.count - 1) }
-        slots[place] = string
+        var position = Int(string.storedHash) & (slots.count - 1)
+        while slots[position] != nil { position = (position + 1) & (slots.count - 1) }
+        slots[position] = string
     }
 
     private mutating func grow() {

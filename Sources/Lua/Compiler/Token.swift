@@ -1,4 +1,4 @@
-/// What a source text is made of.
+/// A lexical token of Lua source code.
 enum Token: UInt8 {
     // The reserved words, in the order of `Token.words`.
     case and, `break`, `do`, `else`, elseif, end, `false`, `for`, function, `if`, `in`, local, `nil`, not, or, `repeat`, `return`
@@ -23,10 +23,10 @@ enum Token: UInt8 {
         "+", "-", "*", "/", "%", "^", "#", "<", ">", "=", "(", ")", "{", "}", "[", "]", ";", ":", ",", ".",
     ]
 
-    /// As messages show it.
+    /// The token's text in error messages.
     var text: String { self == .other ? "?" : Token.words[Int(rawValue)].description }
 
-    /// The reserved word that `name` is, if it is one.
+    /// The reserved word whose bytes are `packed` (little-endian); nil for any other name.
     static func word(_ packed: UInt64) -> Token? {
         switch packed {
         case 0x64_6E61: .and
@@ -58,6 +58,6 @@ enum Token: UInt8 {
 /// A compile error, with its complete message including the position.
 struct SyntaxError: Error {
     let message: [UInt8]
-    /// The compiler ran into a limit of the run.
+    /// The resource limit that the compiler exceeded, if any.
     var limit: Failure.Limit?
 }

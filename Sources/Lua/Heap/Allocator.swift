@@ -53,9 +53,9 @@ struct Allocator {
         let size = Allocator.rounded(bytes)
         used += size
         if used > collectAt { requestCollection() }
-        if size <= Allocator.smallMax, let piece = free[size >> 4] {
-            free[size >> 4] = piece.load(as: UnsafeMutableRawPointer?.self)
-            return piece
+        if size <= Allocator.smallMax, let cell = free[size >> 4] {
+            free[size >> 4] = cell.load(as: UnsafeMutableRawPointer?.self)
+            return cell
         }
         return allocateFresh(size)
     }
@@ -70,9 +70,9 @@ struct Allocator {
     private mutating func allocateFresh(_ size: Int) -> UnsafeMutableRawPointer {
         if size > Allocator.smallMax { return allocateLarge(size) }
         if restEnd - rest < size { nextBlock() }
-        let piece = rest
+        let cell = rest
         rest += size
-        return piece
+        return cell
     }
 
     private mutating func nextBlock() {
@@ -97,20 +97,20 @@ struct Allocator {
 
     /// Frees memory that `allocate(bytes)` returned.
     @inline(__always)
-    mutating func deallocate(_ piece: UnsafeMutableRawPointer, _ bytes: Int) {
+    mutating func deallocate(_ cell: UnsafeMutableRawPointer, _ bytes: Int) {
         let size = Allocator.rounded(bytes)
         used -= size
         if size <= Allocator.smallMax {
-            piece.storeBytes(of: free[size >> 4], as: UnsafeMutableRawPointer?.self)
-            free[size >> 4] = piece
+            cell.storeBytes(of: free[size >> 4], as: UnsafeMutableRawPointer?.self)
+            free[size >> 4] = cell
         } else {
-            deallocateLarge(piece)
+            deallocateLarge(cell)
         }
     }
 
     @inline(never)
-    private mutating func deallocateLarge(_ piece: UnsafeMutableRawPointer) {
-        let link = (piece - 16).assumingMemoryBound(to: Link.self)
+    private mutating func deallocateLarge(_ cell: UnsafeMutableRawPointer) {
+        let link = (cell - 16).assumingMemoryBound(to: Link.self)
         link.pointee.next.pointee.previous = link.pointee.previous
         link.pointee.previous.pointee.next = link.pointee.next
         link.deallocate()

@@ -21,17 +21,17 @@ extension Heap {
 
     /// Call before overwriting a value in an object other than a table.
     @inline(__always)
-    func willChange(_ place: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
-        if Heap.header(object).pointee.flags.contains(.old) { noteChange(place, of: object) }
+    func willChange(_ position: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
+        if Heap.header(object).pointee.flags.contains(.old) { noteChange(position, of: object) }
     }
 
     @inline(never)
-    private func noteChange(_ place: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
+    private func noteChange(_ position: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
         // Undo records don't count towards the run's memory, so a loop must not add one per assignment.
         let header = Heap.header(object)
-        if header.pointee.flags.contains(.noted) { return }
-        if header.pointee.kind == .captured { header.pointee.flags.insert(.noted) }
-        state.pointee.changes.append(.value(object, place, place.pointee))
+        if header.pointee.flags.contains(.saved) { return }
+        if header.pointee.kind == .captured { header.pointee.flags.insert(.saved) }
+        state.pointee.changes.append(.value(object, position, position.pointee))
     }
 
     /// The number by which `tostring` tells objects apart: the same on every machine.

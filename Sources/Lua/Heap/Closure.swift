@@ -45,11 +45,11 @@ extension Heap {
     }
 
     func makeCapturedVariable(
-        _ place: UnsafeMutablePointer<Value>, _ thread: UnsafeMutablePointer<Thread>
+        _ position: UnsafeMutablePointer<Value>, _ thread: UnsafeMutablePointer<Thread>
     ) -> UnsafeMutablePointer<CapturedVariable> {
         let object = makeObject(.captured, bytes: MemoryLayout<CapturedVariable>.size)
         let variable = object.assumingMemoryBound(to: CapturedVariable.self)
-        variable.pointee.place = place
+        variable.pointee.place = position
         variable.pointee.thread = thread
         variable.pointee.value = .nil
         return variable

@@ -16,7 +16,7 @@ struct Collector {
     /// Weak tables.
     var weak: [Table] = []
     /// The link to the next object to sweep.
-    var sweepPlace: UnsafeMutablePointer<UnsafeMutableRawPointer?>?
+    var sweepCursor: UnsafeMutablePointer<UnsafeMutableRawPointer?>?
 }
 
 extension Heap {
@@ -43,7 +43,7 @@ extension Heap {
         for place in state.pointee.declared { mark(place.pointee) }
         for change in state.pointee.changes {
             switch change {
-            case .table(let table, _): _ = follow(table)
+            case .table(let table, _): _ = trace(table)
             case .value(_, let place, _): mark(place.pointee)
             case .identity: break
             }
@@ -56,11 +56,11 @@ extension Heap {
         while state.pointee.collector.phase == .marking {
             guard let object = state.pointee.collector.pending.popLast() else {
                 clearWeakTables()
-                state.pointee.collector.sweepPlace = nil
+                state.pointee.collector.sweepCursor = nil
                 state.pointee.collector.phase = .sweeping
                 break
             }
-            steps -= follow(object)
+            steps -= trace(object)
             if steps < 0 { return nil }
         }
         while state.pointee.collector.phase == .sweeping {
@@ -85,10 +85,10 @@ extension Heap {
     }
 
     /// Marks what an object refers to; returns how much work that was.
-    private func follow(_ object: UnsafeMutableRawPointer) -> Int {
+    private func trace(_ object: UnsafeMutableRawPointer) -> Int {
         switch Heap.header(object).pointee.kind {
         case .string: return 1
-        case .table: return follow(Table(object))
+        case .table: return trace(Table(object))
         case .closure:
             let closure = Closure(object)
             mark(object: closure.prototype.object)
@@ -102,12 +102,12 @@ extension Heap {
             let variable = object.assumingMemoryBound(to: CapturedVariable.self)
             if let thread = variable.pointee.thread { mark(object: thread) } else { mark(variable.pointee.value) }
             return 1
-        case .prototype: return follow(Prototype(object))
-        case .thread: return follow(thread: object.assumingMemoryBound(to: Thread.self))
+        case .prototype: return trace(Prototype(object))
+        case .thread: return trace(thread: object.assumingMemoryBound(to: Thread.self))
         }
     }
 
-    private func follow(_ prototype: Prototype) -> Int {
+    private func trace(_ prototype: Prototype) -> Int {
         let fields = prototype.fields.pointee
         mark(object: fields.chunk)
         for index in 0..<Int(fields.constantCount) { mark(fields.constants[index]) }
@@ -117,7 +117,7 @@ extension Heap {
         return 1 + Int(fields.constantCount + fields.variableCount)
     }
 
-    private func follow(_ table: Table) -> Int {
+    private func trace(_ table: Table) -> Int {
         let fields = table.fields.pointee
         var keepsKeys = true
         var keepsValues = true
@@ -130,10 +130,12 @@ extension Heap {
             }
         }
         // Strings are values, so they are never removed from weak tables.
-        for place in 0..<Int(fields.arrayCapacity) where keepsValues || fields.array[place].isString { mark(fields.array[place]) }
-        for place in 0..<Int(fields.entryCount) {
+        for position in 0..<Int(fields.arrayCapacity) where keepsValues || fields.array[position].isString {
+            mark(fields.array[position])
+        }
+        for position in 0..<Int(fields.entryCount) {
             // A key without value is marked, too: lookups still compare with it.
-            let entry = fields.entries + place
+            let entry = fields.entries + position
             if keepsKeys || entry.pointee.key.isString { mark(entry.pointee.key) }
             if keepsValues || entry.pointee.value.isString { mark(entry.pointee.value) }
         }
@@ -150,9 +152,9 @@ extension Heap {
     private func clearWeakTables() {
         for table in state.pointee.collector.weak {
             let fields = table.fields.pointee
-            for place in 0..<Int(fields.arrayCapacity) where isDead(fields.array[place]) { fields.array[place] = .nil }
-            for place in 0..<Int(fields.entryCount) {
-                let entry = fields.entries + place
+            for position in 0..<Int(fields.arrayCapacity) where isDead(fields.array[position]) { fields.array[position] = .nil }
+            for position in 0..<Int(fields.entryCount) {
+                let entry = fields.entries + position
                 if isDead(entry.pointee.key) {
                     entry.pointee.key = .dead
                     entry.pointee.value = .nil
@@ -169,19 +171,19 @@ extension Heap {
     /// Sweeps up to `count` objects: frees unmarked ones and unmarks the rest. Returns true at the end of the list.
     private func sweep(_ count: Int) -> Bool {
         withUnsafeMutablePointer(to: &state.pointee.objects) { first in
-            var place = state.pointee.collector.sweepPlace ?? first
+            var position = state.pointee.collector.sweepCursor ?? first
             for _ in 0..<count {
-                guard let object = place.pointee else { return true }
+                guard let object = position.pointee else { return true }
                 let header = Heap.header(object)
                 if header.pointee.flags.contains(.marked) {
                     header.pointee.flags.remove(.marked)
-                    place = UnsafeMutableRawPointer(header).assumingMemoryBound(to: UnsafeMutableRawPointer?.self)
+                    position = UnsafeMutableRawPointer(header).assumingMemoryBound(to: UnsafeMutableRawPointer?.self)
                 } else {
-                    place.pointee = header.pointee.next
+                    position.pointee = header.pointee.next
                     free(object)
                 }
             }
-            state.pointee.collector.sweepPlace = place
+            state.pointee.collector.sweepCursor = position
             return false
         }
     }

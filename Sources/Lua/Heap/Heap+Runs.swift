@@ -59,7 +59,7 @@ extension Heap {
     // MARK: lasting objects
 
     /// From here on, new objects may outlive the run. Returns the memory in use.
-    func beginLasting() -> Int {
+    func beginPersistentAllocations() -> Int {
         check(state.pointee.objects == nil, "earlier objects are marked as old")
         state.pointee.usedBefore = state.pointee.allocator.used
         state.pointee.allocator.collectAt = .max
@@ -102,7 +102,7 @@ extension Heap {
                 table.fields.pointee = old
             case .value(let object, let place, let old):
                 place.pointee = old
-                Heap.header(object).pointee.flags.remove(.noted)
+                Heap.header(object).pointee.flags.remove(.saved)
             case .identity(let object): Heap.header(object).pointee.identity = 0
             }
         }

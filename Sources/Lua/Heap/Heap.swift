@@ -1,6 +1,6 @@
 import Base
 
-/// What every object of the heap begins with.
+/// The header of every heap object.
 struct ObjectHeader {
     /// The object that was made before this one.
     var next: UnsafeMutableRawPointer?
@@ -25,7 +25,7 @@ struct ObjectFlags: OptionSet {
     /// Scripts may not write to the table.
     static let readOnly = ObjectFlags(rawValue: 4)
     /// An old captured variable whose original value this run has saved.
-    static let noted = ObjectFlags(rawValue: 8)
+    static let saved = ObjectFlags(rawValue: 8)
     /// The collector does not need to trace the object.
     static let settled: ObjectFlags = [.marked, .old]
     /// A write needs a check or an undo record.
@@ -101,7 +101,7 @@ package struct Heap: BitwiseCopyable {
     /// A string whose `count` bytes the caller writes before it makes anything else.
     @inline(__always)
     func makeString(count: Int) -> ByteString {
-        check(count <= Limits.stringBytesEver, "the caller checks the memory limit before it creates a long string")
+        check(count <= Limits.stringBytesHardMax, "the caller checks the memory limit before it creates a long string")
         let object = makeObject(.string, bytes: ByteString.bytesOffset + count)
         object.storeBytes(of: 0, toByteOffset: ByteString.hashOffset, as: UInt32.self)
         object.storeBytes(of: UInt32(truncatingIfNeeded: count), toByteOffset: ByteString.countOffset, as: UInt32.self)
@@ -180,18 +180,18 @@ package struct Heap: BitwiseCopyable {
     }
 
     /// Whether a native function has charged so much since `instructionsLeft` was `left` that it should let the machine pause.
-    func isTurnOver(since left: Int) -> Bool { left - instructionsLeft > StringLibrary.stepsPerTurn }
+    func shouldPause(since left: Int) -> Bool { left - instructionsLeft > StringLibrary.stepsPerPauseCheck }
 
     /// Throws unless a string of `bytes` bytes is allowed and there is memory for it. To be called before anything is built that
     /// is much larger than what it is built from.
     ///
     /// No collection can run here, and memory in use may be garbage. So the limit is extended by the size of one string.
-    package func requireRoom(forString bytes: Int) throws(Failure) {
+    package func requireMemory(forString bytes: Int) throws(Failure) {
         let limits = state.pointee.limits
         if bytes > limits.stringBytesMax { throw .message("string length overflow") }
         if bytes > limits.bytesMax + limits.stringBytesMax - used { throw .limit(.memory) }
     }
 
     /// Throws when the run has used more memory than it may.
-    package func requireRoom() throws(Failure) { if isFull { throw .limit(.memory) } }
+    package func requireMemory() throws(Failure) { if isFull { throw .limit(.memory) } }
 }

@@ -23,7 +23,7 @@ package struct Limits: Sendable {
     package var pausesMatches: Bool = false
 
     /// A string has 32 bits for its length.
-    static let stringBytesEver = 1 << 31
+    static let stringBytesHardMax = 1 << 31
 
     /// The defaults.
     package init() {}

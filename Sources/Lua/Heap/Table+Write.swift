@@ -24,7 +24,7 @@ extension Heap {
         fields.pointee.bucketMask = 0
         let table = Table(object)
         if arrayCapacity > 0 { table.makeArray(arrayCapacity, self) }
-        if entries > 0 { table.makeEntries(min(entries, Table.capacityMax), room: 0, self) }
+        if entries > 0 { table.makeEntries(min(entries, Table.capacityMax), spare: 0, self) }
         return table
     }
 }
@@ -52,10 +52,10 @@ extension Table {
         fields.pointee.arrayCapacity = UInt32(capacity)
     }
 
-    /// Allocates the hash part, for at least `wanted` entries. Lua would use the next power of two; `room` adds slack for
+    /// Allocates the hash part, for at least `wanted` entries. Lua would use the next power of two; `spare` adds slack for
     /// workloads that add and remove keys.
-    fileprivate func makeEntries(_ wanted: Int, room: Int, _ heap: Heap) {
-        let capacity = max(4, Table.roundedUp(wanted + room))
+    fileprivate func makeEntries(_ wanted: Int, spare: Int, _ heap: Heap) {
+        let capacity = max(4, Table.roundedUp(wanted + spare))
         check(capacity <= 1 << 31, "a table has a bounded number of entries")
         let memory = heap.state.pointee.allocator.allocate(Table.entryBytes(capacity))
         fields.pointee.entries = memory.assumingMemoryBound(to: Entry.self)
@@ -83,9 +83,9 @@ extension Table {
         if !fields.pointee.header.flags.isDisjoint(with: .guarded) { try allowWrite(heap) }
         if key.isNumber {
             let number = key.asNumber
-            let place = arrayPlace(number)
-            if place >= 0 {
-                fields.pointee.array[place] = value
+            let position = arrayIndex(number)
+            if position >= 0 {
+                fields.pointee.array[position] = value
             } else if number == number {
                 put(Value(number == 0 ? 0 : number), value, heap)
             } else {
@@ -110,7 +110,7 @@ extension Table {
     }
 
     /// Sets the `count` integer keys after `start`. The table must not be guarded.
-    func append(from values: UnsafeMutablePointer<Value>, count: Int, behind start: Int, _ heap: Heap) {
+    func append(from values: UnsafeMutablePointer<Value>, count: Int, after start: Int, _ heap: Heap) {
         if start + count > Int(fields.pointee.arrayCapacity) { resizeArray(start + count, heap) }
         for index in 0..<count { fields.pointee.array[start + index] = values[index] }
     }
@@ -125,12 +125,12 @@ extension Table {
         // Lua allocates an entry even for a nil value. For numeric keys that affects the size of the array.
         if value.isNil && !key.isNumber { return }
         fields.pointee.header.absentEvents = 0
-        if fields.pointee.entryCount >= fields.pointee.entryLimit && needsRoom(heap) {
+        if fields.pointee.entryCount >= fields.pointee.entryLimit && needsGrowth(heap) {
             rehash(with: key, heap)
             // After the rehash, the key may belong in the array.
-            let place = key.isNumber ? arrayPlace(key.asNumber) : -1
-            if place >= 0 {
-                fields.pointee.array[place] = value
+            let position = key.isNumber ? arrayIndex(key.asNumber) : -1
+            if position >= 0 {
+                fields.pointee.array[position] = value
                 return
             }
         }
@@ -138,11 +138,11 @@ extension Table {
     }
 
     /// Whether the table must grow for the next key. Where keys were removed there may be room for others.
-    private func needsRoom(_ heap: Heap) -> Bool {
+    private func needsGrowth(_ heap: Heap) -> Bool {
         let capacity = entryCapacity(heap)
         let count = Int(fields.pointee.entryCount)
         if count == capacity { return true }
-        for place in 0..<count where fields.pointee.entries[place].value.isNil {
+        for position in 0..<count where fields.pointee.entries[position].value.isNil {
             fields.pointee.entryLimit = UInt32(capacity)
             return false
         }
@@ -152,13 +152,13 @@ extension Table {
     /// Adds an entry for a key that has none. There must be room.
     @inline(__always)
     private func addEntry(_ key: Value, _ value: Value, hash: UInt32) {
-        let place = fields.pointee.entryCount
+        let position = fields.pointee.entryCount
         let bucket = Int(hash & fields.pointee.bucketMask)
-        check(place <= fields.pointee.bucketMask, "the hash part has a free entry")
-        (fields.pointee.entries + Int(place)).initialize(
+        check(position <= fields.pointee.bucketMask, "the hash part has a free entry")
+        (fields.pointee.entries + Int(position)).initialize(
             to: Entry(key: key, value: value, hash: hash, next: fields.pointee.buckets[bucket]))
-        fields.pointee.buckets[bucket] = place
-        fields.pointee.entryCount = place + 1
+        fields.pointee.buckets[bucket] = position
+        fields.pointee.entryCount = position + 1
     }
 
     /// Makes the array longer, and moves the entries there that belong there now.
@@ -170,13 +170,13 @@ extension Table {
         fields.pointee.array.update(from: old, count: oldCapacity)
         if oldCapacity > 0 { heap.state.pointee.allocator.deallocate(old, oldCapacity * 8) }
         if fields.pointee.entryCount == 0 { return }
-        for place in 0..<Int(fields.pointee.entryCount) {
-            let entry = fields.pointee.entries + place
+        for position in 0..<Int(fields.pointee.entryCount) {
+            let entry = fields.pointee.entries + position
             if entry.pointee.value.isNil || !entry.pointee.key.isNumber { continue }
-            let arrayPlace = arrayPlace(entry.pointee.key.asNumber)
-            if arrayPlace < 0 { continue }
+            let arrayIndex = arrayIndex(entry.pointee.key.asNumber)
+            if arrayIndex < 0 { continue }
             // The entry stays, without value, until the table grows.
-            fields.pointee.array[arrayPlace] = entry.pointee.value
+            fields.pointee.array[arrayIndex] = entry.pointee.value
             entry.pointee.value = .nil
         }
     }
@@ -193,20 +193,20 @@ extension Table {
             inEachOctave[Table.octave(Int(number))] += 1
         }
         if key.isNumber { count(key.asNumber) }
-        for place in 0..<Int(fields.pointee.entryCount) {
-            let entry = fields.pointee.entries[place]
+        for position in 0..<Int(fields.pointee.entryCount) {
+            let entry = fields.pointee.entries[position]
             if entry.value.isNil { continue }
             live += 1
             if entry.key.isNumber { count(entry.key.asNumber) }
         }
         let oldCapacity = Int(fields.pointee.arrayCapacity)
-        var (place, octave) = (0, 0)
-        while place < oldCapacity {
+        var (position, octave) = (0, 0)
+        while position < oldCapacity {
             var inThis = 0
             let end = min(1 << octave, oldCapacity)
-            while place < end {
-                if !fields.pointee.array[place].isNil { inThis += 1 }
-                place += 1
+            while position < end {
+                if !fields.pointee.array[position].isNil { inThis += 1 }
+                position += 1
             }
             inEachOctave[octave] += inThis
             live += inThis
@@ -242,7 +242,7 @@ extension Table {
         }
         if entries > 0 {
             // Leave slack; otherwise alternately adding and removing a key would rebuild the table each time.
-            makeEntries(entries, room: entries / 4, heap)
+            makeEntries(entries, spare: entries / 4, heap)
         } else {
             fields.pointee.entries = UnsafeMutableRawPointer(heap.state.pointee.emptyBuckets).assumingMemoryBound(to: Entry.self)
             fields.pointee.buckets = heap.state.pointee.emptyBuckets
@@ -251,17 +251,17 @@ extension Table {
             fields.pointee.bucketMask = 0
         }
         if capacity < Int(old.arrayCapacity) {
-            for place in capacity..<Int(old.arrayCapacity) where !old.array[place].isNil {
-                let key = Value(place + 1)
-                addEntry(key, old.array[place], hash: Table.hash(key))
+            for position in capacity..<Int(old.arrayCapacity) where !old.array[position].isNil {
+                let key = Value(position + 1)
+                addEntry(key, old.array[position], hash: Table.hash(key))
             }
         }
-        for place in 0..<Int(old.entryCount) {
-            let entry = old.entries[place]
+        for position in 0..<Int(old.entryCount) {
+            let entry = old.entries[position]
             if entry.value.isNil { continue }
-            let arrayPlace = entry.key.isNumber ? arrayPlace(entry.key.asNumber) : -1
-            if arrayPlace >= 0 {
-                fields.pointee.array[arrayPlace] = entry.value
+            let arrayIndex = entry.key.isNumber ? arrayIndex(entry.key.asNumber) : -1
+            if arrayIndex >= 0 {
+                fields.pointee.array[arrayIndex] = entry.value
             } else {
                 addEntry(entry.key, entry.value, hash: entry.hash)
             }

@@ -35,15 +35,15 @@ package struct Table: BitwiseCopyable {
     /// The value of an integer key, or nil; without metamethods.
     @inline(__always)
     package func get(_ key: Int) -> Value {
-        let place = UInt(bitPattern: key &- 1)
-        if place < UInt(fields.pointee.arrayCapacity) { return fields.pointee.array[Int(place)] }
+        let position = UInt(bitPattern: key &- 1)
+        if position < UInt(fields.pointee.arrayCapacity) { return fields.pointee.array[Int(position)] }
         return getEntry(number: Double(key))
     }
 
     @inline(__always)
     func get(number key: Double) -> Value {
-        let place = arrayPlace(key)
-        if place >= 0 { return fields.pointee.array[place] }
+        let position = arrayIndex(key)
+        if position >= 0 { return fields.pointee.array[position] }
         return getEntry(number: key)
     }
 
@@ -56,7 +56,7 @@ package struct Table: BitwiseCopyable {
 
     /// The key's index in the array part, or -1.
     @inline(__always)
-    func arrayPlace(_ key: Double) -> Int {
+    func arrayIndex(_ key: Double) -> Int {
         // No integer above the capacity matters, so the conversion is of 32 bits and can't trap.
         guard key >= 1 && key <= Double(fields.pointee.arrayCapacity) else { return -1 }
         let whole = Int32(key)
@@ -76,27 +76,27 @@ package struct Table: BitwiseCopyable {
     func entry(of key: ByteString, _ heap: Heap) -> UnsafeMutablePointer<Entry>? {
         let hash = heap.hash(key)
         let bits = Value(key).bits
-        var place = fields.pointee.buckets[Int(hash & fields.pointee.bucketMask)]
-        while place != Entry.none {
-            let entry = fields.pointee.entries + Int(place)
+        var position = fields.pointee.buckets[Int(hash & fields.pointee.bucketMask)]
+        while position != Entry.none {
+            let entry = fields.pointee.entries + Int(position)
             if entry.pointee.key.bits == bits { return entry }
             if entry.pointee.hash == hash, entry.pointee.key.isString,
                 ByteString(entry.pointee.key.address).hasBytes(of: key, heap)
             {
                 return entry
             }
-            place = entry.pointee.next
+            position = entry.pointee.next
         }
         return nil
     }
 
     /// The entry of a non-string key. A number must be normalized by `Value(_:)` and must not be -0.
     func entry(of key: Value, hash: UInt32) -> UnsafeMutablePointer<Entry>? {
-        var place = fields.pointee.buckets[Int(hash & fields.pointee.bucketMask)]
-        while place != Entry.none {
-            let entry = fields.pointee.entries + Int(place)
+        var position = fields.pointee.buckets[Int(hash & fields.pointee.bucketMask)]
+        while position != Entry.none {
+            let entry = fields.pointee.entries + Int(position)
             if entry.pointee.key.bits == key.bits { return entry }
-            place = entry.pointee.next
+            position = entry.pointee.next
         }
         return nil
     }
@@ -128,10 +128,10 @@ package struct Table: BitwiseCopyable {
             return low
         }
         if fields.pointee.entryCount == 0 { return capacity }
-        return lengthBehindArray(capacity)
+        return lengthBeyondArray(capacity)
     }
 
-    private func lengthBehindArray(_ capacity: Int) -> Int {
+    private func lengthBeyondArray(_ capacity: Int) -> Int {
         var low = capacity
         var high = capacity + 1
         while !get(high).isNil {
@@ -152,18 +152,18 @@ package struct Table: BitwiseCopyable {
     /// Whether scripts may not write to the table.
     package var isReadOnly: Bool { fields.pointee.header.flags.contains(.readOnly) }
 
-    /// The next key and value of a traversal, or nil at its end. `place` starts at 0. Between steps, values may be changed or
+    /// The next key and value of a traversal, or nil at its end. `position` starts at 0. Between steps, values may be changed or
     /// removed, but no keys may be added.
-    package func next(_ place: inout Int) -> (key: Value, value: Value)? {
+    package func next(_ position: inout Int) -> (key: Value, value: Value)? {
         let capacity = Int(fields.pointee.arrayCapacity)
-        while place < capacity {
-            let value = fields.pointee.array[place]
-            place += 1
-            if !value.isNil { return (Value(place), value) }
+        while position < capacity {
+            let value = fields.pointee.array[position]
+            position += 1
+            if !value.isNil { return (Value(position), value) }
         }
-        while place - capacity < Int(fields.pointee.entryCount) {
-            let entry = fields.pointee.entries + (place - capacity)
-            place += 1
+        while position - capacity < Int(fields.pointee.entryCount) {
+            let entry = fields.pointee.entries + (position - capacity)
+            position += 1
             if !entry.pointee.value.isNil { return (entry.pointee.key, entry.pointee.value) }
         }
         return nil
@@ -171,16 +171,16 @@ package struct Table: BitwiseCopyable {
 
     /// Like `next(_:)`, but charges for skipped slots, of which a table that has shrunk may have many.
     @inline(__always)
-    func next(_ place: inout Int, _ heap: Heap) -> (key: Value, value: Value)? {
-        let before = place
-        let entry = next(&place)
-        heap.charge(bytes: (place - before) * 8)
+    func next(_ position: inout Int, _ heap: Heap) -> (key: Value, value: Value)? {
+        let before = position
+        let entry = next(&position)
+        heap.charge(bytes: (position - before) * 8)
         return entry
     }
 
     /// The traversal position after `key`, if `hint` is that position.
     @inline(__always)
-    func place(hint: Double, behind key: Value) -> Int? {
+    func place(hint: Double, after key: Value) -> Int? {
         let capacity = Int(fields.pointee.arrayCapacity)
         guard hint >= 1 && hint <= Double(capacity + Int(fields.pointee.entryCount)) else { return nil }
         let place = Int(hint)
@@ -189,10 +189,10 @@ package struct Table: BitwiseCopyable {
     }
 
     /// The traversal position after `key`; nil if the table has no entry for it.
-    func place(behind key: Value, _ heap: Heap) -> Int? {
+    func place(after key: Value, _ heap: Heap) -> Int? {
         if key.isNil { return 0 }
         if key.isNumber {
-            let place = arrayPlace(key.asNumber)
+            let place = arrayIndex(key.asNumber)
             if place >= 0 { return place + 1 }
         }
         let normal = key.isNumber && key.asNumber == 0 ? Value(0) : key
@@ -235,6 +235,6 @@ struct TableObject {
     /// The first entry of each bucket.
     var buckets: UnsafeMutablePointer<UInt32>
     var entryCount: UInt32
-    /// Number of buckets, a power of two, less one.
+    /// Number of buckets, a power of two, minus one.
     var bucketMask: UInt32
 }

@@ -10,7 +10,7 @@ package struct Value: Sendable, BitwiseCopyable {
     @inline(__always)
     init(bits: UInt64) { self.bits = bits }
 
-    /// What `type(value)` says.
+    /// The result of `type(value)`.
     package enum Kind: UInt8 {
         case `nil`, boolean, number, string, table, function, thread, userdata
 
@@ -53,7 +53,7 @@ package struct Value: Sendable, BitwiseCopyable {
 
     /// In place of a key that was collected.
     static let dead = Value(bits: numbersEnd | 4)
-    /// Says that a lookup needs a call first.
+    /// Marks a lookup that must call a metamethod or raise an error.
     static let undecided = Value(bits: numbersEnd | 5)
     /// The smallest bit pattern that refers to an object.
     static let objectsBegin = Tag.string << 48
@@ -120,7 +120,7 @@ package struct Value: Sendable, BitwiseCopyable {
     /// The value if it is a string; numbers are not converted (`Call.string` does that).
     package var string: ByteString? { isString ? ByteString(address) : nil }
 
-    /// The table, where it is one.
+    /// The table, if it is one.
     package var table: Table? { isTable ? Table(address) : nil }
 
     /// The type of the value.

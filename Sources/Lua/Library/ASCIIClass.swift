@@ -10,7 +10,7 @@ enum ASCIIClass {
     static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte &- 0x09 <= 4 }
     static func isHexadecimal(_ byte: UInt8) -> Bool { isDigit(byte) || (byte | 0x20) &- 0x61 < 6 }
 
-    /// What a digit of a base up to 36 stands for.
+    /// The value of a digit, in bases up to 36.
     static func digitValue(_ byte: UInt8) -> UInt8? {
         if isDigit(byte) { return byte - 0x30 }
         return isLetter(byte) ? (byte | 0x20) - 0x61 + 10 : nil

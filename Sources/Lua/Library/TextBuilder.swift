@@ -11,11 +11,11 @@ struct TextBuilder {
     /// The backing storage, if it is a Lua string that no script has seen. That lets the text survive while Lua code runs.
     private var object: ByteString?
 
-    /// An empty text. `isKept` where it will often be kept between two steps of a native function.
+    /// An empty text. Pass `isKept` if it will often be kept between two steps of a native function.
     init(_ heap: Heap, capacity: Int = 240, isKept: Bool = false) throws(Failure) {
         self.heap = heap
         self.capacity = capacity
-        if capacity > 4096 { try heap.requireRoom(forString: capacity) }
+        if capacity > 4096 { try heap.requireMemory(forString: capacity) }
         if isKept {
             let string = heap.makeString(count: capacity)
             object = string
@@ -57,14 +57,14 @@ struct TextBuilder {
     /// The string, and the end of the builder.
     mutating func finish() throws(Failure) -> ByteString {
         defer { free() }
-        if count > 4096 { try heap.requireRoom(forString: count) }
+        if count > 4096 { try heap.requireMemory(forString: count) }
         return heap.makeString(view)
     }
 
     @inline(never)
     private mutating func grow(_ more: Int) throws(Failure) {
         let needed = count + more
-        try heap.requireRoom(forString: needed)
+        try heap.requireMemory(forString: needed)
         let larger = max(needed, min(capacity * 2, heap.state.pointee.limits.stringBytesMax))
         // Any large output passes through here repeatedly, so this charges for all bytes written.
         heap.charge(bytes: larger)

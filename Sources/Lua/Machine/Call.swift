@@ -24,26 +24,26 @@ package struct Call {
     /// Number of values pushed before the last `run`.
     package let keptCount: Int
     /// Number of results of the function that `run` called.
-    package let answerCount: Int
+    package let calleeResultCount: Int
     /// Where the results of the native function begin, from `base`.
     var firstResult: Int
     /// The action that the native function requests from the machine, if it does not simply return.
     var request: Frame.Kind?
     /// The offset from `base` of the value to call. Its arguments follow it.
-    var requestedPlace = 0
-    /// The step that follows, or -1 where the results of the called function are those of the native one.
+    var calleeOffset = 0
+    /// The step that follows, or -1 if the results of the called function are those of the native one.
     var nextStep = 0
 
     @inline(__always)
-    init(machine: Machine, frame: Frame, answers: Int) {
+    init(machine: Machine, frame: Frame, calleeResults: Int) {
         self.machine = machine
         function = Value(frame.closure, tag: Value.Tag.native)
         base = frame.base
         count = Int(frame.count)
         step = Int(frame.step)
         keptCount = Int(frame.kept)
-        answerCount = answers
-        firstResult = count + keptCount + answers
+        calleeResultCount = calleeResults
+        firstResult = count + keptCount + calleeResults
         top = base + firstResult
         limit = machine.thread.pointee.stackLimit
     }
@@ -51,7 +51,7 @@ package struct Call {
     /// Strings, tables and their memory.
     package var heap: Heap { machine.heap }
 
-    /// The argument at `index`, from 0; nil where there are fewer.
+    /// The argument at `index`, from 0; nil if there are fewer.
     @inline(__always)
     package subscript(index: Int) -> Value { UInt(bitPattern: index) < UInt(bitPattern: count) ? base[index] : .nil }
 
@@ -72,7 +72,7 @@ package struct Call {
     }
 
     /// Makes the run pause at its next budget check, without charging any instructions.
-    package func giveUpBudget() {
+    package func requestPause() {
         let budget = heap.instructionsLeft - heap.state.pointee.instructionsLeft
         if budget < 0 { return }
         heap.state.pointee.instructionsLeft += budget + 1
@@ -151,7 +151,7 @@ package struct Call {
         top = base + count + pushed
         firstResult = count
         request = kind
-        requestedPlace = top - base
+        calleeOffset = top - base
         nextStep = step
     }
 
@@ -161,9 +161,9 @@ package struct Call {
         return base[count + index]
     }
 
-    /// A result of the function that `run` called; nil where there are fewer.
+    /// A result of the function that `run` called; nil if there are fewer.
     package func answer(_ index: Int) -> Value {
-        index >= 0 && index < answerCount ? base[count + keptCount + index] : .nil
+        index >= 0 && index < calleeResultCount ? base[count + keptCount + index] : .nil
     }
 
     // MARK: closures
@@ -181,9 +181,9 @@ package struct Call {
     package subscript(captured index: Int) -> Value {
         get { NativeClosure(function.address).captured(index).pointee }
         nonmutating set {
-            let place = NativeClosure(function.address).captured(index)
-            heap.willChange(place, of: function.address)
-            place.pointee = newValue
+            let position = NativeClosure(function.address).captured(index)
+            heap.willChange(position, of: function.address)
+            position.pointee = newValue
         }
     }
 

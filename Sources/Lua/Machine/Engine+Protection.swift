@@ -21,8 +21,8 @@ extension Engine {
         if table.isReadOnly { return }
         table.fields.pointee.header.flags.insert(.readOnly)
         if let metatable = table.metatable { protect(metatable) }
-        var place = 0
-        while let (_, value) = table.next(&place) { if let inner = value.table { protect(inner) } }
+        var position = 0
+        while let (_, value) = table.next(&position) { if let inner = value.table { protect(inner) } }
     }
 
     /// Lets strings have methods: `("x"):rep(3)`.

@@ -8,7 +8,7 @@ import Base
 /// libraries (`beginLibrary`).
 package final class Engine {
     let machine: Machine
-    /// What the engine is doing.
+    /// The engine's execution state.
     private var activity = Activity.setup
 
     /// Whether there was no run yet.
@@ -37,7 +37,7 @@ package final class Engine {
     /// An engine with the libraries of the language.
     ///
     /// - Parameters:
-    ///   - limits: what each run may take.
+    ///   - limits: the resource limits of each run.
     ///   - seed: the seed for string hashes. It must be the same on every node, because a collision between long strings is
     ///     charged extra instructions.
     package init(limits: Limits = Limits(), seed: UInt64 = 0) {
@@ -71,7 +71,7 @@ package final class Engine {
     /// Strings, tables and their memory.
     package var heap: Heap { machine.heap }
 
-    /// What the next run may take.
+    /// The resource limits of the next run.
     package var limits: Limits {
         get { heap.state.pointee.limits }
         set {
@@ -123,7 +123,7 @@ package final class Engine {
         for (name, text) in library.texts { try table.set(heap.makeName(name), Value(heap.makeName(text)), heap) }
     }
 
-    /// A string that lasts, for fields that the host looks for or sets in each run. Before the first run only.
+    /// A permanent string, for fields that the host looks for or sets in each run. Before the first run only.
     package func makeName(_ text: StaticString) -> ByteString {
         check(activity == .setup, "names are complete when the first run begins")
         return heap.makeName(ByteView(text))
@@ -137,9 +137,9 @@ package final class Engine {
         let names = names.map { heap.makeName(ByteView($0)) }
         for name in names { globals.put(Value(name), .true, heap) }
         for name in names {
-            guard let place = globals.entry(of: name, heap)?.value else { preconditionFailure("what was set is there") }
-            place.pointee = .nil
-            heap.state.pointee.declared.append(place)
+            guard let position = globals.entry(of: name, heap)?.value else { preconditionFailure("what was set is there") }
+            position.pointee = .nil
+            heap.state.pointee.declared.append(position)
         }
         return heap.state.pointee.declared.map { Variable(place: $0) }
     }
@@ -188,7 +188,7 @@ package final class Engine {
     package func compile(_ source: ByteView, name: ByteView) throws(CompileError) -> Unit {
         if activity == .setup { finishSetup() }
         check(activity == .idle, "scripts are compiled between runs")
-        let before = heap.beginLasting()
+        let before = heap.beginPersistentAllocations()
         do throws(SyntaxError) {
             let closure = heap.makeClosure(try Compiler.compile(source, name: name, heap: heap))
             return finish(Value(closure.object, tag: Value.Tag.closure), keeping: [], since: before)
@@ -198,7 +198,7 @@ package final class Engine {
         }
     }
 
-    /// Keeps what the values reach of the objects made since `before`.
+    /// Keeps the objects that were created since `before` and are reachable from the values.
     private func finish(_ function: Value, keeping values: [Value], since before: Int) -> Unit {
         heap.beginCollection()
         heap.mark(function)
@@ -234,7 +234,7 @@ package final class Engine {
         if activity == .setup { finishSetup() }
         check(activity == .idle, "one run at a time")
         activity = .library
-        _ = heap.beginLasting()
+        _ = heap.beginPersistentAllocations()
         heap.scheduleCollection()
         prepare(seed, globals)
     }
@@ -267,14 +267,14 @@ package final class Engine {
         check(activity == .run || activity == .library, "functions are called in a run")
         let thread = machine.thread
         check(thread.pointee.frame == thread.pointee.frames, "a run calls one function after the other")
-        let place = thread.makeRoom(thread.pointee.stack, arguments.count + 2, heap)
-        place[0] = function
-        for (index, argument) in arguments.enumerated() { place[index + 1] = argument }
+        let position = thread.makeRoom(thread.pointee.stack, arguments.count + 2, heap)
+        position[0] = function
+        for (index, argument) in arguments.enumerated() { position[index + 1] = argument }
         machine.state.pointee.outcome = nil
-        machine.perform(.call(place, arguments.count, .init(wanted: -1, .end)))
+        machine.perform(.call(position, arguments.count, .init(wanted: -1, .end)))
     }
 
-    /// What a function returned.
+    /// A function's return values.
     package struct Results: RandomAccessCollection {
         let start: UnsafeMutablePointer<Value>
         package let count: Int
@@ -303,7 +303,7 @@ package final class Engine {
 
     /// A line of a source.
     package struct Position: Sendable, Equatable {
-        /// As messages show it: "user_script" for a script compiled as "@user_script".
+        /// The name in error messages: "user_script" for a script compiled as "@user_script".
         package let source: [UInt8]
         package let line: Int
     }
@@ -328,7 +328,7 @@ package final class Engine {
             if case .paused = state.pointee.outcome { state.pointee.outcome = nil }
             grant(budget)
         }
-        if heap.state.pointee.collector.phase != .idle && state.pointee.outcome == nil { _ = machine.breathe() }
+        if heap.state.pointee.collector.phase != .idle && state.pointee.outcome == nil { _ = machine.handleExhaustedBudget() }
         machine.interpret()
         switch state.pointee.outcome {
         case .paused, nil: return .paused
@@ -363,7 +363,7 @@ package final class Engine {
         activity = .idle
     }
 
-    /// Ends the run of a library. What the given values reach lasts until it is discarded.
+    /// Ends the run of a library. Objects reachable from the given values live until it is discarded.
     package func endLibrary(keeping functions: [Value]) -> Unit {
         check(activity == .library, "a run ends once")
         let before = heap.state.pointee.usedBefore
@@ -399,13 +399,13 @@ package final class Engine {
     package func call(_ function: Value, _ arguments: [Value]) throws(Failure) -> [Value] {
         check(activity == .setup, "functions are evaluated directly only during setup")
         let thread = machine.thread
-        let place = thread.makeRoom(thread.pointee.stack, arguments.count + 2, heap)
-        place[0] = function
-        for (index, argument) in arguments.enumerated() { place[index + 1] = argument }
+        let position = thread.makeRoom(thread.pointee.stack, arguments.count + 2, heap)
+        position[0] = function
+        for (index, argument) in arguments.enumerated() { position[index + 1] = argument }
         machine.state.pointee.outcome = nil
         heap.state.pointee.instructionsLeft = 0
         heap.state.pointee.allocator.budget = heap.state.pointee.limits.instructionsMax
-        machine.perform(.call(place, arguments.count, .init(wanted: -1, .end)))
+        machine.perform(.call(position, arguments.count, .init(wanted: -1, .end)))
         machine.interpret()
         switch machine.state.pointee.outcome {
         case .finished(let first, let count): return (0..<count).map { first[$0] }

@@ -1,4 +1,4 @@
-/// What a metamethod is called for.
+/// An operation that can invoke a metamethod.
 enum Event: UInt8, CaseIterable {
     // The first sixteen are looked up often, so a metatable caches which of them it lacks.
     case index, newIndex, equal, length, call, less, lessEqual, concat

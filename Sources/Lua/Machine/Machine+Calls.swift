@@ -8,7 +8,7 @@ enum Next {
     /// Call the value at this address with this many arguments, which follow it.
     case call(UnsafeMutablePointer<Value>, Int, Frame.Destination)
     /// Resume a native function.
-    case step(Frame, answers: Int)
+    case step(Frame, calleeResults: Int)
     case fail(Failure)
     case raise(Value)
 }
@@ -43,8 +43,8 @@ extension Machine {
         while true {
             switch next {
             case .go: return
-            case .call(let place, let count, let destination): next = call(place, count, destination)
-            case .step(let frame, let answers): next = run(native: frame, answers: answers)
+            case .call(let position, let count, let destination): next = call(position, count, destination)
+            case .step(let frame, let calleeResults): next = run(native: frame, calleeResults: calleeResults)
             case .raise(let value): next = raise(value)
             case .fail(let failure):
                 if case .limit(let limit) = failure {
@@ -56,39 +56,39 @@ extension Machine {
         }
     }
 
-    private func call(_ place: UnsafeMutablePointer<Value>, _ count: Int, _ destination: Frame.Destination) -> Next {
-        let value = place.pointee
-        if value.isClosure { return enter(Closure(value.address), place, count, destination, tailCalls: 0) }
+    private func call(_ position: UnsafeMutablePointer<Value>, _ count: Int, _ destination: Frame.Destination) -> Next {
+        let value = position.pointee
+        if value.isClosure { return enter(Closure(value.address), position, count, destination, tailCalls: 0) }
         if value.isNative {
             return run(
                 native: Frame(
-                    base: place + 1, function: place, next: Heap.noCode, constants: place, closure: value.address,
+                    base: position + 1, function: position, next: Heap.noCode, constants: position, closure: value.address,
                     wanted: destination.wanted, kind: .native, continuation: destination.continuation, detail: destination.detail,
-                    count: Int32(count)), answers: 0)
+                    count: Int32(count)), calleeResults: 0)
         }
         let handler = metamethod(value, .call)
         if handler.kind != .function {
             let frame = thread.pointee.frame
             let isRegister = destination.continuation == .results && frame.pointee.kind == .lua
-            return typeFailure("call", value, register: isRegister ? place - frame.pointee.base : nil)
+            return typeFailure("call", value, register: isRegister ? position - frame.pointee.base : nil)
         }
         // The value becomes the first argument of its handler.
-        let place = thread.makeRoom(place, count + 2, heap)
-        for index in stride(from: count, through: 0, by: -1) { place[index + 1] = place[index] }
-        place[0] = handler
-        thread.pointee.top = max(thread.pointee.top, place + count + 2)
-        return .call(place, count + 1, destination)
+        let position = thread.makeRoom(position, count + 2, heap)
+        for index in stride(from: count, through: 0, by: -1) { position[index + 1] = position[index] }
+        position[0] = handler
+        thread.pointee.top = max(thread.pointee.top, position + count + 2)
+        return .call(position, count + 1, destination)
     }
 
     /// Adds the frame of a Lua function.
     func enter(
-        _ closure: Closure, _ place: UnsafeMutablePointer<Value>, _ count: Int, _ destination: Frame.Destination,
+        _ closure: Closure, _ position: UnsafeMutablePointer<Value>, _ count: Int, _ destination: Frame.Destination,
         tailCalls: UInt32
     ) -> Next {
         let prototype = closure.prototype.fields
         let parameters = Int(prototype.pointee.parameterCount)
         let size = Int(prototype.pointee.stackSize) + Machine.slack
-        var function = thread.makeRoom(place, 1 + count + 1 + size, heap)
+        var function = thread.makeRoom(position, 1 + count + 1 + size, heap)
         var base = function + 1
         if prototype.pointee.isVariadic {
             // Move the fixed parameters above the variable arguments, which stay in place.
@@ -112,7 +112,7 @@ extension Machine {
             closure: closure.object, wanted: destination.wanted, kind: .lua, continuation: destination.continuation,
             detail: destination.detail, tailCalls: tailCalls, count: Int32(max(count - parameters, 0)))
         if !thread.push(frame, heap) { return failure("stack overflow") }
-        if heap.state.pointee.allocator.budget < 0 { _ = breathe() }
+        if heap.state.pointee.allocator.budget < 0 { _ = handleExhaustedBudget() }
         return .go
     }
 
@@ -131,8 +131,8 @@ extension Machine {
     // MARK: native functions
 
     /// Calls a native function, or resumes one after a call that it requested.
-    private func run(native frame: Frame, answers: Int) -> Next {
-        var call = Call(machine: self, frame: frame, answers: answers)
+    private func run(native frame: Frame, calleeResults: Int) -> Next {
+        var call = Call(machine: self, frame: frame, calleeResults: calleeResults)
         do throws(Failure) {
             try state.pointee.natives[Int(NativeClosure(frame.closure).number)].function(&call)
         } catch {
@@ -152,31 +152,31 @@ extension Machine {
         let first = call.base + call.firstResult
         thread.pointee.top = call.top
         guard let request = call.request else { return deliver(first, call.top - first, frame) }
-        let place = call.base + call.requestedPlace
-        frame.kept = Int32(call.requestedPlace - call.count)
+        let position = call.base + call.calleeOffset
+        frame.kept = Int32(call.calleeOffset - call.count)
         frame.step = Int32(call.nextStep)
         frame.kind = request
         switch request {
         case .native:
             if call.nextStep < 0 {
                 // Its results are those of the function that it asked for.
-                let count = call.top - place - 1
-                for index in 0...count { frame.function[index] = place[index] }
+                let count = call.top - position - 1
+                for index in 0...count { frame.function[index] = position[index] }
                 return .call(
                     frame.function, count, .init(wanted: frame.wanted, frame.continuation, detail: frame.detail))
             }
             fallthrough
         case .protected, .handled:
             if !thread.push(frame, heap) { return failure("stack overflow") }
-            let count = call.top - place - 1
-            if request == .native && place.pointee.isNative { return relay(place, count) }
-            return .call(place, count, .init(wanted: -1, .native))
+            let count = call.top - position - 1
+            if request == .native && position.pointee.isNative { return relay(position, count) }
+            return .call(position, count, .init(wanted: -1, .native))
         case .pausing:
             if !thread.push(frame, heap) { return failure("stack overflow") }
             state.pointee.outcome = .waiting
             return .go
         case .yielding: return yield(frame, first, call.top - first)
-        case .resuming: return resume(frame, place, call.top - place)
+        case .resuming: return resume(frame, position, call.top - position)
         case .lua, .handling:
             unreachable("a native function never requests this kind of frame")
         }
@@ -184,46 +184,46 @@ extension Machine {
 
     /// Routes a call from one native function to another through a Lua function. The run can pause or end only in Lua code, so a
     /// native function that kept requesting calls would otherwise block the host.
-    private func relay(_ place: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
-        let place = thread.makeRoom(place, count + 2, heap)
-        for index in stride(from: count, through: 0, by: -1) { place[index + 1] = place[index] }
-        place[0] = state.pointee.relay
-        thread.pointee.top = place + count + 2
-        return .call(place, count + 1, .init(wanted: -1, .native))
+    private func relay(_ position: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
+        let position = thread.makeRoom(position, count + 2, heap)
+        for index in stride(from: count, through: 0, by: -1) { position[index + 1] = position[index] }
+        position[0] = state.pointee.relay
+        thread.pointee.top = position + count + 2
+        return .call(position, count + 1, .init(wanted: -1, .native))
     }
 
     /// Delivers results to the caller. `frame` has already been popped.
     func deliver(_ first: UnsafeMutablePointer<Value>, _ count: Int, _ frame: Frame) -> Next {
         heap.charge(values: count)
-        let place = frame.function
+        let position = frame.function
         switch frame.continuation {
         case .results:
-            place.update(from: first, count: frame.wanted < 0 ? count : min(count, Int(frame.wanted)))
-            for index in min(count, max(Int(frame.wanted), 0))..<max(Int(frame.wanted), 0) { place[index] = .nil }
-            if frame.wanted < 0 { thread.pointee.top = place + count }
+            position.update(from: first, count: frame.wanted < 0 ? count : min(count, Int(frame.wanted)))
+            for index in min(count, max(Int(frame.wanted), 0))..<max(Int(frame.wanted), 0) { position[index] = .nil }
+            if frame.wanted < 0 { thread.pointee.top = position + count }
             return .go
         case .instruction: return finishInstruction(first, count, frame.detail)
         case .native:
-            place.update(from: first, count: count)
-            thread.pointee.top = place + count
-            return answer(place, count)
+            position.update(from: first, count: count)
+            thread.pointee.top = position + count
+            return answer(position, count)
         case .end: return end(first, count)
         }
     }
 
     /// Gives results to the native function whose frame is the newest.
-    private func answer(_ place: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
+    private func answer(_ position: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let frame = thread.pointee.frame.pointee
         thread.pointee.frame -= 1
         switch frame.kind {
-        case .native: return .step(frame, answers: count)
+        case .native: return .step(frame, calleeResults: count)
         case .protected, .handled:
-            place[-1] = .true
-            return deliver(place - 1, count + 1, frame)
+            position[-1] = .true
+            return deliver(position - 1, count + 1, frame)
         case .handling:
-            place[-1] = .false
-            if count == 0 { place[0] = .nil }
-            return deliver(place - 1, 2, frame)
+            position[-1] = .false
+            if count == 0 { position[0] = .nil }
+            return deliver(position - 1, 2, frame)
         case .lua, .resuming, .yielding, .pausing:
             unreachable("results are returned only to a frame that awaits them")
         }
@@ -234,6 +234,6 @@ extension Machine {
         let frame = thread.pointee.frame.pointee
         check(frame.kind == .pausing, "the frame to resume is a paused native function")
         thread.pointee.frame -= 1
-        perform(.step(frame, answers: 0))
+        perform(.step(frame, calleeResults: 0))
     }
 }

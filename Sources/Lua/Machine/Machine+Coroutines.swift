@@ -1,9 +1,9 @@
 import Base
 
 extension Machine {
-    /// Resumes the coroutine at `place` with the values after it. `frame` is the requesting function's frame.
-    func resume(_ frame: Frame, _ place: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
-        let target = place.pointee.address.assumingMemoryBound(to: Thread.self)
+    /// Resumes the coroutine at `position` with the values after it. `frame` is the requesting function's frame.
+    func resume(_ frame: Frame, _ position: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
+        let target = position.pointee.address.assumingMemoryBound(to: Thread.self)
         let current = thread
         let arguments = count - 1
         heap.charge(values: arguments)
@@ -22,24 +22,24 @@ extension Machine {
         if target.pointee.frame == target.pointee.frames {
             // Its first function lies at the bottom of the stack.
             let function = target.makeRoom(target.pointee.stack, arguments + 2, heap)
-            (function + 1).update(from: place + 1, count: arguments)
+            (function + 1).update(from: position + 1, count: arguments)
             return .call(function, arguments, .init(wanted: -1, .end))
         }
         let waiting = target.pointee.frame.pointee
         check(waiting.kind == .yielding, "a suspended coroutine has yielded")
         target.pointee.frame -= 1
         let values = target.makeRoom(waiting.base, arguments + 1, heap)
-        values.update(from: place + 1, count: arguments)
+        values.update(from: position + 1, count: arguments)
         target.pointee.top = values + arguments
         return deliver(values, arguments, waiting.moved(by: values - waiting.base))
     }
 
     private func refuse(_ text: String, _ frame: Frame, _ target: UnsafeMutablePointer<Thread>) -> Next {
         if target.pointee.isWrapped { return failure(text) }
-        let place = thread.makeRoom(frame.base, 2, heap)
-        place[0] = .false
-        place[1] = Value(heap.makeString(text))
-        return deliver(place, 2, frame.moved(by: place - frame.base))
+        let position = thread.makeRoom(frame.base, 2, heap)
+        position[0] = .false
+        position[1] = Value(heap.makeString(text))
+        return deliver(position, 2, frame.moved(by: position - frame.base))
     }
 
     /// Suspends the running coroutine. `frame` is the requesting function's frame.
@@ -77,11 +77,11 @@ extension Machine {
         let frame = thread.pointee.frame.pointee
         check(frame.kind == .resuming, "a coroutine's resumer is waiting for it")
         thread.pointee.frame -= 1
-        let place = thread.makeRoom(frame.base, count + 2, heap)
-        place[0] = .true
-        (place + 1).update(from: first, count: count)
-        thread.pointee.top = place + count + 1
+        let position = thread.makeRoom(frame.base, count + 2, heap)
+        position[0] = .true
+        (position + 1).update(from: first, count: count)
+        thread.pointee.top = position + count + 1
         let isWrapped = other.pointee.isWrapped
-        return deliver(isWrapped ? place + 1 : place, isWrapped ? count : count + 1, frame.moved(by: place - frame.base))
+        return deliver(isWrapped ? position + 1 : position, isWrapped ? count : count + 1, frame.moved(by: position - frame.base))
     }
 }

@@ -34,12 +34,12 @@ extension Machine {
             frame -= 1
         }
         let prototype = Closure(frame.pointee.closure).prototype
-        let place = max(frame.pointee.next - prototype.fields.pointee.code - 1, 0)
-        return Engine.Position(source: ByteString(prototype.fields.pointee.chunk).view.array, line: prototype.line(at: place))
+        let position = max(frame.pointee.next - prototype.fields.pointee.code - 1, 0)
+        return Engine.Position(source: ByteString(prototype.fields.pointee.chunk).view.array, line: prototype.line(at: position))
     }
 
     /// A message with the position of the newest function that isn't part of the library.
-    func textOfProgram(_ message: [UInt8]) -> Value {
+    func messageWithScriptPosition(_ message: [UInt8]) -> Value {
         var level = 1
         while let (prototype, _) = caller(level: level), prototype.fields.pointee.isLibrary { level += 1 }
         return (position(level: level) + message).withView { Value(heap.makeString($0)) }
@@ -115,9 +115,9 @@ extension Machine {
         ofRegister register: Int, _ frame: UnsafeMutablePointer<Frame>
     ) -> (kind: Prototype.NameKind, name: [UInt8])? {
         let prototype = Closure(frame.pointee.closure).prototype
-        let place = frame.pointee.next - prototype.fields.pointee.code - 1
-        heap.charge(steps: place)
-        return prototype.name(ofRegister: register, at: place)
+        let position = frame.pointee.next - prototype.fields.pointee.code - 1
+        heap.charge(steps: position)
+        return prototype.name(ofRegister: register, at: position)
     }
 
     // MARK: catching
@@ -163,10 +163,10 @@ extension Machine {
     private func returnFailure(_ error: Value) -> Next {
         let frame = thread.pointee.frame.pointee
         thread.pointee.frame -= 1
-        let place = thread.makeRoom(frame.base, 2, heap)
-        place[0] = .false
-        place[1] = error
-        return deliver(place, 2, frame.moved(by: place - frame.base))
+        let position = thread.makeRoom(frame.base, 2, heap)
+        position[0] = .false
+        position[1] = error
+        return deliver(position, 2, frame.moved(by: position - frame.base))
     }
 
     /// Errors of `xpcall`'s handler that go to the handler again.
@@ -178,10 +178,10 @@ extension Machine {
         frame.pointee.kind = .handling
         frame.pointee.step += 1
         if frame.pointee.step > Machine.handlingMax { return returnFailure(Value(heap.makeString("error in error handling"))) }
-        let place = thread.makeRoom(frame.pointee.base + Int(frame.pointee.count), 4, heap)
-        place[0] = .nil
-        place[1] = thread.pointee.frame.pointee.base[1]
-        place[2] = error
-        return .call(place + 1, 1, Frame.Destination(wanted: 1, .native))
+        let position = thread.makeRoom(frame.pointee.base + Int(frame.pointee.count), 4, heap)
+        position[0] = .nil
+        position[1] = thread.pointee.frame.pointee.base[1]
+        position[2] = error
+        return .call(position + 1, 1, Frame.Destination(wanted: 1, .native))
     }
 }

@@ -1,10 +1,10 @@
 import Base
 
 extension Machine {
-    /// Runs instructions until there is an outcome.
+    /// Runs instructions until the run ends or is interrupted (`outcome` is set).
     ///
-    /// The common cases are handled here; what needs a call, a conversion or an error leaves the `switch` and goes through
-    /// `performSlowly`. Registers, constants and jumps aren't checked: `Prototype.verify` has proven that they are in range.
+    /// The common cases are handled here; any case that needs a call, a conversion or an error leaves the `switch` and goes through
+    /// `performSlowPath`. Registers, constants and jumps aren't checked: `Prototype.verify` has proven that they are in range.
     /// Every call and return restarts the outer loop with the newest frame.
     func interpret() {
         let heapState = heap.state
@@ -80,11 +80,12 @@ extension Machine {
                     let (object, key) = (base[instruction.a], base[instruction.b])
                     if object.isTable && key.isNumber {
                         let fields = Table(object.address).fields
-                        let place = Table(object.address).arrayPlace(key.asNumber)
-                        if place >= 0 && fields.pointee.header.flags.isDisjoint(with: .guarded)
-                            && (fields.pointee.metatable == nil || !fields.pointee.array[place].isNil)
+                        let position = Table(object.address).arrayIndex(key.asNumber)
+                        if position >= 0 && fields.pointee.header.flags.isDisjoint(with: .guarded)
+                            && (fields.pointee.metatable == nil || !fields.pointee.array[position].isNil)
                         {
-                            fields.pointee.array[place] = instruction.isConstant ? constants[instruction.c] : base[instruction.c]
+                            fields.pointee.array[position] =
+                                instruction.isConstant ? constants[instruction.c] : base[instruction.c]
                             continue
                         }
                     }
@@ -225,7 +226,7 @@ extension Machine {
                     heapState.pointee.allocator.budget += instruction.d
                     if heapState.pointee.allocator.budget >= 0 { continue }
                     frame.pointee.next = next
-                    if !breathe() { return }
+                    if !handleExhaustedBudget() { return }
                     continue
                 case .jumpIfEqual, .jumpIfNotEqual:
                     let (left, right) = (base[instruction.a], base[instruction.b])
@@ -366,31 +367,31 @@ extension Machine {
                     if let captured = thread.pointee.captured, captured.pointee.place >= base { thread.close(from: base) }
                     let isOne = instruction.operation == .returnOne
                     if frame.pointee.continuation == .results && (isOne || instruction.operation == .returnNone) {
-                        let place = frame.pointee.function
+                        let position = frame.pointee.function
                         let wanted = frame.pointee.wanted
                         thread.pointee.frame = frame - 1
                         if isOne && wanted == 1 {
-                            place.pointee = base[instruction.a]
+                            position.pointee = base[instruction.a]
                             break execution
                         }
                         if wanted == 0 { break execution }
                         var count = 0
                         if isOne {
-                            place.pointee = base[instruction.a]
+                            position.pointee = base[instruction.a]
                             count = 1
                         }
-                        if wanted < 0 { thread.pointee.top = place + count }
+                        if wanted < 0 { thread.pointee.top = position + count }
                         while count < Int(wanted) {
-                            place[count] = .nil
+                            position[count] = .nil
                             count += 1
                         }
                         break execution
                     }
-                    returnSlowly(instruction)
+                    returnSlowPath(instruction)
                     break execution
                 case .tailCall:
                     frame.pointee.next = next
-                    callLast(instruction)
+                    performTailCall(instruction)
                     break execution
                 case .forPrepare:
                     let (start, limit, step) = (base[instruction.a], base[instruction.a + 1], base[instruction.a + 2])
@@ -410,17 +411,17 @@ extension Machine {
                         heapState.pointee.allocator.budget += instruction.d
                         if heapState.pointee.allocator.budget >= 0 { continue }
                         frame.pointee.next = next
-                        if !breathe() { return }
+                        if !handleExhaustedBudget() { return }
                     }
                     continue
                 case .forEach:
-                    if let going = iterate(base + instruction.a, instruction.b) {
-                        if !going { continue }
+                    if let continues = iterate(base + instruction.a, instruction.b) {
+                        if !continues { continue }
                         next += instruction.d
                         heapState.pointee.allocator.budget += instruction.d
                         if heapState.pointee.allocator.budget >= 0 { continue }
                         frame.pointee.next = next
-                        if !breathe() { return }
+                        if !handleExhaustedBudget() { return }
                         continue
                     }
                 case .setList, .closure, .varargs: break
@@ -429,7 +430,7 @@ extension Machine {
                     continue
                 }
                 frame.pointee.next = next
-                performSlowly(instruction)
+                performSlowPath(instruction)
                 break execution
             }
         }

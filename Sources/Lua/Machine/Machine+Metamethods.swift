@@ -110,12 +110,12 @@ extension Machine {
     func callMetamethod(_ handler: Value, _ first: Value, _ second: Value, _ third: Value? = nil, detail: UInt8 = 0) -> Next {
         let frame = thread.pointee.frame
         let size = Int(Closure(frame.pointee.closure).prototype.fields.pointee.stackSize)
-        let place = thread.makeRoom(frame.pointee.base + size, 6, heap)
-        place[0] = handler
-        place[1] = first
-        place[2] = second
-        if let third { place[3] = third }
-        return .call(place, third == nil ? 2 : 3, .init(wanted: 1, .instruction, detail: detail))
+        let position = thread.makeRoom(frame.pointee.base + size, 6, heap)
+        position[0] = handler
+        position[1] = first
+        position[2] = second
+        if let third { position[3] = third }
+        return .call(position, third == nil ? 2 : 3, .init(wanted: 1, .instruction, detail: detail))
     }
 
     /// An operation whose operands aren't both numbers.
@@ -151,7 +151,7 @@ extension Machine {
         return left.compare(right)
     }
 
-    /// `left < right` where they aren't both numbers.
+    /// `left < right` when they aren't both numbers.
     func compareLess(_ left: Value, _ right: Value) -> Next {
         if left.isNumber && right.isNumber { return finishInstruction(with: Value(left.asNumber < right.asNumber)) }
         if left.isString && right.isString {
@@ -190,7 +190,7 @@ extension Machine {
             ? failure("attempt to compare two \(first) values") : failure("attempt to compare \(first) with \(second)")
     }
 
-    /// Whether both are equal, asking `__eq` where they are two tables.
+    /// Whether both are equal, asking `__eq` if they are two tables.
     func compareEqual(_ left: Value, _ right: Value) -> Next {
         if left.equals(right, heap) { return finishInstruction(with: .true) }
         if left.isTable && right.isTable, let handler = commonMetamethod(left, right, .equal) {
@@ -236,7 +236,7 @@ extension Machine {
     /// Charges for a backward jump.
     private func countJump(_ steps: Int) -> Next {
         heap.state.pointee.allocator.budget -= steps
-        if heap.state.pointee.allocator.budget < 0 { _ = breathe() }
+        if heap.state.pointee.allocator.budget < 0 { _ = handleExhaustedBudget() }
         return .go
     }
 
@@ -268,21 +268,21 @@ extension Machine {
                 bytes += ByteString(base[index].address).count
                 start = index
             }
-            do throws(Failure) { try heap.requireRoom(forString: bytes) } catch { return .fail(error) }
+            do throws(Failure) { try heap.requireMemory(forString: bytes) } catch { return .fail(error) }
             heap.charge(bytes: bytes)
             let string = heap.makeString(count: bytes)
-            var place = string.object + ByteString.bytesOffset
+            var position = string.object + ByteString.bytesOffset
             for index in start...last {
                 let part = ByteString(base[index].address).view
-                place.copyMemory(from: part.start, byteCount: part.count)
-                place += part.count
+                position.copyMemory(from: part.start, byteCount: part.count)
+                position += part.count
             }
             base[start] = Value(string)
             last = start
         }
         base[instruction.a] = base[first]
         heap.state.pointee.allocator.budget -= 1
-        if heap.state.pointee.allocator.budget < 0 { _ = breathe() }
+        if heap.state.pointee.allocator.budget < 0 { _ = handleExhaustedBudget() }
         return .go
     }
 }

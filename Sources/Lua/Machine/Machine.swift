@@ -71,7 +71,7 @@ struct Machine {
     /// Runs between two instructions when the budget is negative: collects garbage, pauses, or ends the run at a limit. Returns
     /// false if the run does not continue now. These points are the same on every machine, whatever the budgets are.
     @inline(never)
-    func breathe() -> Bool {
+    func handleExhaustedBudget() -> Bool {
         var steps = heap.state.pointee.allocator.budget
         if steps < -Allocator.collectionDue / 2 {
             steps += Allocator.collectionDue

@@ -6,9 +6,9 @@ extension Prototype {
         case local, global, field, upvalue, method
     }
 
-    func name(ofRegister register: Int, at place: Int) -> (kind: NameKind, name: [UInt8])? {
-        if let variable = variable(register, at: place) { return (.local, variable.view.array) }
-        guard let setter = lastSetter(of: register, before: place) else { return nil }
+    func name(ofRegister register: Int, at position: Int) -> (kind: NameKind, name: [UInt8])? {
+        if let variable = variable(register, at: position) { return (.local, variable.view.array) }
+        guard let setter = lastSetter(of: register, before: position) else { return nil }
         let instruction = fields.pointee.code[setter]
         switch instruction.operation {
         case .getGlobal: return (.global, constantName(instruction.d))
@@ -21,23 +21,23 @@ extension Prototype {
         }
     }
 
-    private func constantName(_ place: Int) -> [UInt8] { ByteString(fields.pointee.constants[place].address).view.array }
+    private func constantName(_ position: Int) -> [UInt8] { ByteString(fields.pointee.constants[position].address).view.array }
 
     /// The last instruction that sets a register on the path to `end`, taking every forward jump that does not pass it.
     private func lastSetter(of register: Int, before end: Int) -> Int? {
         var last: Int?
-        var place = 0
-        while place < end {
-            let instruction = fields.pointee.code[place]
-            if instruction.sets(register) { last = place }
+        var position = 0
+        while position < end {
+            let instruction = fields.pointee.code[position]
+            if instruction.sets(register) { last = position }
             if instruction.operation == .jump || instruction.operation.isConditional || instruction.operation == .forPrepare {
-                let target = place + 1 + instruction.d
+                let target = position + 1 + instruction.d
                 if instruction.d > 0 && target <= end {
-                    place = target
+                    position = target
                     continue
                 }
             }
-            place += 1
+            position += 1
         }
         return last
     }

@@ -111,14 +111,14 @@ extension Heap {
     }
 
     /// Marks a coroutine's references. Slots above the top are cleared, because they may refer to freed objects.
-    func follow(thread: UnsafeMutablePointer<Thread>) -> Int {
+    func trace(thread: UnsafeMutablePointer<Thread>) -> Int {
         let frame = thread.pointee.frame
         var end = max(thread.pointee.top, frame.pointee.base)
         if frame.pointee.kind == .lua {
             end = max(end, frame.pointee.base + Int(Closure(frame.pointee.closure).prototype.fields.pointee.stackSize))
         }
         check(end <= thread.pointee.stackLimit, "a frame lies in its stack")
-        for place in 0..<(end - thread.pointee.stack) { mark(thread.pointee.stack[place]) }
+        for position in 0..<(end - thread.pointee.stack) { mark(thread.pointee.stack[position]) }
         end.update(repeating: .nil, count: thread.pointee.stackLimit - end)
         var captured = thread.pointee.captured
         while let variable = captured {
@@ -143,26 +143,26 @@ extension UnsafeMutablePointer<Thread> {
     }
 
     /// The captured variable for a place in the stack.
-    func capture(_ place: UnsafeMutablePointer<Value>, _ heap: Heap) -> UnsafeMutablePointer<CapturedVariable> {
+    func capture(_ position: UnsafeMutablePointer<Value>, _ heap: Heap) -> UnsafeMutablePointer<CapturedVariable> {
         var previous: UnsafeMutablePointer<CapturedVariable>?
         var current = pointee.captured
-        while let variable = current, variable.pointee.place >= place {
-            if variable.pointee.place == place { return variable }
+        while let variable = current, variable.pointee.place >= position {
+            if variable.pointee.place == position { return variable }
             previous = variable
             current = variable.pointee.next
         }
-        let variable = heap.makeCapturedVariable(place, self)
+        let variable = heap.makeCapturedVariable(position, self)
         variable.pointee.next = current
         if let previous { previous.pointee.next = variable } else { pointee.captured = variable }
         return variable
     }
 
-    /// Makes room for `count` values from `place` on. The stack may move; returns where `place` is then.
-    func makeRoom(_ place: UnsafeMutablePointer<Value>, _ count: Int, _ heap: Heap) -> UnsafeMutablePointer<Value> {
-        if pointee.stackLimit - place >= count { return place }
+    /// Makes room for `count` values from `position` on. The stack may move; returns where `position` is then.
+    func makeRoom(_ position: UnsafeMutablePointer<Value>, _ count: Int, _ heap: Heap) -> UnsafeMutablePointer<Value> {
+        if pointee.stackLimit - position >= count { return position }
         let old = pointee.stack
         let oldCapacity = pointee.stackLimit - old
-        let capacity = Swift.max(oldCapacity * 2, (place - old) + count + 32)
+        let capacity = Swift.max(oldCapacity * 2, (position - old) + count + 32)
         let fresh = heap.state.pointee.allocator.allocate(capacity * 8).assumingMemoryBound(to: Value.self)
         fresh.initialize(from: old, count: oldCapacity)
         (fresh + oldCapacity).initialize(repeating: .nil, count: capacity - oldCapacity)
@@ -181,10 +181,10 @@ extension UnsafeMutablePointer<Thread> {
             captured = variable.pointee.next
         }
         heap.state.pointee.allocator.deallocate(old, oldCapacity * 8)
-        return fresh + (place - old)
+        return fresh + (position - old)
     }
 
-    /// Adds a frame. False where there are too many.
+    /// Adds a frame. False if there are too many.
     @inline(__always)
     func push(_ frame: Frame, _ heap: Heap) -> Bool {
         if pointee.frame + 1 == pointee.frameLimit && !growFrames(heap) { return false }

@@ -61,8 +61,8 @@ final class Authenticator: NodeComponent {
     func awaitConfirmation(_ connection: ClientConnection) -> Dispatch {
         if replica.leader == nil {
             awaitsLeader = true
-        } else if connection.login.asked == nil && connection.login.confirmed <= connection.login.command.place {
-            connection.login.asked = connection.bytesIn
+        } else if connection.login.requestedThrough == nil && connection.login.confirmed <= connection.login.command.place {
+            connection.login.requestedThrough = connection.bytesIn
             reads.open().logins.append(connection.id)
         }
         return retry(connection, at: context.now.instant + Authenticator.retryInterval)
@@ -90,9 +90,10 @@ final class Authenticator: NodeComponent {
     /// The read index of these connections is applied, or could not be obtained.
     func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool) {
         for id in ids {
-            guard let connection = clients[id], let asked = connection.login.asked.take(), isConfirmed else { continue }
-            connection.login.confirmed = asked
-            if connection.login.since < asked && !users.awaitsFirstUsers { settleLogin(connection) }
+            guard let connection = clients[id], let requestedThrough = connection.login.requestedThrough.take(), isConfirmed
+            else { continue }
+            connection.login.confirmed = requestedThrough
+            if connection.login.since < requestedThrough && !users.awaitsFirstUsers { resolveLogin(connection) }
             if connection.login.isWaiting { clients.resume(id) }
             connection.login.isWaiting = false
         }
@@ -115,7 +116,7 @@ final class Authenticator: NodeComponent {
     }
 
     /// Accepts a connection if the users do. They must be confirmed.
-    func settleLogin(_ connection: ClientConnection) {
+    func resolveLogin(_ connection: ClientConnection) {
         if connection.login.isAccepted { return }
         if let user = users.claimedUser(connection, in: replica.machine.users) { return accept(connection, as: user) }
         restrictParser(connection)
@@ -123,7 +124,7 @@ final class Authenticator: NodeComponent {
 
     private func accept(_ connection: ClientConnection, as user: User) {
         connection.login.isAccepted = true
-        connection.login.isGuarded = user.isRestricted || connection.listener == .sentinel
+        connection.login.needsAccessCheck = user.isRestricted || connection.listener == .sentinel
         connection.login.user = user.id
         connection.login.claim = nil
         connection.parser.isAuthenticated = true
@@ -133,7 +134,7 @@ final class Authenticator: NodeComponent {
     func logOut(_ connection: ClientConnection) {
         if connection.bytesIn > 0 { connection.login.since = connection.login.command.place }
         connection.login.isAccepted = false
-        connection.login.isGuarded = true
+        connection.login.needsAccessCheck = true
         connection.login.user = 0
         connection.login.claim = nil
         connection.parser.isAuthenticated = isOrWouldBeAccepted(connection)
@@ -146,12 +147,12 @@ final class Authenticator: NodeComponent {
     }
 
     /// The users have changed. Closes the connections whose user is gone, or that receive something their user may no longer see.
-    func followUsers() {
+    func applyUserChanges() {
         let current: Users = replica.machine.users
         var closing: [ClientConnection] = []
         for connection in clients.all where connection.login.isAccepted && !connection.isClosing {
-            if let user = current[id: connection.login.user], !user.isRestricted || mayStay(connection, as: user) {
-                connection.login.isGuarded = user.isRestricted || connection.listener == .sentinel
+            if let user = current[id: connection.login.user], !user.isRestricted || mayRemainLoggedIn(connection, as: user) {
+                connection.login.needsAccessCheck = user.isRestricted || connection.listener == .sentinel
             } else {
                 closing.append(connection)
             }
@@ -160,7 +161,7 @@ final class Authenticator: NodeComponent {
         users.usersChanged()
     }
 
-    private func mayStay(_ connection: ClientConnection, as user: User) -> Bool {
+    private func mayRemainLoggedIn(_ connection: ClientConnection, as user: User) -> Bool {
         if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.areAllowed(for: user) }
         return !subscribers.isSubscribed(connection)

@@ -67,7 +67,7 @@ final class CommandAdmission {
         let local: LocalCommand? = context.traits.local(command)
         if local == .quit || local == .reset { return nil }
         let isConfirmed: Bool = authenticator.isConfirmed(connection)
-        if isConfirmed { authenticator.settleLogin(connection) }
+        if isConfirmed { authenticator.resolveLogin(connection) }
         let credentials: Credentials? = connection.transaction == nil ? Credentials(in: arguments, of: local) : nil
         if let credentials, let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
         {
@@ -79,7 +79,7 @@ final class CommandAdmission {
             return admitUnauthenticated(command, arguments, connection, hasCredentials: credentials != nil)
         }
         if (credentials != nil || local == .aclSave) && !isConfirmed { return awaitOrRefuse(command, arguments, connection) }
-        if connection.login.isGuarded,
+        if connection.login.needsAccessCheck,
             let denial = replica.machine.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
         {
             // The permission may have been granted through another node just now.
@@ -102,7 +102,7 @@ final class CommandAdmission {
             // Closed, or the commands after a refused MULTI or SELECT could be executed without it.
             if !passes && !users.hasClusterUsers && known.standard.isOpen { return refuseAndClose(connection, loadingError) }
         }
-        if users.isShutOutByProtectedMode(connection, known) {
+        if users.isDeniedByProtectedMode(connection, known) {
             denials.logRefusedLogin(connection, "protected mode is on, and the user 'default' has no password")
             context.statistics.connectionsRejected += 1
             return refuseAndClose(connection, CommandAdmission.protectedModeError)
@@ -168,7 +168,7 @@ final class CommandAdmission {
         switch command.access {
         case .setUser:
             do {
-                arguments.replace(with: try Rules.concealed(arguments.copies, table: replica.table))
+                arguments.replace(with: try Rules.withHashedPasswords(arguments.copies, table: replica.table))
                 return nil
             } catch {
                 return refuse(command, arguments, connection, "ERR \(error)")

@@ -31,7 +31,7 @@ struct Login {
     var isAccepted = false
     /// Its commands need an access check, because it is not authenticated, its user is restricted, or it is on
     /// the Sentinel port.
-    var isGuarded = true
+    var needsAccessCheck = true
     /// `User.id`, once it is authenticated.
     var user: UInt64 = 0
     /// Credentials that were accepted against a possibly stale copy of the users. They are checked again against the current
@@ -42,7 +42,7 @@ struct Login {
     /// The position of the current command, and when the node first saw it.
     var command = (place: UInt64.max, seenAt: Instant(nanoseconds: 0))
     /// The end of the input at the time a read index was requested; nil if no request is pending.
-    var asked: UInt64?
+    var requestedThrough: UInt64?
     /// For commands that begin before this position, the node has applied every ACL change that completed before they were sent.
     var confirmed: UInt64 = 0
     /// It is in the `Authenticator`'s waiting list.

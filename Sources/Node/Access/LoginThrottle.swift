@@ -10,14 +10,14 @@ struct LoginThrottle {
     private static let firstWait = Nanoseconds.milliseconds(10)
     private static let waitMax = Nanoseconds.milliseconds(250)
     /// The delay resets after this long without a failure.
-    private static let memory = Nanoseconds.milliseconds(10_000)
+    private static let resetAfter = Nanoseconds.milliseconds(10_000)
 
     /// The earliest time at which the next password from a source is checked.
     func nextAttempt(of source: UInt64) -> Instant? { slots[source % LoginThrottle.slotCount]?.until }
 
     mutating func failed(_ source: UInt64, at now: Instant) {
         var wait = LoginThrottle.firstWait
-        if let last = slots[source % LoginThrottle.slotCount], now < last.until + LoginThrottle.memory {
+        if let last = slots[source % LoginThrottle.slotCount], now < last.until + LoginThrottle.resetAfter {
             wait = min(Nanoseconds(last.wait.rawValue * 2), LoginThrottle.waitMax)
         }
         slots[source % LoginThrottle.slotCount] = (wait, now + wait)

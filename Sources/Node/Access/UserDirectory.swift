@@ -22,7 +22,7 @@ final class UserDirectory: NodeComponent {
     var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet }
 
     /// Whether the state machine has users that were the cluster's at some time. That of a new or emptied node has not.
-    var hasClusterUsers: Bool { !replica.raft.isReturning && !replica.machine.isBlank && !awaitsFirstUsers }
+    var hasClusterUsers: Bool { !replica.raft.isResyncing && !replica.machine.isBlank && !awaitsFirstUsers }
 
     /// The best that the node knows without asking the leader.
     var known: Users { (awaitsFirstUsers ? context.options.access.firstUsers : nil) ?? replica.machine.users }
@@ -33,14 +33,14 @@ final class UserDirectory: NodeComponent {
         return replica.machine.accessParameters.isProtected || !hasClusterUsers && context.options.access.protectsNewCluster
     }
 
-    func isShutOutByProtectedMode(_ connection: ClientConnection, _ users: Users) -> Bool {
+    func isDeniedByProtectedMode(_ connection: ClientConnection, _ users: Users) -> Bool {
         isProtected && users.standard.isOpen && connection.listener != .unix
             && !ClientAddress.isLoopback(ClientAddress.host(of: connection.address))
     }
 
     /// The user that a connection which is not accepted yet would be; nil for none.
     func claimedUser(_ connection: ClientConnection, in users: Users) -> User? {
-        if isShutOutByProtectedMode(connection, users) { return nil }
+        if isDeniedByProtectedMode(connection, users) { return nil }
         guard let claim = connection.login.claim else { return users.standard.isOpen ? users.standard : nil }
         return users[name: claim.name].flatMap { $0.accepts(claim.hash) ? $0 : nil }
     }
@@ -72,7 +72,7 @@ final class UserDirectory: NodeComponent {
         else { return }
         hasProposedFirstUsers = true
         let bytes = ByteBuffer()
-        bytes.append([Notice.firstUsers.rawValue] + first.text)
+        bytes.append([InternalCommand.firstUsers.rawValue] + first.text)
         proposer.propose(bytes, argumentEnds: [1, bytes.count])
     }
 

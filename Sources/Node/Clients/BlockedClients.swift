@@ -4,9 +4,10 @@ import RESP
 
 /// Replies to blocking commands (docs/internals/blocking.md). The state machine decides who waits and who is served.
 ///
-/// A popped element is a *pending delivery* until its reply has left this node, which then confirms it (`Notice.handedOver`). Until then the other
-/// nodes may requeue it if they take this node for gone. So the reply is written at once only while that can't have happened
-/// (`Proposer.holdsDeliveryLease`); otherwise the node claims the element through the log first (`Notice.claim`).
+/// A popped element is a *pending delivery* until its reply has left this node, which then confirms it
+/// (`InternalCommand.deliveriesConfirmed`). Until then the other nodes may requeue it if they take this node for gone. So the
+/// reply is written at once only while that can't have happened (`Proposer.holdsDeliveryLease`); otherwise the node claims the
+/// element through the log first (`InternalCommand.claimDelivery`).
 final class BlockedClients: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
@@ -63,7 +64,7 @@ final class BlockedClients: NodeComponent {
     }
 
     /// For the simulator: the first blocked connection that the state machine does not know.
-    var forgottenClient: ConnectionID? {
+    var unknownBlockedClient: ConnectionID? {
         if count == 0 { return nil }
         return clients.all.filter {
             $0.isBlocked && $0.claimed == nil && !$0.isClosing && !replica.machine.isWaiting(context.reference(to: $0))
@@ -94,7 +95,9 @@ final class BlockedClients: NodeComponent {
         let before: Int = connection.output.count
         writer.preformatted(reply)
         connection.noteReply(bytes: connection.output.count - before)
-        if clients.countIfError(connection, from: before), let index = connection.owed?.index { recorder.noteFailed(index) }
+        if clients.countIfError(connection, from: before), let index = connection.deferredCommand?.index {
+            recorder.noteFailed(index)
+        }
         if delivery != 0 { awaitSending(delivery, connection) }
         recorder.noteDeferredReplyAfterBlocking(connection)
         unblock(connection)
@@ -135,7 +138,7 @@ final class BlockedClients: NodeComponent {
             $0.end <= connection.output.passed
         }
         if sent.isEmpty { return }
-        proposer.propose(.handedOver, sent.map(\.number))
+        proposer.propose(.deliveriesConfirmed, sent.map(\.number))
         connection.pendingDeliveries.removeFirst(sent.count)
         if connection.pendingDeliveries.isEmpty { connection.hasUnrecoverableDelivery = false }
     }
@@ -143,7 +146,7 @@ final class BlockedClients: NodeComponent {
     /// Keeps a reply until the log says whether its element still belongs to the client.
     private func claim(_ delivery: UInt64, _ connection: ClientConnection, _ reply: ByteView) {
         connection.claimed = (delivery, reply.array)
-        proposer.propose(.claim, delivery, connection.id.rawValue)
+        proposer.propose(.claimDelivery, delivery, connection.id.rawValue)
     }
 
     func claimAnswered(_ number: UInt64, isGranted: Bool) {

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// What clients are answered while a script is suspended: the commands about the script, and after `busy-reply-threshold` a BUSY error for
+/// Replies to clients while a script is suspended: the commands about the script, and after `busy-reply-threshold` a BUSY error for
 /// nearly all others.
 final class BusyScriptCommands {
     private let context: NodeContext
@@ -33,7 +33,7 @@ final class BusyScriptCommands {
             if connection.transaction != nil { return nil }
             if !connection.isIdle { return .mustWait }
             connection.beginReply()
-            recorder.noteTaken(command, arguments, from: connection)
+            recorder.noteDispatched(command, arguments, from: connection)
             if command.kind == .functionStats {
                 describeScript(connection.writer, since: since)
             } else {
@@ -84,12 +84,12 @@ final class BusyScriptCommands {
                 isFunction ? "a script is running: use SCRIPT KILL" : "a function is running: use FUNCTION KILL"
             return clients.replyError(connection, "BUSY \(other).")
         }
-        guard let script = machine.scriptInLog else {
+        guard let script = machine.loggedScript else {
             reads.killScript()
             return connection.writer.ok()
         }
         if machine.scriptHasWritten { return clients.replyError(connection, ScriptSupervisor.hasWrittenError) }
-        if !machine.scriptTakesOrders {
+        if !machine.scriptNeedsDecisions {
             return clients.replyError(
                 connection,
                 "UNKILLABLE the script started while some nodes ran an older release. It runs until it finishes or reaches "
@@ -102,16 +102,16 @@ final class BusyScriptCommands {
 
     /// FUNCTION STATS
     private func describeScript(_ writer: ReplyWriter, since: Instant) {
-        let (counts, script) = (replica.machine.scriptFigures, replica.machine.runningScript)
-        let words: [[UInt8]] = reads.suspended?.words ?? script?.words ?? []
+        let (counts, script) = (replica.machine.scriptStatistics, replica.machine.runningScript)
+        let commandArguments: [[UInt8]] = reads.suspended?.commandArguments ?? script?.arguments ?? []
         writer.map(2)
         writer.bulk("running_script")
         writer.map(3)
         writer.bulk("name")
         (script?.name ?? []).withView { writer.bulk($0) }
         writer.bulk("command")
-        writer.array(words.count)
-        for word in words { word.withView { writer.bulk($0) } }
+        writer.array(commandArguments.count)
+        for word in commandArguments { word.withView { writer.bulk($0) } }
         writer.bulk("duration_ms")
         writer.integer(Int((context.now.instant - since).rawValue / 1_000_000))
         writer.bulk("engines")

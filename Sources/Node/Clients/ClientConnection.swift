@@ -67,7 +67,7 @@ final class ClientConnection {
     /// The name under which the state machine knows this subscriber, so that it can resume after reconnecting.
     var registeredName: [UInt8] = []
     /// While messages are still in its output: the sequence number up to which all its messages were sent.
-    var leftThrough: UInt64?
+    var sentThrough: UInt64?
     /// Where the messages end in the output of a named subscriber.
     var receipts: MessageReceipts?
     /// After an orderly close: the sequence number up to which the client has received all messages.
@@ -98,7 +98,7 @@ final class ClientConnection {
     /// The expected reply bytes of the commands that it has proposed since it last had to wait.
     var expectedBytes = 0
     /// The largest of its recent replies to logged commands; 0 while they are small.
-    var usualReplyBytes = 0
+    var recentReplyBytesMax = 0
     /// The commands queued since MULTI.
     var transaction: QueuedTransaction?
     /// A WATCH is in effect.
@@ -118,7 +118,7 @@ final class ClientConnection {
     var waiting: Waiting?
     /// The command whose reply is deferred, kept for the statistics: its index in the command table, its arguments, and when it
     /// was dispatched.
-    var owed: (index: Int, words: [[UInt8]], taken: Instant)?
+    var deferredCommand: (index: Int, commandArguments: [[UInt8]], taken: Instant)?
     /// CLIENT TRACKING is on (`KeyTracker`).
     var tracking: ClientTracking?
     var isNoEvict = false
@@ -150,7 +150,7 @@ final class ClientConnection {
     }
 
     /// Whether every command dispatched so far is answered.
-    var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !owesLocalReply }
+    var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !hasDeferredReply }
 
     /// The position of the next command that is proposed or read. A proposal that only offers a script's source has no reply.
     var nextPosition: UInt64 {
@@ -158,7 +158,7 @@ final class ClientConnection {
     }
 
     /// Whether the reply to a node-local command is deferred. Later commands wait for it.
-    var owesLocalReply: Bool { waiting != nil }
+    var hasDeferredReply: Bool { waiting != nil }
 
     /// The writer for the next reply.
     var writer: ReplyWriter { ReplyWriter(output, version: version, discards: repliesAreOff || skipsReply) }
@@ -166,7 +166,7 @@ final class ClientConnection {
     /// Returns false if the next command must wait, because its meaning or its place among the replies depends on an unanswered one.
     @inline(__always)
     func prepareForNextCommand() -> Bool {
-        if owesLocalReply { return false }
+        if hasDeferredReply { return false }
         if awaitsOutcome {
             if !isIdle { return false }
             awaitsOutcome = false
@@ -183,12 +183,12 @@ final class ClientConnection {
         skipsReply = true
     }
 
-    /// Updates `usualReplyBytes`. Small replies make a large one fade gradually.
+    /// Updates `recentReplyBytesMax`. Small replies make a large one fade gradually.
     @inline(__always)
     func noteReply(bytes: Int) {
-        if bytes < ClientConnection.largeReplyBytes && usualReplyBytes == 0 { return }
-        usualReplyBytes = max(bytes, usualReplyBytes - usualReplyBytes / 8)
-        if usualReplyBytes < ClientConnection.largeReplyBytes { usualReplyBytes = 0 }
+        if bytes < ClientConnection.largeReplyBytes && recentReplyBytesMax == 0 { return }
+        recentReplyBytesMax = max(bytes, recentReplyBytesMax - recentReplyBytesMax / 8)
+        if recentReplyBytesMax < ClientConnection.largeReplyBytes { recentReplyBytesMax = 0 }
     }
 
     /// The connection that gets its invalidations, as CLIENT GETREDIR shows it: 0 for itself, -1 without tracking.

@@ -51,7 +51,7 @@ final class ClientReplies: ReplySink {
 
     func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
         guard let connection = clients[item.connection] else {
-            if item.kind == .notice, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
+            if item.kind == .internalCommand, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
             // An internal command, or the client has left; it is executed all the same.
             machine.execute(reply: discardingWriter)
             return false
@@ -104,7 +104,7 @@ final class ClientReplies: ReplySink {
             if discards { connection.skippedProposal = item.number }
             return blocked.block(connection)
         }
-        if machine.handover != 0 && !blocked.mayDeliver(machine.handover, connection, from: start) { return }
+        if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
         connection.noteReply(bytes: connection.output.count - start)
         if clients.countIfError(connection, from: start), let index { recorder.noteFailed(index) }
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
@@ -140,15 +140,15 @@ final class ClientReplies: ReplySink {
     func resumeItem(payload: ByteView) {
         let machine: StateMachine = replica.machine
         let item: StateMachine.Item = machine.current
-        if let own = suspended { resume(own, item, payload: payload, machine) } else { machine.goOn(payload: payload) }
+        if let own = suspended { resume(own, item, payload: payload, machine) } else { machine.resumeScript(payload: payload) }
         if !machine.execution.deliveries.isEmpty || tracker.hasPendingReads { deliveries.deliver(after: item) }
     }
 
     private func resume(_ own: SuspendedCommand, _ item: StateMachine.Item, payload: ByteView, _ machine: StateMachine) {
         let isConnected: Bool = clients[own.connection.id] === own.connection
-        if !isConnected && transaction.abandon() { machine.forgetHost() }
+        if !isConnected && transaction.abandon() { machine.detachHost() }
         var start: Int?
-        machine.goOn(payload: payload) {
+        machine.resumeScript(payload: payload) {
             let place: Int = own.connection.output.count
             own.connection.output.append(own.reply)
             clients.limitReply(own.connection)
@@ -205,7 +205,7 @@ final class ClientReplies: ReplySink {
         // This node has not seen what changed in between.
         tracker.invalidateAll()
         closeClientsWithUnknownReplies(machine)
-        authenticator.followUsers()
+        authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.changes)
     }
 
@@ -226,10 +226,10 @@ final class ClientReplies: ReplySink {
             connection.repliesAreOff = true
             (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
             clients.close(connection, .afterOutput)
-            meets("repliesUnknown")
+            markCoverage("repliesUnknown")
             closed += 1
         }
-        context.statistics.clientsClosedForUnknown += UInt64(closed)
+        context.statistics.clientsClosedForUnknownOutcome += UInt64(closed)
         if closed == 0 { return }
         context.log(
             .warning,

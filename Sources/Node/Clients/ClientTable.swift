@@ -72,7 +72,7 @@ final class ClientTable: NodeComponent {
 
     /// Closes a connection whose unsent output is over a limit, and drops that output.
     func closeForOutputLimit(_ connection: ClientConnection) {
-        context.statistics.clientsClosedForOutput += 1
+        context.statistics.clientsClosedForOutputLimit += 1
         connection.output.removeAll()
         close(connection, .atOnce)
     }
@@ -210,11 +210,11 @@ final class ClientTable: NodeComponent {
         noteUnsent(nil, of: connection.id)
     }
 
-    /// Asks the driver for `NodeEvent.clientOutputLeft`.
+    /// Asks the driver for `NodeEvent.clientOutputSent`.
     func awaitOutput(of id: ConnectionID) { awaitedOutput.append(id) }
 
     /// Whether all input waits, because the node is starting or stopping.
-    var takesNoCommands: Bool { context.lifecycle.isStopping || !context.lifecycle.isActive }
+    var isDispatchSuspended: Bool { context.lifecycle.isStopping || !context.lifecycle.isActive }
 
     /// Pauses reading from a client while more than `clientWaitingBytesMax` of its input waits for something that ends without the client's
     /// help: earlier replies, capacity, a pause, or the node's start.
@@ -225,7 +225,7 @@ final class ClientTable: NodeComponent {
     func regulateReading(_ connection: ClientConnection) {
         let limit: Int = context.options.limits.clientWaitingBytesMax
         if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
-        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !connection.isBlocked || takesNoCommands
+        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !connection.isBlocked || isDispatchSuspended
         let isPaused: Bool = endsByItself && connection.input.count > limit
         if isPaused != connection.isReadingPaused {
             connection.isReadingPaused = isPaused
@@ -302,7 +302,7 @@ final class ClientTable: NodeComponent {
 
     // MARK: the end of a turn
 
-    /// Adds the requests for `NodeEvent.clientOutputLeft` to the effects.
+    /// Adds the requests for `NodeEvent.clientOutputSent` to the effects.
     func requestOutputReports() {
         if awaitedOutput.isEmpty { return }
         for id in awaitedOutput {
@@ -325,7 +325,7 @@ final class ClientTable: NodeComponent {
     }
 }
 
-/// What became of a command.
+/// The outcome of dispatching a command.
 enum Dispatch {
     /// It is answered, or in flight.
     case taken
@@ -334,7 +334,7 @@ enum Dispatch {
     /// It must wait because the proposal queue is full.
     case noCapacity
     /// It must wait until the client has read its replies.
-    case mustRead
+    case mustWaitForClientRead
     /// It goes into the log in fragments. Its bytes stay in the input until the last one is proposed.
     case inFragments
 }

@@ -83,7 +83,7 @@ final class ConnectionEvents: NodeComponent {
     func outputLost(_ id: ConnectionID) { clients[id]?.pendingDeliveries.removeAll() }
 
     /// The output that the node waited for has been sent: a pending delivery, or all of it.
-    func outputLeft(_ id: ConnectionID) {
+    func outputSent(_ id: ConnectionID) {
         guard let connection = clients.open(id.rawValue) else { return }
         blocked.confirmSent(connection)
         // There is more to wait for, or replies are held and the driver has not seen them.

@@ -47,7 +47,7 @@ final class DeliveryRouter {
             case .claimed(let number, let isGranted): blocked.claimAnswered(number, isGranted: isGranted)
             case .changedKey, .changedAll: hasChanges = true
             case .accessChanged:
-                authenticator.followUsers()
+                authenticator.applyUserChanges()
                 for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
             case .denied(let place): denials.noteDeniedByStateMachine(at: place)
             case .log(let level, let range):
@@ -72,7 +72,7 @@ final class DeliveryRouter {
     func sendMissedMessages(after sequence: UInt64) {
         let all: [ClientConnection] = subscribers.all
         if all.isEmpty { return }
-        if replica.machine.keepsMessages {
+        if replica.machine.isHistoryEnabled {
             for connection in all {
                 replica.machine.sendMissed(to: context.reference(to: connection), after: sequence)
                 deliver()

@@ -71,14 +71,14 @@ final class Dispatcher {
         connection.bytesIn += UInt64(bytes.count)
         context.statistics.bytesIn += UInt64(bytes.count)
         if connection.bytesIn == UInt64(bytes.count) && httpFilter.closes(connection, forFirstBytes: bytes) { return }
-        if connection.isStalled || clients.takesNoCommands {
+        if connection.isStalled || clients.isDispatchSuspended {
             connection.input.append(bytes)
         } else if connection.input.isEmpty {
-            let consumed: Int = takeCommands(connection, bytes)
+            let consumed: Int = dispatchCommands(connection, bytes)
             if !connection.isClosing { connection.input.append(bytes.dropFirst(consumed)) }
         } else {
             connection.input.append(bytes)
-            takeBufferedCommands(connection)
+            dispatchBufferedCommands(connection)
         }
         clients.regulateReading(connection)
     }
@@ -93,20 +93,20 @@ final class Dispatcher {
             connection.isStalled = false
             connection.awaitsReader = false
             connection.expectedBytes = 0
-            takeBufferedCommands(connection)
+            dispatchBufferedCommands(connection)
             clients.regulateReading(connection)
         }
     }
 
-    private func takeBufferedCommands(_ connection: ClientConnection) {
-        let consumed: Int = takeCommands(connection, connection.input.view)
+    private func dispatchBufferedCommands(_ connection: ClientConnection) {
+        let consumed: Int = dispatchCommands(connection, connection.input.view)
         if connection.isClosing { return connection.input.removeAll(keeping: 16) }
         connection.input.consume(consumed)
         if connection.input.isEmpty { connection.input.removeAll(keeping: 1024) }
     }
 
     /// Takes commands from the front of `input` until one must wait or is incomplete; returns the number of bytes taken.
-    private func takeCommands(_ connection: ClientConnection, _ input: ByteView) -> Int {
+    private func dispatchCommands(_ connection: ClientConnection, _ input: ByteView) -> Int {
         var offset: Int = 0
         while offset < input.count && !connection.isClosing {
             switch connection.parser.next(in: input.dropFirst(offset), arguments: arguments) {
@@ -120,7 +120,7 @@ final class Dispatcher {
                     continue
                 case .mustWait: break
                 case .noCapacity: clients.waitForCapacity(connection.id)
-                case .mustRead: connection.awaitsReader = true
+                case .mustWaitForClientRead: connection.awaitsReader = true
                 case .inFragments: writes.setLargeCommandLength(consumed)
                 }
                 connection.isStalled = true
@@ -144,15 +144,15 @@ final class Dispatcher {
         if !connection.prepareForNextCommand() { return .mustWait }
         let resolution: CommandResolution = replica.table.resolve(arguments)
         guard case .command(let command) = resolution else { return dispatchMalformed(resolution, connection, rest: rest) }
-        if connection.login.isGuarded || context.traits.needsAdmission(command.index),
+        if connection.login.needsAccessCheck || context.traits.needsAdmission(command.index),
             let outcome = admit(resolution, connection, rest: rest)
         {
             return outcome
         }
         if scripts.runningSince != nil, let outcome = busyScript.take(command, arguments, from: connection) { return outcome }
-        if connection.isSlowReader && mustWaitForReader(connection, resolution) { return .mustRead }
+        if connection.isSlowReader && mustWaitForReader(connection, resolution) { return .mustWaitForClientRead }
         // RESET makes the state machine forget the client, and with it the deliveries that the client has not received yet.
-        if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustRead }
+        if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
         if let transaction = connection.transaction {
             if isReplyQueueFull(connection) { return .mustWait }
             return transactions.take(resolution, arguments, in: transaction, of: connection) ?? runLocal(command, connection)
@@ -204,7 +204,7 @@ final class Dispatcher {
                 clients.close(connection, .atOnce)
                 return .taken
             }
-            if mustWaitForReader(connection, resolution) { return .mustRead }
+            if mustWaitForReader(connection, resolution) { return .mustWaitForClientRead }
         }
         switch resolution {
         case .command(let command): return admission.admit(command, arguments, from: connection, rest: rest)
@@ -244,7 +244,7 @@ final class Dispatcher {
             tracking.applyCaching(at: connection.nextPosition, answered: connection.answeredCount)
             if command.containerKind != .client { tracking.noteCommand() }
         }
-        if connection.owesLocalReply {
+        if connection.hasDeferredReply {
             recorder.deferReply(command.index, arguments, connection)
         } else {
             recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
@@ -257,8 +257,8 @@ final class Dispatcher {
 
     /// An unknown command or subcommand, or a wrong number of arguments.
     private func dispatchMalformed(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch {
-        if connection.login.isGuarded, let outcome = admit(resolution, connection, rest: rest) { return outcome }
-        if connection.isSlowReader { return .mustRead }
+        if connection.login.needsAccessCheck, let outcome = admit(resolution, connection, rest: rest) { return outcome }
+        if connection.isSlowReader { return .mustWaitForClientRead }
         if connection.transaction != nil && isReplyQueueFull(connection) { return .mustWait }
         if case .unknownCommand = resolution, httpFilter.closes(connection, forCommand: arguments[0]) { return .taken }
         if let transaction = connection.transaction {

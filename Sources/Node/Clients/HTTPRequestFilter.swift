@@ -22,13 +22,13 @@ final class HTTPRequestFilter {
     func closes(_ connection: ClientConnection, forCommand name: ByteView) -> Bool {
         guard name.equalsIgnoringCase("post") || name.equalsIgnoringCase("host:") else { return false }
         clients.close(connection, .atOnce)
-        context.statistics.foreignRequests += 1
+        context.statistics.httpRequestsOnClientPort += 1
         if let loggedAt, context.now.instant - loggedAt < HTTPRequestFilter.logInterval { return true }
         loggedAt = context.now.instant
         context.log(
             .warning,
             "closed client \(connection.address): it sends HTTP (POST or Host:), possibly a cross-protocol attack from a web page; restrict access to "
-                + "this port (\(context.statistics.foreignRequests) such connections so far)")
+                + "this port (\(context.statistics.httpRequestsOnClientPort) such connections so far)")
         return true
     }
 

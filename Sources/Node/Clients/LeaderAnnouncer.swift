@@ -46,7 +46,7 @@ final class LeaderAnnouncer: NodeComponent {
             let subscriptions: SentinelSubscriptions = connection.sentinelSubscriptions
             return subscriptions.forEachMessage(on: channel, message) { subscribers.push($0, to: connection.id.rawValue) }
         }
-        Array(message.utf8).withView { replica.machine.tell(context.reference(to: connection), channel, $0) }
+        Array(message.utf8).withView { replica.machine.sendToSubscriber(context.reference(to: connection), channel, $0) }
     }
 
     private func address(of node: NodeID, for connection: ClientConnection) -> ClientAddress? {

@@ -29,7 +29,7 @@ final class OutageDisconnects: NodeComponent {
                 "closed \(waiting.count) client connections with commands in flight: no leader is known, and the commands may still be executed"
             )
         }
-        context.statistics.clientsClosedForUnknown += UInt64(waiting.count)
+        context.statistics.clientsClosedForUnknownOutcome += UInt64(waiting.count)
         for connection in waiting { clients.close(connection, .afterOutput) }
         subscribers.disconnectAll()
     }

@@ -14,18 +14,18 @@ struct OutputLimits {
     private static let classes = ["normal", "slave", "pubsub"]
 
     /// Merges the settings in `text` (four words per class) with `current` into `normalized`. Returns the error, or nil.
-    static func objection(to text: String, current: String, normalized: inout String) -> String? {
-        let words = text.split(separator: " ").map(String.init)
+    static func rejectionReason(to text: String, current: String, normalized: inout String) -> String? {
+        let fields = text.split(separator: " ").map(String.init)
         var values = current.split(separator: " ").map(String.init)
-        if words.isEmpty || words.count % 4 != 0 { return "Wrong number of arguments in buffer limit configuration." }
-        for start in stride(from: 0, to: words.count, by: 4) {
-            let name = words[start].lowercased() == "replica" ? "slave" : words[start].lowercased()
+        if fields.isEmpty || fields.count % 4 != 0 { return "Wrong number of arguments in buffer limit configuration." }
+        for start in stride(from: 0, to: fields.count, by: 4) {
+            let name = fields[start].lowercased() == "replica" ? "slave" : fields[start].lowercased()
             guard let place = classes.firstIndex(of: name) else {
                 return "Invalid client class specified in buffer limit configuration."
             }
-            guard let hard = parseMemorySize(words[start + 1]),
-                let soft = parseMemorySize(words[start + 2]),
-                let seconds = Int32(words[start + 3]), seconds >= 0
+            guard let hard = parseMemorySize(fields[start + 1]),
+                let soft = parseMemorySize(fields[start + 2]),
+                let seconds = Int32(fields[start + 3]), seconds >= 0
             else { return "Error in hard, soft or soft_seconds setting in buffer limit configuration." }
             values.replaceSubrange(place * 4..<place * 4 + 4, with: [name, String(hard), String(soft), String(seconds)])
         }
@@ -33,11 +33,11 @@ struct OutputLimits {
         return nil
     }
 
-    /// Reads the limits of one class from a text that `objection` has normalized.
+    /// Reads the limits of one class from a text that `rejectionReason` has normalized.
     init(of name: String, in text: String) {
-        let words = text.split(separator: " ").map(String.init)
-        guard let place = words.firstIndex(of: name), place + 3 < words.count, let hard = Int(words[place + 1]),
-            let soft = Int(words[place + 2]), let seconds = UInt64(words[place + 3])
+        let fields = text.split(separator: " ").map(String.init)
+        guard let place = fields.firstIndex(of: name), place + 3 < fields.count, let hard = Int(fields[place + 1]),
+            let soft = Int(fields[place + 2]), let seconds = UInt64(fields[place + 3])
         else {
             unreachable("every client class has output limits")
         }

@@ -13,7 +13,7 @@ final class ReadServer: NodeComponent {
     struct SuspendedRead {
         let connection: ClientConnection
         let command: Command
-        let words: [[UInt8]]
+        let commandArguments: [[UInt8]]
         let database: Int
         let since: Instant
         let wall: WallTime
@@ -68,7 +68,7 @@ final class ReadServer: NodeComponent {
         // It must see the connection's unanswered writes, so it follows them through the log. So does PUBSUB after any client's: libraries
         // don't wait for the reply to SUBSCRIBE before they count subscribers on another connection.
         if connection.proposalsInFlight > 0 || command.flags.contains(.pubsub) && proposer.queue.bytes > 0 {
-            meets("readBehindWrites")
+            markCoverage("readBehindWrites")
             return writes.take(command, arguments, from: connection)
         }
         if connection.skipsNextReply {
@@ -78,7 +78,7 @@ final class ReadServer: NodeComponent {
         }
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
         if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteBypassedLog()
         check(connection.login.isAccepted, "only an authenticated client reads")
         queue.open().append(arguments, connection: connection.id, database: connection.database)
@@ -123,7 +123,7 @@ final class ReadServer: NodeComponent {
 
     private func prefetchKeys(of batch: ReadQueue.Batch, _ machine: StateMachine) {
         var (reader, reads) = (ByteReader(batch.bytes.view), batch.reads[batch.served...].makeIterator())
-        machine.warmKeys {
+        machine.prefetchKeys {
             guard let read = reads.next() else { return nil }
             reader.offset = read.offset
             guard read.argumentCount > 1, let name = reader.variable(), reader.bytes(Int(name)) != nil,
@@ -161,7 +161,7 @@ final class ReadServer: NodeComponent {
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
             random: context.random.next(), reply: connection.writer, user: connection.login.user,
-            connection: connection.id.rawValue, notesUse: !connection.isNoTouch)
+            connection: connection.id.rawValue, tracksAccess: !connection.isNoTouch)
     }
 
     /// Executes the read-only transaction in `arguments`. It is atomic, because no entry is applied between its commands.
@@ -220,14 +220,14 @@ final class ReadServer: NodeComponent {
 
     /// Key-miss events (`notify-keyspace-events m`) need the log: the read is not in it, and subscribers may be on any node.
     private func proposeMisses(database: Int) {
-        let (events, bytesMax) = (replica.machine.execution.events, context.options.limits.pieceBytesMax)
+        let (events, bytesMax) = (replica.machine.execution.events, context.options.limits.fragmentBytesMax)
         let bytes = ByteBuffer(capacity: 64)
         var ends: [Int] = []
         events.forEachKey { key in
             // No item can hold such a key whole, so no client can be subscribed to its channel.
             if key.count > bytesMax { return }
             if bytes.isEmpty {
-                bytes.append(byte: Notice.keysMissed.rawValue)
+                bytes.append(byte: InternalCommand.keysMissed.rawValue)
                 bytes.append(byte: UInt8(database))
                 ends = [1, 2]
             }
@@ -245,7 +245,7 @@ final class ReadServer: NodeComponent {
     func refuse(_ batch: ReadQueue.Batch, _ error: String) {
         for read in batch.reads[batch.served...] {
             guard let connection = clients[read.connection] else { continue }
-            if connection.postponed == nil && !owesScriptReply(connection) {
+            if connection.postponed == nil && !hasPendingScriptReply(connection) {
                 refuseNext(connection, error)
                 continue
             }
@@ -284,7 +284,7 @@ final class ReadServer: NodeComponent {
         while waiting.served < waiting.reads.count && !connection.isSlowReader {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
-            if owesScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
+            if hasPendingScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
             waiting.served += 1
             if isRefused {
                 refuseNext(connection, read.isRefused ? waiting.refusal : scripts.refusalOfReads)
@@ -311,7 +311,7 @@ final class ReadServer: NodeComponent {
     private func awaitScript(_ connection: ClientConnection) { awaitingScript.insert(connection.id) }
 
     /// Whether a script that the connection sent before its waiting reads is unanswered.
-    private func owesScriptReply(_ connection: ClientConnection) -> Bool {
+    private func hasPendingScriptReply(_ connection: ClientConnection) -> Bool {
         connection.proposalsInFlight > 0 || suspended?.connection === connection
     }
 
@@ -344,17 +344,17 @@ final class ReadServer: NodeComponent {
         let mayOffer: Bool = !connection.hasOfferedScript && !replica.isRefusingCommands && space.refused == .nothing
         connection.hasOfferedScript = false
         switch machine.route(command, arguments) {
-        case .readWhenKept where mayOffer:
+        case .readAfterCaching where mayOffer:
             let notice = Arguments()
             notice.replace(with: machine.scriptCacheUpdate(command, arguments))
-            writes.propose(.notice, notice, for: connection, database: 0)
+            writes.propose(.internalCommand, notice, for: connection, database: 0)
             connection.hasOfferedScript = true
             if batch === connection.postponed {
                 batch.served -= 1
             } else {
                 putBack(connection, database: database, since: batch.since, wall: batch.wall)
             }
-        case .read, .readWhenKept:
+        case .read, .readAfterCaching:
             local.serveScripts(of: machine, for: connection)
             return true
         case .log: proposeScript(command, connection, database: database)
@@ -376,7 +376,7 @@ final class ReadServer: NodeComponent {
     private func suspend(_ connection: ClientConnection, _ command: Command, database: Int, of batch: ReadQueue.Batch) {
         connection.output.suspendLimit()
         suspended = SuspendedRead(
-            connection: connection, command: command, words: arguments.copies, database: database, since: batch.since,
+            connection: connection, command: command, commandArguments: arguments.copies, database: database, since: batch.since,
             wall: batch.wall)
         context.isTurnWanted = true
     }
@@ -404,7 +404,7 @@ final class ReadServer: NodeComponent {
         let machine: StateMachine = replica.machine
         suspended = nil
         if clients[read.connection.id] === read.connection {
-            arguments.replace(with: read.words)
+            arguments.replace(with: read.commandArguments)
             finish(read.connection, read.command, database: read.database, since: read.since, from: start, machine)
         } else if !machine.takeAbandonedScript() {
             machine.execution.events.removeAll()
@@ -416,7 +416,7 @@ final class ReadServer: NodeComponent {
     /// The state machine is being replaced. The script will run again on the new one.
     func restartScript() {
         guard let read = suspended.take() else { return }
-        arguments.replace(with: read.words)
+        arguments.replace(with: read.commandArguments)
         putBack(read.connection, database: read.database, since: read.since, wall: read.wall)
         context.isTurnWanted = true
     }

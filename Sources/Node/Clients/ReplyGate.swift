@@ -12,7 +12,7 @@ final class ReplyGate: NodeComponent {
     private var heldSince: Instant?
     private var heldOutput: [ConnectionID] = []
     private var heldCloses: [ConnectionID] = []
-    private var heldAnswers: [(request: WebRequestID, response: HTTPResponse)] = []
+    private var heldAnswers: [(request: HTTPRequestID, response: HTTPResponse)] = []
     private let noOutput: ByteBuffer = ByteBuffer(capacity: 16)
 
     init(_ context: NodeContext, _ clients: ClientTable) {

@@ -42,7 +42,7 @@ final class Subscribers: NodeComponent {
     func counts(of connection: ClientConnection) -> SubscriptionCounts {
         if !connection.maySubscribe || isMuted(connection) { return SubscriptionCounts() }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.counts }
-        return replica.machine.listening(of: context.reference(to: connection))
+        return replica.machine.subscriptionCounts(of: context.reference(to: connection))
     }
 
     var all: [ClientConnection] { clients.ordered.filter { !$0.isClosing && isSubscribed($0) } }
@@ -58,12 +58,14 @@ final class Subscribers: NodeComponent {
 
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
-        if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.keepsMessages { return }
+        if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.isHistoryEnabled {
+            return
+        }
         if connection.listener == .sentinel { return }
         connection.registeredName = connection.name
         if connection.receipts == nil { connection.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)
-        bytes.append(byte: Notice.listenerNamed.rawValue)
+        bytes.append(byte: InternalCommand.subscriberNamed.rawValue)
         bytes.append(integer: connection.id.rawValue)
         bytes.append(connection.name)
         proposer.propose(bytes, argumentEnds: [1, 9, bytes.count])
@@ -73,7 +75,7 @@ final class Subscribers: NodeComponent {
     func reset(_ connection: ClientConnection) {
         connection.sentinelSubscriptions = SentinelSubscriptions()
         if !connection.hasReplicatedState { return }
-        proposer.propose(.clientGone, connection.id.rawValue)
+        proposer.propose(.clientDisconnected, connection.id.rawValue)
         connection.hasReplicatedState = false
         connection.registeredName = []
         connection.mutedThrough = proposer.lastNumber
@@ -94,7 +96,7 @@ final class Subscribers: NodeComponent {
     func push(_ message: ByteView, to number: UInt64) {
         guard let connection = clients.open(number), !isMuted(connection) else { return }
         let start: Int = connection.output.count
-        if start == 0 || connection.leftThrough == nil { connection.leftThrough = sequenceBeforeTurn }
+        if start == 0 || connection.sentThrough == nil { connection.sentThrough = sequenceBeforeTurn }
         if !clients.admitsPush(bytes: message.count) { return closeForMemory(connection, messageBytes: message.count) }
         connection.output.append(message)
         if !connection.registeredName.isEmpty {
@@ -173,9 +175,9 @@ final class Subscribers: NodeComponent {
         if !closed.output.isEmpty || closed.hasLostOutput {
             let sent: UInt64? =
                 closed.hasLostOutput ? nil : closed.receipts?.position(received: closed.output.passed, delivered: position)
-            position = min(position, sent ?? closed.leftThrough ?? .max)
+            position = min(position, sent ?? closed.sentThrough ?? .max)
         }
-        proposer.propose(.clientGone, closed.id.rawValue, position)
+        proposer.propose(.clientDisconnected, closed.id.rawValue, position)
     }
 
     func beforeProposing() { reportProgress(atOnce: false) }
@@ -196,11 +198,11 @@ final class Subscribers: NodeComponent {
         reportedAt = context.now.instant
         var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
         for connection in clients.all where !connection.registeredName.isEmpty && !connection.output.isEmpty {
-            if let left = connection.leftThrough { position = min(position, left) }
+            if let left = connection.sentThrough { position = min(position, left) }
         }
         if position <= reportedThrough { return }
         reportedThrough = position
-        proposer.propose(.listenersReached, position)
+        proposer.propose(.subscribersCaughtUp, position)
     }
 
     /// If the peer has crashed, its subscribers will reconnect to the other nodes at once and need a position to resume from.
@@ -209,7 +211,7 @@ final class Subscribers: NodeComponent {
             let incarnation = replica.machine.lastApplied(of: peer)?.incarnation
         else { return }
         proposer.propose(
-            .nodeUnheard, UInt64(peer.rawValue), incarnation.rawValue, marks.changes(.milliseconds(250), before: heardAt))
+            .contactLost, UInt64(peer.rawValue), incarnation.rawValue, marks.changes(.milliseconds(250), before: heardAt))
     }
 }
 

@@ -33,7 +33,7 @@ final class VolatileChannels {
         else { return nil }
         if !connection.isIdle { return .mustWait }
         connection.beginReply()
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteBypassedLog()
         let receivers: Int = machine.publishVolatile(arguments[1], arguments[2], isShard: isShard)
         connection.writer.integer(receivers)
@@ -57,7 +57,7 @@ final class VolatileChannels {
         }
     }
 
-    func takeFromPeer(_ payload: ByteView, on link: PeerLink) {
+    func receiveFromPeer(_ payload: ByteView, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let kind = reader.integer(UInt8.self), kind <= 1, let count = reader.integer(UInt32.self),
             let channel = reader.bytes(Int(count)), let message = reader.bytes(reader.remaining)

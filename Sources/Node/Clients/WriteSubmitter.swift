@@ -56,7 +56,7 @@ final class WriteSubmitter: NodeComponent {
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
         if connection.readsInFlight > 0 && !moveReadsIntoLog(of: connection) {
-            meets("writeBehindReads")
+            markCoverage("writeBehindReads")
             return .mustWait
         }
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
@@ -71,7 +71,7 @@ final class WriteSubmitter: NodeComponent {
         if arguments.byteCountBound > unfragmentedBytesMax, arguments.byteCount > unfragmentedBytesMax, !arguments.areCopied {
             return takeLarge(command, arguments, from: connection)
         }
-        noteTaken(command, arguments, from: connection)
+        noteDispatched(command, arguments, from: connection)
         propose(.command, arguments, for: connection, database: connection.database)
         if connection.skipsNextReply { skipLastReply(connection) }
         return .taken
@@ -80,8 +80,8 @@ final class WriteSubmitter: NodeComponent {
     @inline(__always) var isQueueFull: Bool { proposer.queue.bytes > context.options.limits.proposalBytesMax }
 
     @inline(__always)
-    private func noteTaken(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
-        recorder.noteTaken(command, arguments, from: connection)
+    private func noteDispatched(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
+        recorder.noteDispatched(command, arguments, from: connection)
         if command.categories.contains(.transaction) { connection.isWatching = command.kind == .watch }
         if command.flags.contains(.blocking) { blocked.noteCommand(command, arguments, of: connection) }
     }
@@ -93,14 +93,14 @@ final class WriteSubmitter: NodeComponent {
         CommandBatch.appendItem(
             kind, database: database, connection: connection.id.rawValue, version: connection.version,
             user: connection.login.user,
-            arguments: arguments, to: proposer.queue.gathering)
+            arguments: arguments, to: proposer.queue.openBuffer)
         proposer.itemAdded()
         connection.proposalsInFlight += 1
     }
 
     /// Proposes an item on behalf of a local command, whose reply then comes from the log.
-    func propose(_ kind: CommandBatch.ItemKind, words: [[UInt8]], for connection: ClientConnection, database: Int) {
-        scratch.replace(with: words)
+    func propose(_ kind: CommandBatch.ItemKind, arguments: [[UInt8]], for connection: ClientConnection, database: Int) {
+        scratch.replace(with: arguments)
         propose(kind, scratch, for: connection, database: database)
         if connection.skipsReply { connection.skippedProposal = proposer.lastNumber }
     }
@@ -130,18 +130,18 @@ final class WriteSubmitter: NodeComponent {
 
     @inline(__always)
     private func isUnchecked(_ count: Int, _ connection: ClientConnection) -> Bool {
-        count < WriteSubmitter.uncheckedMax && connection.usualReplyBytes == 0
+        count < WriteSubmitter.uncheckedMax && connection.recentReplyBytesMax == 0
     }
 
     /// Counts an expected reply, and returns whether it still fits. The connection's recent replies reveal commands that return many elements.
     private func expect(_ bytes: Int, from connection: ClientConnection) -> Bool {
-        connection.expectedBytes += max(bytes, connection.usualReplyBytes)
+        connection.expectedBytes += max(bytes, connection.recentReplyBytesMax)
         return connection.expectedBytes <= context.options.limits.clientAheadBytesMax
     }
 
     /// The length of the string, or of an average element, at a command's first key.
     func expectedReplyBytes(_ arguments: Arguments, database: Int) -> Int {
-        arguments.count > 1 ? replica.machine.usualBytes(of: arguments[1], in: database) : 0
+        arguments.count > 1 ? replica.machine.estimatedReplyBytes(of: arguments[1], in: database) : 0
     }
 
     /// Moves a connection's reads of this turn into the log, so that they keep their place before a write that follows. Returns false if some are
@@ -195,7 +195,7 @@ final class WriteSubmitter: NodeComponent {
         if let error = refusal(ofLargeCommand: arguments.byteCount) { return clients.refuseInOrder(connection, error) }
         // The state machine reassembles one command per node at a time.
         if large != nil { return .noCapacity }
-        noteTaken(command, arguments, from: connection)
+        noteDispatched(command, arguments, from: connection)
         return beginLarge(.command, arguments, in: connection.input, for: connection)
     }
 
@@ -203,13 +203,13 @@ final class WriteSubmitter: NodeComponent {
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, in source: ByteBuffer, for connection: ClientConnection
     ) -> Dispatch {
         proposer.announceReadTime()
-        let lasting = Arguments()
-        lasting.takeOffsets(of: arguments)
+        let retained = Arguments()
+        retained.takeOffsets(of: arguments)
         let item = CommandBatch.LargeItem(
             kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
             user: connection.login.user, arguments: arguments)
         large = LargeCommand(
-            connection: connection, arguments: lasting, source: source, item: item, skipsReply: connection.skipsNextReply)
+            connection: connection, arguments: retained, source: source, item: item, skipsReply: connection.skipsNextReply)
         connection.skipsNextReply = false
         connection.proposalsInFlight += 1
         return .inFragments
@@ -224,9 +224,10 @@ final class WriteSubmitter: NodeComponent {
         let (connection, limits) = (command.connection, context.options.limits)
         command.arguments.rebase(command.source.view)
         while !command.item.isComplete {
-            if command.lastNumber > proposer.queue.appliedThrough && proposer.queue.bytes >= limits.pieceWindowBytes { break }
-            command.item.appendPiece(
-                command.arguments, bytesMax: min(limits.pieceBytesMax, limits.unfragmentedBytesMax), to: proposer.queue.gathering)
+            if command.lastNumber > proposer.queue.appliedThrough && proposer.queue.bytes >= limits.fragmentWindowBytes { break }
+            command.item.appendFragment(
+                command.arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax),
+                to: proposer.queue.openBuffer)
             command.lastNumber = proposer.queue.nextNumber
             proposer.itemAdded()
         }

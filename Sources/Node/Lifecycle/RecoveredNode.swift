@@ -29,9 +29,9 @@ struct RecoveredNode {
             progress: progress)
         recovery.applyMarker = marker
         let recovered = try WriteAheadLog.recover(from: source, identity: identity, options: options.log, visitor: &recovery)
-        try states.requireReach(base: recovered.log.base(of: .first).index)
+        try states.requireNoGap(base: recovered.log.base(of: .first).index)
         var state: RecoveredState = recovery.recoveredState()
-        state.isReturning = recovered.log.isReturning
+        state.isResyncing = recovered.log.isResyncing
         self.states = states
         (log, report) = (recovered.log, recovered.report)
         (machine, raftState, lastIncarnation) = (recovery.machine, state, recovery.incarnation)

@@ -28,7 +28,7 @@ struct ReplicaRecovery: RecoveryVisitor {
     /// - Parameter scriptQuota: `NodeOptions.scriptQuota`.
     init(machine: StateMachine, scriptQuota: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
         self.machine = machine
-        self.machine.awaitOrders(afterEach: scriptQuota)
+        self.machine.requireScriptDecisions(afterEach: scriptQuota)
         stateIndex = self.machine.appliedIndex
         stateTerm = self.machine.appliedTerm
         state.appliedIndex = stateIndex
@@ -75,22 +75,22 @@ struct ReplicaRecovery: RecoveryVisitor {
     }
 
     private mutating func applyCommitted() {
-        // If a state file is unusable, the entries that it covered may be missing. `StateRecovery.requireReach` reports that
+        // If a state file is unusable, the entries that it covered may be missing. `StateRecovery.requireNoGap` reports that
         // later.
         guard let first = tail.first, first.index <= state.appliedIndex.next else { return }
         while state.appliedIndex < min(state.commitHint, state.lastIndex) {
             let next = state.appliedIndex.next
             check(next >= first.index, "the next entry to apply is in memory")
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
-            while !machine.apply(entry, replies: nobody, marker: applyMarker) {
+            while !machine.apply(entry, replies: discardingWriter, marker: applyMarker) {
                 let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
                 // The script's next order is in a later WAL record, or will come from the leader. The script resumes then.
-                if !machine.hearOrders(among: (0...known).map { tail[$0] }) { return }
+                if !machine.scanForScriptDecisions(among: (0...known).map { tail[$0] }) { return }
             }
             state.appliedIndex = next
             // A running node frees flushed keys gradually. No client is waiting here, so free them all before the next entry
             // allocates.
-            while machine.hasDropped { machine.freeDropped() }
+            while machine.hasPendingFrees { machine.freePending() }
         }
         while tailBytes > cacheBytesMax, let oldest = tail.first, oldest.index <= state.appliedIndex, tail.count > 1 {
             tailBytes -= oldest.payload.count
@@ -98,12 +98,12 @@ struct ReplicaRecovery: RecoveryVisitor {
         }
     }
 
-    private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+    private let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
     mutating func base(group: GroupID, index: LogIndex, term: Term) {
         guard group == .first, index > state.baseIndex else { return }
         (state.baseIndex, state.baseTerm) = (index, term)
-        if index >= state.lastIndex { return empty(behind: index) }
+        if index >= state.lastIndex { return empty(after: index) }
         while let first = tail.first, first.index <= index {
             tailBytes -= first.payload.count
             _ = tail.popFirst()
@@ -115,10 +115,10 @@ struct ReplicaRecovery: RecoveryVisitor {
     mutating func restart(group: GroupID, index: LogIndex, term: Term) {
         guard group == .first else { return }
         (state.baseIndex, state.baseTerm) = (index, term)
-        empty(behind: index)
+        empty(after: index)
     }
 
-    private mutating func empty(behind index: LogIndex) {
+    private mutating func empty(after index: LogIndex) {
         while tail.popFirst() != nil {}
         tailBytes = 0
         state.termRuns.removeAll()
@@ -152,13 +152,13 @@ struct ReplicaRecovery: RecoveryVisitor {
         if stateIndex > .zero, term(at: stateIndex) != stateTerm {
             check(state.appliedIndex == stateIndex, "no entry that conflicts with the state file was applied")
             (state.baseIndex, state.baseTerm) = (stateIndex, stateTerm)
-            meets("crashWhileInstalling")
-            empty(behind: stateIndex)
+            markCoverage("crashWhileInstalling")
+            empty(after: stateIndex)
             restart = (stateIndex, stateTerm)
         }
         // The node that sent the state file was in this term or a later one. This node has not voted in this term.
         if state.hardState.term < state.baseTerm {
-            meets("stateAheadOfTerm")
+            markCoverage("stateAheadOfTerm")
             state.hardState = HardState(term: state.baseTerm)
         }
         state.commitHint = max(state.commitHint, stateIndex)

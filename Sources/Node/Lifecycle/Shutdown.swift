@@ -86,7 +86,7 @@ final class Shutdown: NodeComponent {
         }
         subscribers.reportProgress(atOnce: true)
         context.lifecycle.hasEndedIncarnation = true
-        if clients.all.contains(where: \.hasReplicatedState) { proposer.propose(.runEnds) }
+        if clients.all.contains(where: \.hasReplicatedState) { proposer.propose(.incarnationEnds) }
     }
 
     /// Whether all commands are executed, their replies are sent, and the other nodes can continue without this one.

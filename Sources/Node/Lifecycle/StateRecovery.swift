@@ -4,7 +4,7 @@ import Database
 import Storage
 
 /// Finds and loads a group's newest intact state file. A damaged file is skipped, which is safe only if the log reaches back to
-/// an older file. `requireReach` checks that after the log is read.
+/// an older file. `requireNoGap` checks that after the log is read.
 package struct StateRecovery {
     private let source: any RecoverySource
     private let identity: NodeIdentity
@@ -77,16 +77,16 @@ package struct StateRecovery {
             name: name, fileID: header.fileID, index: header.index, term: header.term, byteCount: try source.size(of: name))
     }
 
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     private mutating func load(_ name: FileName, _ index: LogIndex) throws(StorageError) -> StateFile {
         let found = try readHeader(name, index)
         var loader = StateFileLoader(file: name.text, clusterID: identity.clusterID, nodeID: identity.nodeID, commands: commands)
-        let buffer = ByteBuffer(capacity: StateRecovery.pieceBytes)
+        let buffer = ByteBuffer(capacity: StateRecovery.chunkBytes)
         var offset = 0
         while offset < found.byteCount {
-            buffer.removeAll(keeping: StateRecovery.pieceBytes)
-            try source.read(name, offset: offset, count: min(StateRecovery.pieceBytes, found.byteCount - offset), into: buffer)
+            buffer.removeAll(keeping: StateRecovery.chunkBytes)
+            try source.read(name, offset: offset, count: min(StateRecovery.chunkBytes, found.byteCount - offset), into: buffer)
             if buffer.isEmpty { break }
             offset += buffer.count
             try loader.load(buffer.view)
@@ -101,7 +101,7 @@ package struct StateRecovery {
     }
 
     /// Throws if the log starts after the newest usable state file, which leaves a gap.
-    package func requireReach(base: LogIndex) throws(StorageError) {
+    package func requireNoGap(base: LogIndex) throws(StorageError) {
         let reached = files.last?.index ?? .zero
         if base <= reached { return }
         let lack = "the log starts after entry \(base), and no other state file reaches it"

@@ -91,7 +91,8 @@ struct AccessCommands: LocalCommandFamily {
             let users = try Users(
                 text: text, path: context.options.access.filePath ?? "", grantsChannels: machine.accessParameters.grantsChannels,
                 table: node.replica.table)
-            writes.propose(.notice, words: [[Notice.usersLoaded.rawValue], users.text], for: connection, database: 0)
+            writes.propose(
+                .internalCommand, arguments: [[InternalCommand.usersLoaded.rawValue], users.text], for: connection, database: 0)
         } catch {
             replyError("ERR \(error); no user was changed")
         }

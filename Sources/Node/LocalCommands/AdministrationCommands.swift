@@ -33,7 +33,7 @@ struct AdministrationCommands: LocalCommandFamily {
     // MARK: KV
 
     private func kvStatus() {
-        FigureReply.status.write(FigureSource(node, for: connection), to: connection.writer)
+        MetricReply.status.write(MetricSource(node, for: connection), to: connection.writer)
     }
 
     /// KV.TRANSFER-LEADER [node]: replies once the transfer has started. KV.STATUS shows the new leader.

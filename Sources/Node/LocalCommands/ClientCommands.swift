@@ -174,7 +174,7 @@ struct ClientCommands: LocalCommandFamily {
             return connection.writer.ok()
         }
         var filter = KillFilter()
-        if let objection = filter.read(arguments) { return replyError(objection) }
+        if let reason = filter.read(arguments) { return replyError(reason) }
         if let name = filter.user, machine.users[name: name] == nil {
             return replyError("ERR No such user '\(String(decoding: name, as: UTF8.self))'")
         }

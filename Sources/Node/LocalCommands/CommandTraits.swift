@@ -39,9 +39,11 @@ final class CommandTraits {
     /// The indices of the arguments that are user names and passwords. MONITOR and SLOWLOG don't show them.
     func secretArguments(_ index: Int, _ arguments: Arguments) -> [Int] {
         guard mayHoldSecrets(index), case .command(let command) = table.resolve(arguments) else { return [] }
-        func following(_ words: [StaticString], count: Int = 1) -> [Int] {
+        func following(_ keywords: [StaticString], count: Int = 1) -> [Int] {
             (2..<max(2, arguments.count)).filter { place in
-                (max(1, place - count)..<place).contains { before in words.contains { arguments[before].equalsIgnoringCase($0) } }
+                (max(1, place - count)..<place).contains { before in
+                    keywords.contains { arguments[before].equalsIgnoringCase($0) }
+                }
             }
         }
         switch (locals[index], command.access) {

@@ -67,8 +67,9 @@ struct ConfigurationCommands: LocalCommandFamily {
                 return replyError("ERR CONFIG SET failed (possibly related to argument '\(name)') - duplicate parameter")
             }
             var normalized = ""
-            if let objection = context.configuration.objection(to: arguments[index + 1], at: position, normalized: &normalized) {
-                return replyError("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(objection)")
+            if let reason = context.configuration.rejectionReason(to: arguments[index + 1], at: position, normalized: &normalized)
+            {
+                return replyError("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
             }
             if context.configuration.parameters[position].name == "protected-mode",
                 let own = context.options.access.protectedMode,
@@ -100,8 +101,9 @@ struct ConfigurationCommands: LocalCommandFamily {
     }
 
     private func proposeParameters(_ parameters: [(name: String, value: String)]) {
-        let words = ["KV.SET-PARAMETER"] + parameters.flatMap { [$0.name, $0.value] }
-        writes.propose(.command, words: words.map { Array($0.utf8) }, for: connection, database: connection.database)
+        let commandArguments = ["KV.SET-PARAMETER"] + parameters.flatMap { [$0.name, $0.value] }
+        writes.propose(
+            .command, arguments: commandArguments.map { Array($0.utf8) }, for: connection, database: connection.database)
     }
 
     private func configResetStat() {

@@ -45,8 +45,8 @@ struct DiagnosisCommands: LocalCommandFamily {
             writer.integer(item.id)
             writer.integer(item.seconds)
             writer.integer(item.microseconds)
-            writer.array(item.words.count)
-            for word in item.words { word.withView { writer.bulk($0) } }
+            writer.array(item.commandArguments.count)
+            for word in item.commandArguments { word.withView { writer.bulk($0) } }
             writer.bulk(text: item.address)
             item.name.withView { writer.bulk($0) }
         }

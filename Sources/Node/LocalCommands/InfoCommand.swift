@@ -3,7 +3,7 @@ import Database
 import RESP
 
 /// INFO. Every field is a real value of this node. Redis fields that do not apply here are omitted, unless clients parse them and
-/// a constant is their true value. `FigureSection` defines the fields.
+/// a constant is their true value. `InfoSection` defines the fields.
 struct InfoCommand: LocalCommandFamily {
     /// The sections that a Sentinel has.
     private static let sentinelSections: [String] = ["server", "clients", "stats", "cpu", "sentinel"]
@@ -12,13 +12,13 @@ struct InfoCommand: LocalCommandFamily {
     let recorder: CommandRecorder
 
     func info() {
-        let usual = FigureSection.all.filter { $0.shownBy == .all }.map(\.name)
+        let usual = InfoSection.all.filter { $0.shownBy == .all }.map(\.name)
         var wanted: [String] = []
         for index in 1..<arguments.count {
             let name = arguments[index].text.lowercased()
             switch name {
             case "default": wanted += usual
-            case "all", "everything": wanted += FigureSection.all.filter { $0.shownBy != .name }.map(\.name)
+            case "all", "everything": wanted += InfoSection.all.filter { $0.shownBy != .name }.map(\.name)
             default: wanted.append(name)
             }
         }
@@ -32,14 +32,14 @@ struct InfoCommand: LocalCommandFamily {
         }
         recorder.flush()
         recorder.sampleActivity()
-        let source = FigureSource(node, for: connection)
+        let source = MetricSource(node, for: connection)
         var text = ""
-        for section in FigureSection.all where wanted.contains(section.name) {
+        for section in InfoSection.all where wanted.contains(section.name) {
             if !text.isEmpty { text += "\r\n" }
             text += "# \(section.title)\r\n"
-            let isOfReplica: Bool = section.name == FigureSection.replication.name && source.master != nil
-            for figure in section.figures + (isOfReplica ? FigureSection.replicaFigures : []) {
-                figure.forEachField(source) { text += "\($0):\($1)\r\n" }
+            let isOfReplica: Bool = section.name == InfoSection.replication.name && source.master != nil
+            for metric in section.metrics + (isOfReplica ? InfoSection.replicaFigures : []) {
+                metric.forEachField(source) { text += "\($0):\($1)\r\n" }
             }
         }
         text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }

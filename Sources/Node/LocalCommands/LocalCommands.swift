@@ -143,12 +143,12 @@ final class LocalCommands: ScriptNode {
 
     /// Lets the next read-only script call the local commands that only report.
     func serveScripts(of machine: StateMachine, for connection: ClientConnection) {
-        machine.letScriptsAsk(self)
+        machine.setScriptNode(self)
         scriptAddress = connection.localAddress
         scriptListener = connection.listener
     }
 
-    func answerScript(_ command: Command, _ words: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool {
+    func answerScript(_ command: Command, _ commandArguments: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool {
         switch view.context.traits.local(command) {
         case .info, .lastsave, .kvStatus, .command, .commandCount, .commandInfo, .commandDocs, .commandList, .commandGetKeys,
             .commandGetKeysAndFlags, .slowLogGet, .slowLogLength, .memoryDoctor, .memoryAllocator, .memoryStats:
@@ -162,7 +162,7 @@ final class LocalCommands: ScriptNode {
         caller.mode = ConnectionMode(of: scriptListener, view.options.server)
         // This temporary connection must not appear in `NodeEffects.clientOutput`.
         caller.isListedForOutput = true
-        scratch.take(words.views, from: 0, count: words.count)
+        scratch.take(commandArguments.views, from: 0, count: commandArguments.count)
         run(command, scratch, for: caller)
         reply.append(caller.output.view)
         return true

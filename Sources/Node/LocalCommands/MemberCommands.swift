@@ -34,7 +34,7 @@ struct MemberCommands: LocalCommandFamily {
             let matched = member == node.id ? raft.durableIndex : progress?.matchIndex
             writer.map(9)
             write("id", Int64(member.rawValue), writer)
-            write("state", Self.state(of: member, certain, newest, isReturning: progress?.isReturning ?? false), writer)
+            write("state", Self.state(of: member, certain, newest, isResyncing: progress?.isResyncing ?? false), writer)
             write("address", node.membership.address(of: member), writer)
             write("client", client?.text ?? "", writer)
             let release = member == node.id ? context.options.release : peer?.release
@@ -43,18 +43,18 @@ struct MemberCommands: LocalCommandFamily {
             write("leads", raft.leader == member ? 1 : 0, writer)
             write("linked", member == node.id || node.transport.openLink(to: member) != nil ? 1 : 0, writer)
             // Only the leader knows a member's lag.
-            let lacks = matched.map { Int64(raft.lastIndex.rawValue - min(raft.lastIndex, $0).rawValue) }
-            write("lacks", raft.role == .leader ? lacks ?? -1 : -1, writer)
+            let lag = matched.map { Int64(raft.lastIndex.rawValue - min(raft.lastIndex, $0).rawValue) }
+            write("lacks", raft.role == .leader ? lag ?? -1 : -1, writer)
         }
     }
 
     private static func state(
-        of member: NodeID, _ certain: Configuration, _ newest: Configuration, isReturning: Bool
+        of member: NodeID, _ certain: Configuration, _ newest: Configuration, isResyncing: Bool
     ) -> String {
         if !certain.members.contains(member) { return "joining" }
         if !newest.members.contains(member) { return "leaving" }
         if certain.learners.contains(member) { return "learning" }
-        return isReturning ? "returning" : "voting"
+        return isResyncing ? "returning" : "voting"
     }
 
     private func write(_ name: String, _ value: String, _ writer: ReplyWriter) {
@@ -129,12 +129,12 @@ struct MemberCommands: LocalCommandFamily {
             replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
         case .busy:
             replyError("TRYAGAIN a membership change or an election is still in progress")
-        case .leads: handOver()
+        case .targetIsLeader: transferLeadershipBeforeRemoval()
         case .unknown: replyError("ERR no such node in this cluster")
-        case .taken(let member): replyError("ERR node \(member) has this address already")
+        case .addressInUse(let member): replyError("ERR node \(member) has this address already")
         case .full: replyError("ERR a cluster has at most \(Configuration.membersMax) members: remove one first")
         case .lastVoter: replyError("ERR the last voter can't be removed")
-        case .standstill(let silent):
+        case .wouldLoseQuorum(let silent):
             let names = silent.map { "node \($0)" }.joined(separator: " and ")
             replyError(
                 "ERR without \(names) (unavailable now), the changed cluster would have no majority: start it, or remove it first"
@@ -144,7 +144,7 @@ struct MemberCommands: LocalCommandFamily {
     }
 
     /// A leader does not remove itself. It transfers leadership, so that the next leader can remove it.
-    private func handOver() {
+    private func transferLeadershipBeforeRemoval() {
         switch replica.transferLeadership(to: nil) {
         case .started(let successor):
             context.log(

@@ -17,7 +17,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         case .clusterKeySlot: return connection.writer.integer(KeySlot.of(arguments[2]))
         default: break
         }
-        if let objection = objectionToCluster(local) { return replyError(objection) }
+        if let reason = clusterRejectionReason(local) { return replyError(reason) }
         switch local {
         case .clusterInfo: clusterInfo()
         case .clusterMyID: connection.writer.bulk(text: self.node.name(of: self.node.id))
@@ -42,7 +42,7 @@ struct RedisClusterCommands: LocalCommandFamily {
     /// The error for a connection that must be told that cluster mode is off: it has selected a database other than 0, which
     /// Redis Cluster lacks, or it was already told that this server is standalone. The second case does not apply to slot maps,
     /// because Cluster clients ask for them on any of their connections.
-    private func objectionToCluster(_ local: LocalCommand) -> String? {
+    private func clusterRejectionReason(_ local: LocalCommand) -> String? {
         if connection.database != 0 { return Self.disabled + " for a connection that selected a database other than 0" }
         if connection.mode.isProbing && (local == .clusterNodes || local == .clusterInfo) {
             return Self.disabled

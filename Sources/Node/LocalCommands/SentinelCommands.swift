@@ -33,7 +33,7 @@ struct SentinelCommands: LocalCommandFamily {
         }
         switch local {
         case .sentinelQuorum: checkQuorum()
-        case .sentinelAddress: nameMaster()
+        case .sentinelAddress: replyWithMasterAddress()
         case .sentinelMaster: describeMaster(name)
         case .sentinelPeers: describeSentinels()
         default: describeReplicas()
@@ -41,7 +41,7 @@ struct SentinelCommands: LocalCommandFamily {
     }
 
     /// Never sends a client to a node that refuses commands. The client then asks another Sentinel.
-    private func nameMaster() {
+    private func replyWithMasterAddress() {
         guard !node.replica.isRefusingCommands, let main = node.servingNodes(for: connection).first else {
             return connection.writer.nullArray()
         }

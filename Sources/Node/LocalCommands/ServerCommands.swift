@@ -28,7 +28,7 @@ struct ServerCommands: LocalCommandFamily {
     // MARK: MEMORY
 
     private func memoryStats() {
-        FigureReply.memory.write(FigureSource(node, for: connection), to: connection.writer)
+        MetricReply.memory.write(MetricSource(node, for: connection), to: connection.writer)
     }
 
     private func memoryDoctor() {
@@ -55,7 +55,7 @@ struct ServerCommands: LocalCommandFamily {
 
     /// MEMORY PURGE: frees deleted data now instead of gradually.
     private func memoryPurge() {
-        machine.freeDropped(budget: Self.purgedMax)
+        machine.freePending(budget: Self.purgedMax)
         connection.writer.ok()
     }
 
@@ -102,12 +102,12 @@ struct ServerCommands: LocalCommandFamily {
     /// LOLWUT [VERSION n ...]: Redis shows computer art here. Coracle shows a boat.
     private func lolwut() {
         for index in 1..<arguments.count {
-            let isWord = index == 1 && arguments[index].equalsIgnoringCase("version")
-            if !isWord && parseInteger(arguments[index]) == nil {
+            let isKeyword = index == 1 && arguments[index].equalsIgnoringCase("version")
+            if !isKeyword && parseInteger(arguments[index]) == nil {
                 return replyError("ERR value is not an integer or out of range")
             }
         }
-        let crew =
+        let sailors =
             "node \(node.id) of \(raft.configuration.members.count), "
             + (raft.role == .leader ? "at the helm" : "rowing along")
         let boat = [
@@ -115,6 +115,6 @@ struct ServerCommands: LocalCommandFamily {
             "            |",
             "    ________|________", "    \\  o   o   o   o  /", "~~~~~\\_______________/~~~~~", "   ~~    ~~~    ~~   ~~~",
         ]
-        reply(boat.joined(separator: "\n") + "\n\nA coracle floats (\(crew)). Redis ver. \(Version.redis)\n")
+        reply(boat.joined(separator: "\n") + "\n\nA coracle floats (\(sailors)). Redis ver. \(Version.redis)\n")
     }
 }

@@ -124,7 +124,7 @@ struct SnapshotCommands: LocalCommandFamily {
         guard let id = snapshotID(arguments[2]), let item = archive[id] else {
             return replyError(Self.noSuchSnapshot)
         }
-        if !item.isOver || parts.isWriting(id) {
+        if !item.hasEnded || parts.isWriting(id) {
             return replyError("ERR the snapshot is still in progress")
         }
         archive.remove(id)
@@ -191,8 +191,8 @@ struct SnapshotCommands: LocalCommandFamily {
 
     private func writePart(_ part: SnapshotManifest.Part) {
         connection.writer.map(6)
-        write("node", .number(UInt64(part.run.node.rawValue)))
-        write("incarnation", .number(part.run.incarnation.rawValue))
+        write("node", .number(UInt64(part.nodeIncarnation.node.rawValue)))
+        write("incarnation", .number(part.nodeIncarnation.incarnation.rawValue))
         write("strict", .number(part.summary.isStrict ? 1 : 0))
         write("state-bytes", .number(part.summary.stateBytes))
         write("in-flight", .number(part.summary.incoming.reduce(0) { $0 + $1.inFlight }))

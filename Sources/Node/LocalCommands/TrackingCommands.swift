@@ -31,7 +31,7 @@ struct TrackingCommands: LocalCommandFamily {
         } else if !arguments[2].equalsIgnoringCase("on") {
             return replyError("ERR syntax error")
         } else {
-            if let objection = objection(to: request, connection.tracking) { return replyError(objection) }
+            if let reason = rejectionReason(to: request, connection.tracking) { return replyError(reason) }
             tracker.start(
                 connection, options: request.options, redirection: request.redirection, prefixes: request.prefixes.map(\.array))
         }
@@ -83,7 +83,7 @@ struct TrackingCommands: LocalCommandFamily {
     }
 
     /// The error if a request's options conflict with each other or with those already in effect.
-    private func objection(to request: TrackingRequest, _ present: ClientTracking?) -> String? {
+    private func rejectionReason(to request: TrackingRequest, _ present: ClientTracking?) -> String? {
         let options = request.options
         let broadcasts = options.contains(.broadcasts)
         if !broadcasts && !request.prefixes.isEmpty { return "ERR PREFIX option requires BCAST mode to be enabled" }
@@ -101,11 +101,11 @@ struct TrackingCommands: LocalCommandFamily {
             return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it "
                 + "with a different mode."
         }
-        return broadcasts ? objection(to: request.prefixes, beside: present?.prefixes ?? []) : nil
+        return broadcasts ? rejectionReason(to: request.prefixes, beside: present?.prefixes ?? []) : nil
     }
 
     /// A client's prefixes must not overlap, or it would get two invalidations for one key.
-    private func objection(to prefixes: [ByteView], beside present: [[UInt8]]) -> String? {
+    private func rejectionReason(to prefixes: [ByteView], beside present: [[UInt8]]) -> String? {
         let count = prefixes.count + tracker.prefixes.all.count
         if count > context.options.limits.trackedPrefixesMax {
             return

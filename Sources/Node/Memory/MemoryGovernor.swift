@@ -8,11 +8,11 @@ struct MemoryGovernor {
     private static let evictionsMax: Int = 4096
 
     private var pool: EvictionPool = EvictionPool()
-    /// The number of the last proposed notice.
+    /// The number of the last proposed internal command.
     var proposedThrough: UInt64 = 0
 
     /// The report of the node with the least memory in the best quorum; nil if that quorum has no known limit.
-    static func tightest(_ reports: [(node: NodeID, report: MemoryReport)], isQuorum: ((NodeID) -> Bool) -> Bool) -> (
+    static func limitingNode(_ reports: [(node: NodeID, report: MemoryReport)], isQuorum: ((NodeID) -> Bool) -> Bool) -> (
         node: NodeID, report: MemoryReport
     )? {
         func size(_ report: MemoryReport) -> Int { report.limitBytes == 0 ? .max : report.dataLimitBytes }
@@ -20,12 +20,14 @@ struct MemoryGovernor {
             size($0.report) != size($1.report) ? size($0.report) > size($1.report) : $0.node < $1.node
         }
         let last: Int? = ordered.indices.first { last in isQuorum { node in ordered[...last].contains { $0.node == node } } }
-        guard let tightest = last.map({ ordered[$0] }) ?? ordered.last, tightest.report.limitBytes != 0 else { return nil }
-        return tightest
+        guard let limitingNode = last.map({ ordered[$0] }) ?? ordered.last, limitingNode.report.limitBytes != 0 else {
+            return nil
+        }
+        return limitingNode
     }
 
     /// The budget to propose; nil while the current one is close enough, so that an idle cluster writes nothing.
-    func budget(for machine: StateMachine, data: Int, tightest: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
+    func budget(for machine: StateMachine, data: Int, limitingNode: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
         let (current, parameters) = (machine.execution.budget, machine.execution.memory)
         var wanted = MemoryBudget()
         wanted.charged = current.charged
@@ -34,7 +36,7 @@ struct MemoryGovernor {
         {
             wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - evictable)
         }
-        if let (node, report) = tightest {
+        if let (node, report) = limitingNode {
             let available: Int = report.availableBytes(data: data)
             // Charges are estimates. Granting half keeps the node safe when real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
@@ -42,23 +44,24 @@ struct MemoryGovernor {
             (wanted.node, wanted.nodeLimitBytes) = (Int(node.rawValue), report.limitBytes)
             wanted.nodeUsedBytes = report.usedBytes(data: data)
         }
-        func isClose(_ current: Int, _ wanted: Int) -> Bool {
+        func isNearLimit(_ current: Int, _ wanted: Int) -> Bool {
             if wanted <= 0 || current <= 0 { return wanted <= 0 && current <= 0 }
             return abs(current - wanted) <= wanted / 4
         }
         let isCurrentClose: Bool =
-            isClose(current.maxmemoryRemaining, wanted.maxmemoryRemaining) && isClose(current.nodeRemaining, wanted.nodeRemaining)
-            && isClose(current.workBytes, wanted.workBytes)
+            isNearLimit(current.maxmemoryRemaining, wanted.maxmemoryRemaining)
+            && isNearLimit(current.nodeRemaining, wanted.nodeRemaining)
+            && isNearLimit(current.workBytes, wanted.workBytes)
         return isCurrentClose ? nil : wanted
     }
 
     /// Appends the keys to evict, if the data is over `maxmemory` or close to what the nodes can hold.
     mutating func chooseEvictions(
-        from machine: StateMachine, data: Int, tightest: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
+        from machine: StateMachine, data: Int, limitingNode: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
         into output: ByteBuffer
     ) {
         // A burst of buffers must not empty the cache: below a quarter of the node's limit, writes are refused instead.
-        let capacity: Int = tightest.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
+        let capacity: Int = limitingNode.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
         let target: Int = min(machine.execution.memory.limit, capacity)
         if !machine.execution.memory.evicts || data <= target { return }
         // A little more than needed, so that not every write is followed by an eviction entry.

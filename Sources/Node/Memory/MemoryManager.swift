@@ -16,8 +16,8 @@ final class MemoryManager: NodeComponent {
     private let transactions: Transactions
     private var gauge: MemoryGauge = MemoryGauge()
     private var governor: MemoryGovernor = MemoryGovernor()
-    /// The node that limits the data (`MemoryGovernor.tightest`).
-    private var tightest: (node: NodeID, report: MemoryReport)?
+    /// The node that limits the data (`MemoryGovernor.limitingNode`).
+    private var limitingNode: (node: NodeID, report: MemoryReport)?
     /// The state that the governor last looked at; nil after a new measurement.
     private var governedAt: LogIndex?
     private var readsSentAt: Instant = Instant(nanoseconds: 0)
@@ -60,12 +60,12 @@ final class MemoryManager: NodeComponent {
         let data: Int = machine.dataBytes
         gauge.take(
             sample, data: data, buffers: buffers + machine.usedMemory - data,
-            nodesInPool: 1 + linked.count { sample.pool != 0 && $0.vitals?.memory.pool == sample.pool })
+            nodesInPool: 1 + linked.count { sample.pool != 0 && $0.health?.memory.pool == sample.pool })
         let own: MemoryReport = gauge.report
         clients.setMemoryLimit(own.limitBytes == 0 ? MemoryBudget.unlimited : own.workBytes(data: data))
         // A peer that has not reported yet is assumed to be like this node.
-        let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.vitals?.memory ?? own) }
-        tightest = MemoryGovernor.tightest(reports) { replica.raft.configuration.isQuorum($0) }
+        let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.health?.memory ?? own) }
+        limitingNode = MemoryGovernor.limitingNode(reports) { replica.raft.configuration.isQuorum($0) }
         governedAt = nil
         logChanges(own, data: data)
     }
@@ -112,17 +112,17 @@ final class MemoryManager: NodeComponent {
         else { return }
         governedAt = machine.appliedIndex
         let (data, term, parameters) = (machine.dataBytes, replica.raft.term.rawValue, machine.execution.memory)
-        if let budget = governor.budget(for: machine, data: data, tightest: tightest) {
+        if let budget = governor.budget(for: machine, data: data, limitingNode: limitingNode) {
             proposer.propose(.memoryBudget, [term, UInt64(parameters.limit), UInt64(parameters.policy.rawValue)] + budget.grant)
             governor.proposedThrough = proposer.lastNumber
         }
         // As in Redis, a pause of writes also pauses eviction.
         guard parameters.evicts, !pause.isActive else { return }
-        notice.append(byte: Notice.evict.rawValue)
+        notice.append(byte: InternalCommand.evict.rawValue)
         notice.append(integer: term)
         let head: Int = notice.count
         governor.chooseEvictions(
-            from: machine, data: data, tightest: tightest?.report, at: max(context.now.wall, machine.time),
+            from: machine, data: data, limitingNode: limitingNode?.report, at: max(context.now.wall, machine.time),
             random: &context.random,
             into: notice)
         if notice.count == head { return notice.truncate(to: 0) }
@@ -157,7 +157,7 @@ final class MemoryManager: NodeComponent {
         }
     }
 
-    func takeKeyUsage(_ payload: ByteView, on link: PeerLink) {
+    func receiveKeyUsage(_ payload: ByteView, on link: PeerLink) {
         let execution: Execution = replica.machine.execution
         if execution.usage.merge(payload, into: execution, at: max(context.now.wall, replica.machine.time)) { return }
         transport.close(link, because: "a key usage frame is malformed")

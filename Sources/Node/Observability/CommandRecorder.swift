@@ -33,13 +33,13 @@ final class CommandRecorder: NodeComponent {
     // MARK: counts
 
     @inline(__always)
-    func noteTaken(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
-        noteTakenWithoutShowing(command, from: connection)
+    func noteDispatched(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
+        noteDispatchedWithoutMonitoring(command, from: connection)
         if monitors.isActive { monitors.show(command, arguments, from: connection) }
     }
 
     @inline(__always)
-    func noteTakenWithoutShowing(_ command: Command, from connection: ClientConnection) {
+    func noteDispatchedWithoutMonitoring(_ command: Command, from connection: ClientConnection) {
         connection.lastCommandAt = context.now.instant
         connection.lastCommandName = command.fullName
         connection.tracking?.noteCommand()
@@ -48,7 +48,7 @@ final class CommandRecorder: NodeComponent {
 
     @inline(__always)
     func count(_ command: Command) {
-        context.statistics.commandsTaken += 1
+        context.statistics.commandsDispatched += 1
         context.statistics.commandCounts[command.index].calls += 1
     }
 
@@ -69,11 +69,11 @@ final class CommandRecorder: NodeComponent {
     func noteFailed(_ index: Int) { context.statistics.commandCounts[index].failed += 1 }
     func noteRejected(_ command: Command) { context.statistics.commandCounts[command.index].rejected += 1 }
 
-    /// - Parameter words: the call as monitors see it; empty if there are none.
-    func noteScriptCall(_ index: Int, database: Int, hasFailed: Bool, _ words: ByteView) {
+    /// - Parameter commandArguments: the call as monitors see it; empty if there are none.
+    func noteScriptCall(_ index: Int, database: Int, hasFailed: Bool, _ commandArguments: ByteView) {
         context.statistics.commandCounts[index].calls += 1
         if hasFailed { noteFailed(index) }
-        if !words.isEmpty { monitors.showScriptCall(words, database: database) }
+        if !commandArguments.isEmpty { monitors.showScriptCall(commandArguments, database: database) }
     }
 
     // MARK: latencies
@@ -101,18 +101,18 @@ final class CommandRecorder: NodeComponent {
 
     /// Remembers a command whose reply comes later (BLPOP, SAVE, DEBUG SLEEP), for `noteDeferredReply`.
     func deferReply(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection) {
-        connection.owed = (index, arguments.copies, context.now.instant)
+        connection.deferredCommand = (index, arguments.copies, context.now.instant)
     }
 
     func noteDeferredReply(_ connection: ClientConnection) {
-        guard let owed = connection.owed.take() else { return }
-        scratch.replace(with: owed.words)
-        noteAnswered(owed.index, scratch, connection, taken: owed.taken)
+        guard let deferredCommand = connection.deferredCommand.take() else { return }
+        scratch.replace(with: deferredCommand.commandArguments)
+        noteAnswered(deferredCommand.index, scratch, connection, taken: deferredCommand.taken)
     }
 
     /// The same for a command that was blocked. That time is not latency.
     func noteDeferredReplyAfterBlocking(_ connection: ClientConnection) {
-        connection.owed?.taken = context.now.instant
+        connection.deferredCommand?.taken = context.now.instant
         noteDeferredReply(connection)
     }
 
@@ -142,7 +142,7 @@ final class CommandRecorder: NodeComponent {
 
     private var sums: ActivityMonitor.Sums {
         ActivityMonitor.Sums(
-            commands: context.statistics.commandsTaken, bytesIn: context.statistics.bytesIn,
+            commands: context.statistics.commandsDispatched, bytesIn: context.statistics.bytesIn,
             bytesOut: context.driverStatistics.bytesWritten)
     }
 

@@ -3,7 +3,7 @@ import Consensus
 import DistributedSnapshot
 import Storage
 
-/// The JSON for the dashboard (`WebPage`): the members and the snapshots, as this node knows them.
+/// The JSON for the dashboard (`DashboardPage`): the members and the snapshots, as this node knows them.
 struct DashboardData {
     private let node: NodeView
 
@@ -32,8 +32,8 @@ struct DashboardData {
     private func member(_ id: NodeID) -> String {
         let peer: Peer? = node.transport[id]
         let isHere = id == node.id
-        let vitals = isHere ? node.vitals : peer?.vitals
-        let room = isHere ? node.space.own : peer?.diskSpace ?? DiskSpaceReport()
+        let health = isHere ? node.health : peer?.health
+        let diskSpace = isHere ? node.space.own : peer?.diskSpace ?? DiskSpaceReport()
         let release = isHere ? node.options.release : peer?.release
         let address =
             isHere
@@ -42,20 +42,20 @@ struct DashboardData {
         var fields: [(String, Value)] = [
             ("id", .number(Int64(id.rawValue))), ("linked", .number(isHere || node.transport.openLink(to: id) != nil ? 1 : 0)),
             ("votes", .number(node.replica.raft.configuration.isVoter(id) ? 1 : 0)), ("address", .text(address)),
-            ("release", .text(release?.name ?? "")), ("diskFree", .number(Int64(clamping: room.free))),
-            ("diskShort", .number(room.level == .sufficient ? 0 : 1)),
+            ("release", .text(release?.name ?? "")), ("diskFree", .number(Int64(clamping: diskSpace.free))),
+            ("diskShort", .number(diskSpace.level == .sufficient ? 0 : 1)),
         ]
-        if let vitals, isHere || node.transport.openLink(to: id) != nil {
-            let committed = (peer?.commitAtVitals ?? node.replica.raft.commitIndex).rawValue
+        if let health, isHere || node.transport.openLink(to: id) != nil {
+            let committed = (peer?.commitAtHealthReport ?? node.replica.raft.commitIndex).rawValue
             fields += [
-                ("lag", .number(Int64(clamping: committed - min(committed, vitals.appliedIndex)))),
-                ("commands", .number(Int64(clamping: vitals.commandsPerSecond))),
-                ("usual", .number(Int64(clamping: vitals.medianMicroseconds))),
-                ("slow", .number(Int64(clamping: vitals.p99Microseconds))),
-                ("clients", .number(Int64(clamping: vitals.clients))),
-                ("keys", .number(Int64(clamping: vitals.keys))), ("data", .number(Int64(clamping: vitals.dataBytes))),
-                ("resident", .number(Int64(clamping: vitals.residentBytes))), ("log", .number(Int64(clamping: vitals.logBytes))),
-                ("uptime", .number(Int64(clamping: vitals.uptimeSeconds))),
+                ("lag", .number(Int64(clamping: committed - min(committed, health.appliedIndex)))),
+                ("commands", .number(Int64(clamping: health.commandsPerSecond))),
+                ("usual", .number(Int64(clamping: health.medianMicroseconds))),
+                ("slow", .number(Int64(clamping: health.p99Microseconds))),
+                ("clients", .number(Int64(clamping: health.clients))),
+                ("keys", .number(Int64(clamping: health.keys))), ("data", .number(Int64(clamping: health.dataBytes))),
+                ("resident", .number(Int64(clamping: health.residentBytes))), ("log", .number(Int64(clamping: health.logBytes))),
+                ("uptime", .number(Int64(clamping: health.uptimeSeconds))),
             ]
         }
         return DashboardData.object(fields)
@@ -76,7 +76,7 @@ struct DashboardData {
         var nodes: [(id: NodeID, problem: String)] = []
         var channels: [(from: NodeID, to: NodeID, frames: UInt64)] = []
         if let manifest = item.manifest {
-            nodes = manifest.parts.map { ($0.run.node, "") } + manifest.missing.map { ($0.node, "\($0.reason)") }
+            nodes = manifest.parts.map { ($0.nodeIncarnation.node, "") } + manifest.missing.map { ($0.node, "\($0.reason)") }
             channels = manifest.channels.map { ($0.from.node, $0.to, $0.inFlight) }
         } else if let summary = item.summary {
             nodes = [(node.id, "")]

@@ -3,10 +3,10 @@ import Consensus
 import HTTP
 
 /// Identifies an HTTP request within an incarnation.
-package struct WebRequestID: Hashable, Comparable, Sendable {
+package struct HTTPRequestID: Hashable, Comparable, Sendable {
     package let rawValue: UInt64
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
-    package static func < (a: WebRequestID, b: WebRequestID) -> Bool { a.rawValue < b.rawValue }
+    package static func < (a: HTTPRequestID, b: HTTPRequestID) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// The paths of `kvd --http`. All are read-only. The driver has the sockets and parses the requests.
@@ -20,7 +20,7 @@ final class HTTPEndpoints: NodeComponent {
     private let reads: ReadIndexQueue
     private let recorder: CommandRecorder
     private let view: NodeView
-    private var probes: [(request: WebRequestID, until: Instant)] = []
+    private var probes: [(request: HTTPRequestID, until: Instant)] = []
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ reads: ReadIndexQueue, _ recorder: CommandRecorder,
@@ -34,14 +34,15 @@ final class HTTPEndpoints: NodeComponent {
         self.view = view
     }
 
-    func requested(_ request: WebRequestID, path: String) {
+    func requested(_ request: HTTPRequestID, path: String) {
         switch path {
-        case "/": answer(request, WebPage.response(nonce: context.random.next()))
+        case "/": answer(request, DashboardPage.response(nonce: context.random.next()))
         case "/health": answer(request, HTTPResponse(.ok, "alive\n"))
         case "/ready": probe(request)
         case "/metrics":
             recorder.flush()
-            answer(request, HTTPResponse(.ok, type: Metrics.type, Metrics.text(FigureSource(view, for: nil))))
+            answer(
+                request, HTTPResponse(.ok, type: PrometheusExporter.type, PrometheusExporter.text(MetricSource(view, for: nil))))
         case "/cluster.json":
             recorder.flush()
             recorder.rotateRecentTimes()
@@ -51,10 +52,12 @@ final class HTTPEndpoints: NodeComponent {
         }
     }
 
-    private func answer(_ request: WebRequestID, _ response: HTTPResponse) { context.effects.answers.append((request, response)) }
+    private func answer(_ request: HTTPRequestID, _ response: HTTPResponse) {
+        context.effects.answers.append((request, response))
+    }
 
     /// A node is ready if it serves reads, so the probe requests a read index as a client's read would.
-    private func probe(_ request: WebRequestID) {
+    private func probe(_ request: HTTPRequestID) {
         if let reason = reasonNotReady { return answer(request, HTTPResponse(.unavailable, "not ready: \(reason)\n")) }
         probes.append((request, until: context.now.instant + HTTPEndpoints.readyTimeout))
         reads.probe { [unowned self] in
@@ -66,7 +69,7 @@ final class HTTPEndpoints: NodeComponent {
 
     private var reasonNotReady: String? {
         if context.lifecycle.isStopping { return "it is stopping" }
-        if !context.lifecycle.isActive || replica.raft.isReturning || replica.resync != nil {
+        if !context.lifecycle.isActive || replica.raft.isResyncing || replica.resync != nil {
             return "it is starting or resyncing"
         }
         return replica.leader == nil ? "no leader is known" : disk.isStuck ? "its disk is full" : nil

@@ -53,10 +53,10 @@ final class MonitorFeed {
         send(line)
     }
 
-    /// - Parameter words: the call, already formatted.
-    func showScriptCall(_ words: ByteView, database: Int) {
+    /// - Parameter encodedArguments: the call, already formatted.
+    func showScriptCall(_ encodedArguments: ByteView, database: Int) {
         let line: ByteBuffer = beginLine(database: database, caller: "lua")
-        line.append(words)
+        line.append(encodedArguments)
         send(line)
     }
 

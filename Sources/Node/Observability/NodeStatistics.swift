@@ -8,19 +8,19 @@ struct NodeStatistics {
     var connectionsRejected: UInt64 = 0
     /// By `Denial.Reason`.
     var denials: [UInt64] = [0, 0, 0, 0]
-    var clientsClosedForOutput: UInt64 = 0
+    var clientsClosedForOutputLimit: UInt64 = 0
     /// Clients that sent HTTP.
-    var foreignRequests: UInt64 = 0
+    var httpRequestsOnClientPort: UInt64 = 0
     /// Clients that were closed because this node can't answer their commands: no leader is known, or a state file covered them.
-    var clientsClosedForUnknown: UInt64 = 0
+    var clientsClosedForUnknownOutcome: UInt64 = 0
     /// State files from other nodes that replaced this node's state.
     var stateFilesInstalled: UInt64 = 0
     /// Files that were read back exactly as written but can't be loaded. Each one is a bug.
-    var filesWrittenWrong: UInt64 = 0
+    var invalidFilesWritten: UInt64 = 0
     var bytesIn: UInt64 = 0
     var bytesOut: UInt64 = 0
     /// Commands dispatched for this node's clients.
-    var commandsTaken: UInt64 = 0
+    var commandsDispatched: UInt64 = 0
     /// Commands that this node's state machine executed, for the clients of any node.
     var commandsApplied: UInt64 = 0
     var reads: UInt64 = 0
@@ -72,9 +72,9 @@ struct NodeStatistics {
     mutating func resetCounters() {
         connectionsReceived = 0
         connectionsRejected = 0
-        clientsClosedForOutput = 0
+        clientsClosedForOutputLimit = 0
         bytesIn = 0
-        commandsTaken = 0
+        commandsDispatched = 0
         errors = []
         errorReplies = 0
         denials = [0, 0, 0, 0]

@@ -142,21 +142,21 @@ final class NodeView {
 
     // MARK: health
 
-    var vitals: Vitals {
-        var vitals = Vitals()
-        let (times, machine) = (recorder.recentTimes.whole, replica.machine)
-        vitals.commandsPerSecond = recorder.rates.commands
-        vitals.medianMicroseconds = times.percentile(0.5).rawValue / 1000
-        vitals.p99Microseconds = times.percentile(0.99).rawValue / 1000
-        vitals.clients = UInt64(clients.count)
-        vitals.keys = UInt64((0..<16).reduce(0) { $0 + machine.keyCount($1) })
-        vitals.dataBytes = UInt64(machine.usedMemory)
-        vitals.residentBytes = UInt64(max(0, context.driverStatistics.residentBytes))
-        vitals.logBytes = UInt64(disk.log.diskBytes)
-        vitals.appliedIndex = machine.appliedIndex.rawValue
-        vitals.uptimeSeconds = UInt64(uptimeSeconds)
-        vitals.memory = memory.report
-        return vitals
+    var health: NodeHealth {
+        var health = NodeHealth()
+        let (times, machine) = (recorder.recentTimes.combined, replica.machine)
+        health.commandsPerSecond = recorder.rates.commands
+        health.medianMicroseconds = times.percentile(0.5).rawValue / 1000
+        health.p99Microseconds = times.percentile(0.99).rawValue / 1000
+        health.clients = UInt64(clients.count)
+        health.keys = UInt64((0..<16).reduce(0) { $0 + machine.keyCount($1) })
+        health.dataBytes = UInt64(machine.usedMemory)
+        health.residentBytes = UInt64(max(0, context.driverStatistics.residentBytes))
+        health.logBytes = UInt64(disk.log.diskBytes)
+        health.appliedIndex = machine.appliedIndex.rawValue
+        health.uptimeSeconds = UInt64(uptimeSeconds)
+        health.memory = memory.report
+        return health
     }
 
     var divergenceWarning: String? { replica.resync?.divergence.map { "this node's data has diverged and is resyncing: \($0)" } }

@@ -14,7 +14,7 @@ struct SlowLog {
         let seconds: Int64
         let microseconds: Int64
         /// Its arguments, truncated as in Redis.
-        let words: [[UInt8]]
+        let commandArguments: [[UInt8]]
         let address: String
         let name: [UInt8]
     }
@@ -24,8 +24,8 @@ struct SlowLog {
     private var lastID: Int64 = -1
 
     /// The arguments kept per command, and the bytes kept per argument.
-    private static let wordsMax = 32
-    private static let wordBytesMax = 128
+    private static let argumentsMax = 32
+    private static let argumentBytesMax = 128
 
     /// Notes a command without its `secrets` (indices of arguments), and forgets the oldest beyond `limit`.
     mutating func note(
@@ -35,7 +35,7 @@ struct SlowLog {
         items.append(
             Item(
                 id: lastID, seconds: seconds, microseconds: Int64(time.rawValue / 1000),
-                words: SlowLog.shortened(arguments, secrets: secrets),
+                commandArguments: SlowLog.shortened(arguments, secrets: secrets),
                 address: client.address, name: client.name))
         trim(limit)
     }
@@ -46,20 +46,20 @@ struct SlowLog {
     mutating func reset() { items.removeAll() }
 
     private static func shortened(_ arguments: Arguments, secrets: [Int]) -> [[UInt8]] {
-        let isLong = arguments.count > wordsMax
-        var words: [[UInt8]] = []
-        for index in 0..<(isLong ? wordsMax - 1 : arguments.count) {
+        let isLong = arguments.count > argumentsMax
+        var commandArguments: [[UInt8]] = []
+        for index in 0..<(isLong ? argumentsMax - 1 : arguments.count) {
             let word = arguments[index]
             if secrets.contains(index) {
-                words.append(Array("(redacted)".utf8))
-            } else if word.count <= wordBytesMax {
-                words.append(word.array)
+                commandArguments.append(Array("(redacted)".utf8))
+            } else if word.count <= argumentBytesMax {
+                commandArguments.append(word.array)
             } else {
-                words.append(
-                    word.slice(0, wordBytesMax).array + Array("... (\(word.count - wordBytesMax) more bytes)".utf8))
+                commandArguments.append(
+                    word.slice(0, argumentBytesMax).array + Array("... (\(word.count - argumentBytesMax) more bytes)".utf8))
             }
         }
-        if isLong { words.append(Array("... (\(arguments.count - wordsMax + 1) more arguments)".utf8)) }
-        return words
+        if isLong { commandArguments.append(Array("... (\(arguments.count - argumentsMax + 1) more arguments)".utf8)) }
+        return commandArguments
     }
 }

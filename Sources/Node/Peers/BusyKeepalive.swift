@@ -3,7 +3,7 @@ import Consensus
 import Database
 
 /// A frame that the driver repeats on links, between whole frames, for as long as a turn with a script lasts.
-package struct Pulse: Sendable {
+package struct BusyKeepaliveRequest: Sendable {
     package var frame: [UInt8]
     package var links: [PeerLinkID]
 
@@ -19,7 +19,7 @@ final class BusyKeepalive: NodeComponent {
     private let transport: PeerTransport
     private let replica: Replica
     /// The driver's callback, if it can send busy keepalives.
-    var begin: ((Pulse) -> Void)?
+    var begin: ((BusyKeepaliveRequest) -> Void)?
     private var mayStart: Bool = false
     /// The last turn used them, so it may have been long.
     private var wasStarted: Bool = false
@@ -39,11 +39,13 @@ final class BusyKeepalive: NodeComponent {
         guard let begin, context.lifecycle.isActive, replica.machine.clusterVersion >= .third else { return }
         wasStarted = true
         let frame = ByteBuffer(capacity: 64)
-        let start: Int = PeerFrame.begin(.pulse, group: replica.id, colour: .none, in: frame)
+        let start: Int = PeerFrame.begin(.busyKeepalive, group: replica.id, colour: .none, in: frame)
         frame.append(integer: replica.raft.term.rawValue)
         frame.append(byte: replica.raft.role == .leader ? 1 : 0)
         PeerFrame.end(start, in: frame)
-        begin(Pulse(frame: frame.view.array, links: transport.links.values.filter { $0.isOpen && $0.hasSpoken }.map(\.id)))
+        begin(
+            BusyKeepaliveRequest(
+                frame: frame.view.array, links: transport.links.values.filter { $0.isOpen && $0.hasSentFrame }.map(\.id)))
     }
 
     /// After a long turn any input counts as an answer: the real answers may be queued after megabytes of proposals.

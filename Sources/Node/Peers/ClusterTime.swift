@@ -38,7 +38,7 @@ final class ClusterTime {
     }
 
     /// Reads what `encodeClock` wrote. Earlier releases send nothing.
-    func takeClock(_ reader: inout ByteReader, of peer: Peer, on link: PeerLink) {
+    func receiveClock(_ reader: inout ByteReader, of peer: Peer, on link: PeerLink) {
         guard let wall = reader.integer(Int64.self), let told = reader.integer(UInt64.self),
             let returned = reader.integer(UInt64.self), wall.magnitude <= 1 << 58, told <= 1 << 62
         else { return }

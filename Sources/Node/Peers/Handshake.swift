@@ -42,7 +42,7 @@ final class Handshake {
     private func sendHello(on link: PeerLink, to node: NodeID) {
         PeerHello(
             clusterID: context.options.clusterID, sender: context.id, receiver: node, incarnation: context.incarnation,
-            release: context.options.release, memory: transport[node]?.memory ?? disk.log.memory(of: node),
+            release: context.options.release, knownState: transport[node]?.knownState ?? disk.log.knownState(of: node),
             lastIndex: replica.raft.lastIndex
         )
         .encodeFrame(into: link.output)
@@ -50,15 +50,15 @@ final class Handshake {
     }
 
     /// False if the hello is rejected, or must wait until this node has made the meeting durable.
-    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool {
-        if let proven = link.proven, proven.node != hello.sender {
-            transport.reject(link, "it claims to be node \(hello.sender), but authenticated as node \(proven.node)")
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool {
+        if let authenticatedPeer = link.authenticatedPeer, authenticatedPeer.node != hello.sender {
+            transport.reject(link, "it claims to be node \(hello.sender), but authenticated as node \(authenticatedPeer.node)")
             return false
         }
-        let newcomer: Peer? = membership.admitUnknownNode(hello)
-        if rejectionReason(hello, on: link) == nil { return !rejoin.recordsMeeting(before: hello) }
+        let newPeer: Peer? = membership.admitUnknownNode(hello)
+        if rejectionReason(hello, on: link) == nil { return !rejoin.recordsFirstContact(before: hello) }
         // This node would wait forever to meet a rejected one.
-        if let newcomer { transport.remove(newcomer) }
+        if let newPeer { transport.remove(newPeer) }
         return true
     }
 
@@ -69,14 +69,14 @@ final class Handshake {
             if let hello = PeerHello(payload: frame.payload) { return take(hello, on: link) }
             context.log(.warning, "closed the peer connection with \(link.address): its hello is malformed")
         case .challenge: return transport.reject(link, PeerAdmission.lacksSecret)
-        case .refusal: return takeRejection(frame.payload, on: link)
+        case .refusal: return receiveRejection(frame.payload, on: link)
         default: context.log(.warning, "closed the peer connection with \(link.address): its first frame was not a hello")
         }
         transport.close(link)
     }
 
     /// The other side says why it rejected this node's hello.
-    func takeRejection(_ payload: ByteView, on link: PeerLink) {
+    func receiveRejection(_ payload: ByteView, on link: PeerLink) {
         defer { transport.close(link) }
         if let node = link.peer {
             // A node that this one only probed may lag just as much, which is not an error.
@@ -96,7 +96,7 @@ final class Handshake {
         if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason) }
         guard let peer = transport[hello.sender] else { return transport.close(link) }
         if !rejoin.checkForDataLoss(hello) { return }
-        rejoin.met(peer)
+        rejoin.noteHandshakeCompleted(peer)
         if let earlier = peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
             // If both nodes have dialled, both keep the link of the larger id.
             if old.isDialled && !old.isOpen && !link.isDialled && context.id > hello.sender { return transport.close(link) }
@@ -108,7 +108,7 @@ final class Handshake {
         peer.incarnation = hello.incarnation
         peer.release = hello.release
         peer.listeners = ListenerAddresses()
-        let proof: String = link.proven.map { ", authenticated by \($0.by.rawValue)" } ?? ""
+        let proof: String = link.authenticatedPeer.map { ", authenticated by \($0.by.rawValue)" } ?? ""
         context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
         sendClientAddress(on: link)
         if hello.release.newest >= .fifth { sendListenerAddresses(on: link) }
@@ -173,7 +173,7 @@ final class Handshake {
 
     func takeListenerAddresses(_ payload: ByteView, from peer: NodeID) { transport[peer]?.listeners = ListenerAddresses(payload) }
 
-    func takeClientAddress(_ payload: ByteView, from peer: NodeID) {
+    func receiveClientAddress(_ payload: ByteView, from peer: NodeID) {
         transport[peer]?.clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)
     }
 }

@@ -55,24 +55,24 @@ final class Keepalives: NodeComponent {
         let wasPaused: Bool = now - activeDeadline > Keepalives.interval
         activeDeadline = now + Keepalives.interval
         // The peers' promises must also survive a power loss of all nodes.
-        for peer in transport.peers { rejoin.persistMemory(of: peer) }
+        for peer in transport.peers { rejoin.persistKnownState(of: peer) }
         time.compareClocks()
         recorder.flush()
         recorder.rotateRecentTimes()
-        let vitals: Vitals? = replica.machine.clusterVersion >= .third ? view.vitals : nil
+        let health: NodeHealth? = replica.machine.clusterVersion >= .third ? view.health : nil
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {
                 transport.close(link, because: "received nothing for \((now - link.heardAt).rawValue / 1_000_000) ms")
                 transport[peer]?.unlinkedSince = link.heardAt
             } else {
-                send(on: link, vitals)
+                send(on: link, health)
             }
         }
         placement.transferIfPeerIsBetterConnected()
         upgrader.raiseVersionIfSupported()
         digestRounds.requestIfDue()
-        absentNodes.keepPresent()
+        absentNodes.renewLiveness()
     }
 
     /// A leader gives up sooner on a node with blocked clients, because other clients are queued after them.
@@ -81,15 +81,15 @@ final class Keepalives: NodeComponent {
             ? context.options.raft.electionTimeoutMax : context.options.linkSilenceMax
     }
 
-    /// A keepalive has the term, a leader's durable index (for `PeerMemory`), disk space, connectivity, the clock and node health.
-    func send(on link: PeerLink, _ vitals: Vitals? = nil) {
-        transport.send(.presence, on: link) { output in
+    /// A keepalive has the term, a leader's durable index (for `KnownPeerState`), disk space, connectivity, the clock and node health.
+    func send(on link: PeerLink, _ health: NodeHealth? = nil) {
+        transport.send(.keepalive, on: link) { output in
             output.append(integer: replica.raft.term.rawValue)
             output.append(integer: replica.raft.role == .leader ? replica.raft.durableIndex.rawValue : 0)
             space.own.encode(into: output)
             placement.encodeConnectivity(into: output)
             time.encodeClock(on: link)
-            vitals?.encode(into: output)
+            health?.encode(into: output)
         }
     }
 
@@ -98,16 +98,16 @@ final class Keepalives: NodeComponent {
         guard let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self), term <= 1 << 62, index <= 1 << 62,
             let peer = transport[node]
         else { return transport.close(link, because: "a keepalive is malformed") }
-        if index > 0 { peer.memory.has(through: LogIndex(index), in: Term(term)) }
+        if index > 0 { peer.knownState.noteDurable(through: LogIndex(index), in: Term(term)) }
         if let report = DiskSpaceReport(&reader), report != peer.diskSpace {
             peer.diskSpace = report
             space.evaluate()
         }
         if let nodes = LeaderPlacement.decodeConnectivity(&reader) { peer.connectedTo = nodes }
-        time.takeClock(&reader, of: peer, on: link)
-        if let vitals = Vitals(&reader) {
-            peer.vitals = vitals
-            peer.commitAtVitals = replica.raft.commitIndex
+        time.receiveClock(&reader, of: peer, on: link)
+        if let health = NodeHealth(&reader) {
+            peer.health = health
+            peer.commitAtHealthReport = replica.raft.commitIndex
         }
     }
 

@@ -12,7 +12,7 @@ final class Membership: NodeComponent {
     private let replica: Replica
     private let absentNodes: AbsentNodeTracker
     /// When to dial `nodesAheadOfLog` next.
-    private var inquiryAt: Instant = .never
+    private var nextDialAt: Instant = .never
 
     init(_ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ absentNodes: AbsentNodeTracker) {
         self.context = context
@@ -26,10 +26,10 @@ final class Membership: NodeComponent {
     func start(after last: Incarnation) {
         for node in replica.raft.peerIDs {
             let peer: Peer = add(node)
-            if disk.log.remembers(node) { continue }
+            if disk.log.hasKnownState(node) { continue }
             // In a directory of an earlier release, the last incarnation counts as known to all peers.
-            peer.memory.knownIn = last
-            disk.log.append(memory: peer.memory)
+            peer.knownState.knownIn = last
+            disk.log.append(knownState: peer.knownState)
         }
     }
 
@@ -38,7 +38,7 @@ final class Membership: NodeComponent {
         // A learner may follow a leader that its log does not know yet (Raft thesis, section 4.1).
         for peer in transport.peers
         where !members.contains(peer.id) && !(replica.raft.leader == peer.id && isNewerThanLog(peer.id)) {
-            dismiss(peer)
+            dropRemovedPeer(peer)
         }
         for node in members where transport[node] == nil {
             let address: String = add(node).address
@@ -53,7 +53,7 @@ final class Membership: NodeComponent {
 
     private func add(_ node: NodeID) -> Peer {
         let peer = Peer(
-            id: node, address: address(of: node), memory: disk.log.memory(of: node), now: context.now.instant,
+            id: node, address: address(of: node), knownState: disk.log.knownState(of: node), now: context.now.instant,
             retryDelay: context.options.dialRetryMin)
         transport.add(peer)
         return peer
@@ -102,20 +102,20 @@ final class Membership: NodeComponent {
         if context.lifecycle.isStopping { return }
         let nodes: [NodeID] = replica.raft.leader == nil ? nodesAheadOfLog : []
         if nodes.isEmpty {
-            inquiryAt = .never
+            nextDialAt = .never
             return
         }
-        let isDue: Bool = inquiryAt <= context.now.instant
+        let isDue: Bool = nextDialAt <= context.now.instant
         if isDue { context.effects.dial += nodes }
-        if isDue || inquiryAt == .never { inquiryAt = context.now.instant + context.options.reverseDialTimeout }
+        if isDue || nextDialAt == .never { nextDialAt = context.now.instant + context.options.reverseDialTimeout }
     }
 
-    var activeDeadline: Instant { context.lifecycle.isStopping ? .never : inquiryAt }
+    var activeDeadline: Instant { context.lifecycle.isStopping ? .never : nextDialAt }
 
     // MARK: removal
 
     /// The peer's removal is committed and applied, or its addition was rolled back or is still to come in this log.
-    private func dismiss(_ peer: Peer) {
+    private func dropRemovedPeer(_ peer: Peer) {
         transport.remove(peer)
         let isCertain: Bool = wasRemoved(peer.id)
         context.log(
@@ -142,7 +142,7 @@ final class Membership: NodeComponent {
     }
 
     /// A member says that this node was removed. Returns whether the node must now begin to shut down.
-    func takeRemoval(_ payload: ByteView, on link: PeerLink) -> Bool {
+    func receiveRemoval(_ payload: ByteView, on link: PeerLink) -> Bool {
         var reader = ByteReader(payload)
         let cluster: ClusterID = context.options.clusterID
         guard reader.integer(UInt64.self) == cluster.high, reader.integer(UInt64.self) == cluster.low,

@@ -9,7 +9,7 @@ package enum MessageCodec {
         case preVoteRequest = 1
         case preVoteResponse, voteRequest, voteResponse, append, appendAccepted, appendRejected, heartbeat
         case heartbeatResponse, readIndexRequest, readIndexResponse, timeoutNow, installStateFile, installStateFileResponse
-        case standing, readmission
+        case resyncStatus, readmission
     }
 
     /// Appends `message`.
@@ -72,9 +72,9 @@ package enum MessageCodec {
             begin(.installStateFileResponse)
             buffer.append(integer: index.rawValue)
             buffer.append(byte: succeeded ? 1 : 0)
-        case .standing(let isReturning):
-            begin(.standing)
-            buffer.append(byte: isReturning ? 1 : 0)
+        case .resyncStatus(let isResyncing):
+            begin(.resyncStatus)
+            buffer.append(byte: isResyncing ? 1 : 0)
         case .readmission(let index):
             begin(.readmission)
             buffer.append(integer: index.rawValue)
@@ -146,7 +146,7 @@ package enum MessageCodec {
         case .installStateFileResponse:
             guard let index = reader.integer(UInt64.self), let succeeded = decodeFlag(&reader) else { return nil }
             return .installStateFileResponse(index: LogIndex(index), succeeded: succeeded)
-        case .standing: return decodeFlag(&reader).map { .standing(isReturning: $0) }
+        case .resyncStatus: return decodeFlag(&reader).map { .resyncStatus(isResyncing: $0) }
         case .readmission: return reader.integer(UInt64.self).map { .readmission(index: LogIndex($0)) }
         }
     }

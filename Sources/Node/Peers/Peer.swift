@@ -25,23 +25,23 @@ final class Peer {
     var clientAddress: ClientAddress?
     var listeners: ListenerAddresses = ListenerAddresses()
     /// Its last known incarnation, votes and acknowledgements.
-    var memory: PeerMemory
+    var knownState: KnownPeerState
     /// Whether this incarnation has completed a handshake with it.
-    var wasMet: Bool = false
+    var hasCompletedHandshake: Bool = false
 
     // From its keepalives (`Keepalives`).
     /// The nodes that it has links to.
     var connectedTo: [NodeID] = []
     var diskSpace: DiskSpaceReport = DiskSpaceReport()
-    var vitals: Vitals?
-    /// This node's commit index when `vitals` arrived. Later commits don't count as its lag.
-    var commitAtVitals: LogIndex = .zero
+    var health: NodeHealth?
+    /// This node's commit index when `health` arrived. Later commits don't count as its lag.
+    var commitAtHealthReport: LogIndex = .zero
     var clock: ClusterClock.Reading?
 
-    init(id: NodeID, address: String, memory: PeerMemory, now: Instant, retryDelay: Nanoseconds) {
+    init(id: NodeID, address: String, knownState: KnownPeerState, now: Instant, retryDelay: Nanoseconds) {
         self.id = id
         self.address = address
-        self.memory = memory
+        self.knownState = knownState
         self.retryDelay = retryDelay
         dialAt = now
         unlinkedSince = now

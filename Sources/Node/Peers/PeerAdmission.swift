@@ -30,7 +30,7 @@ package struct PeerAdmission {
     /// Why the handshake failed.
     package enum Failure: Error, Equatable {
         /// This node rejects the peer. The reason is also sent to the peer.
-        case objection(String)
+        case rejected(String)
         /// The peer rejected this node.
         case refused(String)
     }
@@ -86,32 +86,34 @@ package struct PeerAdmission {
             let frame: PeerFrame?
             do throws(PeerFrame.DecodingError) {
                 frame = try PeerFrame.decode(input.view, payloadLimit: PeerFrame.helloBytesMax, consumed: &consumed)
-            } catch { throw .objection(error.description) }
+            } catch { throw .rejected(error.description) }
             guard let frame else { return }
             if frame.type == .refusal {
                 throw .refused(String(decoding: frame.payload.array.map { $0 < 0x20 || $0 > 0x7E ? 0x3F : $0 }, as: UTF8.self))
             } else if frame.type == .challenge, other == nil, frame.payload.count == ownChallenge.count {
-                try takeChallenge(frame.payload, output: output)
+                try receiveChallenge(frame.payload, output: output)
             } else if frame.type == .proof, let other {
                 try requireProof(frame.payload.array, for: other.challenge)
                 if dialled == nil { prove(for: other.challenge, to: output) }
                 peer = other.node
             } else {
-                throw .objection("a frame of type \(frame.type) is unexpected before the peer is authenticated")
+                throw .rejected("a frame of type \(frame.type) is unexpected before the peer is authenticated")
             }
             input.consume(consumed)
         }
     }
 
-    private mutating func takeChallenge(_ challenge: ByteView, output: ByteBuffer) throws(Failure) {
+    private mutating func receiveChallenge(_ challenge: ByteView, output: ByteBuffer) throws(Failure) {
         let node = NodeID(challenge.integer(at: 0, as: UInt32.self))
-        if case .certificate(let names) = evidence, let flaw = PeerAdmission.flaw(of: names, cluster: cluster, node: node) {
-            throw .objection("the certificate of node \(node) \(flaw)")
+        if case .certificate(let names) = evidence,
+            let flaw = PeerAdmission.certificateProblem(of: names, cluster: cluster, node: node)
+        {
+            throw .rejected("the certificate of node \(node) \(flaw)")
         }
         // Check this before sending the proof: an attacker at one node's address must not get a proof that it can relay to
         // another node.
         if let dialled, dialled != node {
-            throw .objection("node \(node) answers at the address of node \(dialled): check the list of peers")
+            throw .rejected("node \(node) answers at the address of node \(dialled): check the list of peers")
         }
         other = (node, challenge.array)
         if dialled == nil { return PeerAdmission.write(.challenge, ownChallenge, to: output) }
@@ -119,7 +121,7 @@ package struct PeerAdmission {
     }
 
     /// Why a certificate with these URIs does not identify `node`, such as "is for another node"; nil if it does.
-    package static func flaw(of names: [String], cluster: ClusterID, node: NodeID) -> String? {
+    package static func certificateProblem(of names: [String], cluster: ClusterID, node: NodeID) -> String? {
         let names = names.map { $0.lowercased() }
         if names.contains(certificateName(cluster: cluster, node: node)) { return nil }
         if names.contains(where: { $0.hasPrefix("coracle://\(cluster)/") }) { return "is for another node" }
@@ -136,7 +138,7 @@ package struct PeerAdmission {
         guard case .secrets(let secrets) = evidence else { return }
         let message = statement(ofDialler: dialled == nil, challenge + ownChallenge)
         if secrets.contains(where: { SHA256.areEqual(SHA256.hmac(key: $0, message: message), proof) }) { return }
-        throw .objection("the two nodes have different secrets, or belong to different clusters")
+        throw .rejected("the two nodes have different secrets, or belong to different clusters")
     }
 
     private func statement(ofDialler: Bool, _ challenges: [UInt8]) -> [UInt8] {

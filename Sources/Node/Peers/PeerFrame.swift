@@ -2,7 +2,7 @@ import Base
 import DistributedSnapshot
 import Storage
 
-/// What a peer frame carries. The numbers are on the wire and never change their meaning.
+/// The type of a peer frame. The numbers are on the wire and never change their meaning.
 package enum PeerFrameType: UInt8, Sendable {
     /// The first frame in each direction: the sender's node id, cluster and incarnation.
     case hello = 1
@@ -15,7 +15,7 @@ package enum PeerFrameType: UInt8, Sendable {
     /// A message about distributed snapshots (`SnapshotMessage`); not part of any channel's state.
     case snapshot = 5
     /// A keepalive (`Keepalives`).
-    case presence = 6
+    case keepalive = 6
     /// The sender's client address ("host:port"), sent after its hello.
     case clientAddress = 7
     /// A pub/sub message that bypasses the log (`VolatileChannels`).
@@ -23,7 +23,7 @@ package enum PeerFrameType: UInt8, Sendable {
     /// Tells the receiver that it was removed from the cluster. Carries the cluster id and the node id (`Membership`).
     case removal = 9
     /// The sender is busy running a script (`BusyKeepalive`). Since cluster version 3.
-    case pulse = 10
+    case busyKeepalive = 10
     /// Keys that the sender's clients have read (`KeyUsage`). Since cluster version 4.
     case keyUsage = 11
     /// Asks or confirms that an entry is on disk (`LogProbe`). Since cluster version 5.
@@ -32,7 +32,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case listeners = 13
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
-    /// A chunk of a state file (`StateFilePiece`).
+    /// A chunk of a state file (`StateFileChunk`).
     case stateFilePiece = 17
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
@@ -43,7 +43,8 @@ package enum PeerFrameType: UInt8, Sendable {
     package var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .listeners, .message, .removal, .pulse, .keyUsage, .logProbe,
+        case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
+            .logProbe,
             .challenge,
             .proof:
             false
@@ -150,7 +151,7 @@ package struct PeerFrame {
 package struct PeerHello: Equatable, Sendable {
     /// "CRCL".
     static let magic: UInt32 = 0x4C43_5243
-    /// Version 2 added snapshot frames and colours. Version 3 added the release and `PeerMemory` to the hello, and keepalives.
+    /// Version 2 added snapshot frames and colours. Version 3 added the release and `KnownPeerState` to the hello, and keepalives.
     /// Version 4 added membership changes, and links between releases that support different cluster versions.
     ///
     /// Since version 4, a newer version may only append fields, and must not send an older peer anything else that the peer does
@@ -168,13 +169,13 @@ package struct PeerHello: Equatable, Sendable {
     /// The sender's release.
     package var release: Release
     /// The receiver's last state as known to the sender.
-    package var memory: PeerMemory
+    package var knownState: KnownPeerState
     /// The last entry of the sender's log.
     package var lastIndex: LogIndex
 
     package init(
         version: UInt32 = PeerHello.protocolVersion, clusterID: ClusterID, sender: NodeID, receiver: NodeID,
-        incarnation: Incarnation, release: Release, memory: PeerMemory? = nil, lastIndex: LogIndex = .zero
+        incarnation: Incarnation, release: Release, knownState: KnownPeerState? = nil, lastIndex: LogIndex = .zero
     ) {
         self.version = version
         self.clusterID = clusterID
@@ -182,7 +183,7 @@ package struct PeerHello: Equatable, Sendable {
         self.receiver = receiver
         self.incarnation = incarnation
         self.release = release
-        self.memory = memory ?? PeerMemory(node: receiver)
+        self.knownState = knownState ?? KnownPeerState(node: receiver)
         self.lastIndex = lastIndex
     }
 
@@ -198,7 +199,8 @@ package struct PeerHello: Equatable, Sendable {
         buffer.append(integer: incarnation.rawValue)
         if version >= PeerHello.protocolVersionMin {
             for number in [
-                memory.run.rawValue, memory.term.rawValue, memory.index.rawValue, memory.votedIn.rawValue, lastIndex.rawValue,
+                knownState.incarnation.rawValue, knownState.term.rawValue, knownState.index.rawValue, knownState.votedIn.rawValue,
+                lastIndex.rawValue,
             ] {
                 buffer.append(integer: number)
             }
@@ -224,10 +226,10 @@ package struct PeerHello: Equatable, Sendable {
             version: version, clusterID: ClusterID(high: high, low: low), sender: NodeID(sender),
             receiver: NodeID(receiver), incarnation: Incarnation(incarnation), release: Release(name: "", semantics: []))
         if version < PeerHello.protocolVersionMin { return }
-        guard let run = reader.integer(UInt64.self),
+        guard let knownIncarnation = reader.integer(UInt64.self),
             let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self),
             let vote = reader.integer(UInt64.self),
-            let last = reader.integer(UInt64.self), max(run, max(term, max(index, max(vote, last)))) <= 1 << 62,
+            let last = reader.integer(UInt64.self), max(knownIncarnation, max(term, max(index, max(vote, last)))) <= 1 << 62,
             let versions = reader.integer(UInt8.self), versions > 0
         else { return nil }
         for _ in 0..<versions {
@@ -238,9 +240,9 @@ package struct PeerHello: Equatable, Sendable {
             !(0..<name.count).contains(where: { name[$0] < 0x20 || name[$0] > 0x7E })
         else { return nil }
         release.name = name.text
-        memory.run = Incarnation(run)
-        memory.has(through: LogIndex(index), in: Term(term))
-        memory.votedIn = Term(vote)
+        knownState.incarnation = Incarnation(knownIncarnation)
+        knownState.noteDurable(through: LogIndex(index), in: Term(term))
+        knownState.votedIn = Term(vote)
         lastIndex = LogIndex(last)
     }
 }

@@ -16,7 +16,7 @@ final class PeerLink {
     /// The other side, known for a dialled link at once and for an accepted one after its hello.
     var peer: NodeID?
     /// The peer's authenticated identity, if authentication is enabled. Its hello must name the same node.
-    var proven: (node: NodeID, by: PeerProof)?
+    var authenticatedPeer: (node: NodeID, by: PeerProof)?
     /// Whether the peer's hello was accepted. No other frame is accepted before that.
     var isOpen = false
     var isListedForOutput = false
@@ -27,7 +27,7 @@ final class PeerLink {
     /// The peer's monotonic time in its last keepalive, and when that keepalive arrived.
     var peerInstant: (told: Instant, heardAt: Instant)?
     /// The peer has sent a frame after its hello.
-    var hasSpoken = false
+    var hasSentFrame = false
     /// The peer was refused. Nothing more is read, and the driver closes the link after sending the reason.
     var isClosing = false
 

@@ -69,11 +69,11 @@ final class PeerRouter: PeerTransportDelegate {
         for link in transport.orderedLinks where !link.input.isEmpty { bytesArrived(link.id, .empty) }
     }
 
-    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool { handshake.mayTake(hello, on: link) }
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { handshake.canReceive(hello, on: link) }
     func colour(ofFrameTo peer: NodeID) -> SnapshotID { snapshots.colour(ofFrameTo: peer) }
 
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
-        if isMember { rejoin.persistMemory(of: peer) }
+        if isMember { rejoin.persistKnownState(of: peer) }
         snapshots.channelClosed(to: peer.id)
         subscribers.noteLinkLost(to: peer.id, heardAt: min(link.heardAt, context.now.instant))
         if !isMember { return }
@@ -83,48 +83,48 @@ final class PeerRouter: PeerTransportDelegate {
 
     func take(_ frame: PeerFrame, on link: PeerLink) {
         guard link.isOpen, let peer = link.peer else {
-            return frame.type == .removal ? takeRemoval(frame.payload, on: link) : handshake.take(frame, on: link)
+            return frame.type == .removal ? receiveRemoval(frame.payload, on: link) : handshake.take(frame, on: link)
         }
         // A rejection does not show that the peer has accepted this node's hello.
-        if frame.type == .refusal { return handshake.takeRejection(frame.payload, on: link) }
-        if !link.hasSpoken && frame.type != .removal {
-            link.hasSpoken = true
+        if frame.type == .refusal { return handshake.receiveRejection(frame.payload, on: link) }
+        if !link.hasSentFrame && frame.type != .removal {
+            link.hasSentFrame = true
             rejoin.noteHelloAccepted(by: peer)
         }
         if frame.type.isCounted && !snapshots.admits(frame, from: peer, on: link) { return }
         let isOwnGroup: Bool = frame.group == replica.id
         switch frame.type {
-        case .raft where isOwnGroup: takeRaftMessage(frame.payload, from: peer, on: link)
-        case .proposals where isOwnGroup: entries.takeForwarded(frame.payload, from: peer, on: link)
-        case .removal: takeRemoval(frame.payload, on: link)
-        case .pulse: busyKeepalive.take(frame.payload, from: peer, on: link)
-        case .presence: keepalives.take(frame.payload, from: peer, on: link)
+        case .raft where isOwnGroup: receiveRaftMessage(frame.payload, from: peer, on: link)
+        case .proposals where isOwnGroup: entries.receiveForwarded(frame.payload, from: peer, on: link)
+        case .removal: receiveRemoval(frame.payload, on: link)
+        case .busyKeepalive: busyKeepalive.take(frame.payload, from: peer, on: link)
+        case .keepalive: keepalives.take(frame.payload, from: peer, on: link)
         case .listeners: handshake.takeListenerAddresses(frame.payload, from: peer)
-        case .clientAddress: handshake.takeClientAddress(frame.payload, from: peer)
-        case .keyUsage where isOwnGroup: memory.takeKeyUsage(frame.payload, on: link)
+        case .clientAddress: handshake.receiveClientAddress(frame.payload, from: peer)
+        case .keyUsage where isOwnGroup: memory.receiveKeyUsage(frame.payload, on: link)
         case .logProbe where isOwnGroup: replicaWaits.takeProbe(frame.payload, from: peer, on: link)
-        case .message where isOwnGroup: volatileChannels.takeFromPeer(frame.payload, on: link)
-        case .stateFileRequest where isOwnGroup: sender.takeRequest(frame.payload, from: peer, on: link)
-        case .stateFilePiece where isOwnGroup: fetcher.takeChunk(frame.payload, from: peer, on: link)
+        case .message where isOwnGroup: volatileChannels.receiveFromPeer(frame.payload, on: link)
+        case .stateFileRequest where isOwnGroup: sender.receiveRequest(frame.payload, from: peer, on: link)
+        case .stateFilePiece where isOwnGroup: fetcher.receiveChunk(frame.payload, from: peer, on: link)
         case .snapshot where isOwnGroup:
             // What Raft decided to send before the record that may follow belongs before the marker on the channels.
             raft.drain()
-            snapshots.takeMessage(frame.payload, from: peer)
+            snapshots.receiveMessage(frame.payload, from: peer)
         default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is unexpected")
         }
     }
 
-    private func takeRaftMessage(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+    private func receiveRaftMessage(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         guard var message = MessageCodec.decode(payload, from: peer, to: context.id) else {
             return transport.close(link, because: "a Raft message is malformed")
         }
-        rejoin.notePromise(in: message)
+        rejoin.noteVoteOrAcknowledgement(in: message)
         if replica.resync != nil { installer.limitBacklog(&message) }
         replica.receive(message)
     }
 
-    private func takeRemoval(_ payload: ByteView, on link: PeerLink) {
+    private func receiveRemoval(_ payload: ByteView, on link: PeerLink) {
         // No node will execute this node's pending commands any more, so there is nothing to wait for.
-        if membership.takeRemoval(payload, on: link) { shutdown.begin(waits: false) }
+        if membership.receiveRemoval(payload, on: link) { shutdown.begin(waits: false) }
     }
 }

@@ -4,7 +4,7 @@ import DistributedSnapshot
 /// What `PeerTransport` reports upwards.
 protocol PeerTransportDelegate: AnyObject {
     /// Whether the hello at the front of a link's input can be processed now. If not, it stays in the input.
-    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool
     func take(_ frame: PeerFrame, on link: PeerLink)
     /// An open link has ended. `isMember` is false if the peer has just left the configuration.
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool)
@@ -202,19 +202,19 @@ final class PeerTransport: NodeComponent {
     /// Passes the complete frames to the delegate; in place, unless earlier bytes are waiting.
     func receive(_ bytes: ByteView, on link: PeerLink) {
         if link.input.isEmpty {
-            let consumed: Int = takeFrames(bytes, on: link)
+            let consumed: Int = receiveFrames(bytes, on: link)
             if links[link.id.rawValue] != nil { link.input.append(bytes.dropFirst(consumed)) }
             return
         }
         link.input.append(bytes)
-        let consumed: Int = takeFrames(link.input.view, on: link)
+        let consumed: Int = receiveFrames(link.input.view, on: link)
         if links[link.id.rawValue] == nil { return }
         link.input.consume(consumed)
         if link.input.isEmpty { link.input.removeAll(keeping: link.isOpen ? 1 << 20 : 1 << 16) }
     }
 
     /// Returns the number of bytes taken.
-    private func takeFrames(_ input: ByteView, on link: PeerLink) -> Int {
+    private func receiveFrames(_ input: ByteView, on link: PeerLink) -> Int {
         var offset: Int = 0
         while links[link.id.rawValue] != nil && !link.isClosing {
             let limit: Int = link.isOpen ? PeerFrame.payloadBytesMax : PeerFrame.helloBytesMax
@@ -223,7 +223,7 @@ final class PeerTransport: NodeComponent {
                 guard let frame = try PeerFrame.decode(input.dropFirst(offset), payloadLimit: limit, consumed: &consumed)
                 else { break }
                 if !link.isOpen, frame.type == .hello, let hello = PeerHello(payload: frame.payload),
-                    !delegate.mayTake(hello, on: link)
+                    !delegate.canReceive(hello, on: link)
                 {
                     break
                 }

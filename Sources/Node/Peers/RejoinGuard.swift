@@ -4,9 +4,9 @@ import Storage
 
 /// Detects that this node has lost data that it had promised to keep (docs/design.md, 10.3).
 ///
-/// Each node remembers the last incarnation, votes and acknowledgements of its peers (`PeerMemory`), and its hello tells the receiver what
+/// Each node remembers the last incarnation, votes and acknowledgements of its peers (`KnownPeerState`), and its hello tells the receiver what
 /// it remembers of it. If that is more than the receiver's disk held at start-up, its directory was emptied or replaced by an older copy, or
-/// the end of its log was damaged. The node then neither votes nor serves until it has resynced (`Raft+Returning`), and it makes that fact
+/// the end of its log was damaged. The node then neither votes nor serves until it has resynced (`Raft+Resync`), and it makes that fact
 /// durable before it sends anything more.
 final class RejoinGuard {
     private let context: NodeContext
@@ -40,7 +40,7 @@ final class RejoinGuard {
     /// - Parameter last: the previous incarnation on this disk; 0 if there was no log.
     func start(after last: Incarnation) {
         withholdVote()
-        if replica.raft.isReturning { lossReason = "it lost data before the last restart" }
+        if replica.raft.isResyncing { lossReason = "it lost data before the last restart" }
         if last == Incarnation(0) { checkMissingLog() }
     }
 
@@ -77,12 +77,12 @@ final class RejoinGuard {
 
     /// Before a node first talks to a peer in an incarnation, it logs that. What the peer remembers of it is then never more than what is on
     /// its disk. Returns true if the hello must wait for that write.
-    func recordsMeeting(before hello: PeerHello) -> Bool {
-        guard let peer = transport[hello.sender], peer.memory.knownIn != context.incarnation,
-            loss(shownBy: hello) == nil || replica.raft.isReturning
+    func recordsFirstContact(before hello: PeerHello) -> Bool {
+        guard let peer = transport[hello.sender], peer.knownState.knownIn != context.incarnation,
+            loss(shownBy: hello) == nil || replica.raft.isResyncing
         else { return false }
-        peer.memory.knownIn = context.incarnation
-        disk.log.append(memory: peer.memory, isAwaited: true)
+        peer.knownState.knownIn = context.incarnation
+        disk.log.append(knownState: peer.knownState, isAwaited: true)
         disk.noteAppend()
         context.lifecycle.awaitedRecords += 1
         return true
@@ -91,20 +91,20 @@ final class RejoinGuard {
     /// Compares what a peer remembers of this node with what the disk held. Returns false if all links were closed, because the node must
     /// first make the data loss durable.
     func checkForDataLoss(_ hello: PeerHello) -> Bool {
-        let memory: PeerMemory = hello.memory
+        let knownState: KnownPeerState = hello.knownState
         var loss: String? = loss(shownBy: hello)
         let isVoteLost: Bool =
-            memory.run != context.incarnation && !isSuperseded(memory) && memory.votedIn > .zero
-            && memory.votedIn == recovered.hardState.term && recovered.hardState.vote != hello.sender
-        if isVoteLost { loss = loss ?? "it had voted for node \(hello.sender) in term \(memory.votedIn)" }
+            knownState.incarnation != context.incarnation && !isSuperseded(knownState) && knownState.votedIn > .zero
+            && knownState.votedIn == recovered.hardState.term && recovered.hardState.vote != hello.sender
+        if isVoteLost { loss = loss ?? "it had voted for node \(hello.sender) in term \(knownState.votedIn)" }
         guard let loss else { return true }
-        if memory.run > context.incarnation, !needsNewIncarnation { restart(above: memory.run) }
-        let vote: (candidate: NodeID, term: Term)? = memory.votedIn > .zero ? (hello.sender, memory.votedIn) : nil
-        if replica.raft.isReturning {
+        if knownState.incarnation > context.incarnation, !needsNewIncarnation { restart(above: knownState.incarnation) }
+        let vote: (candidate: NodeID, term: Term)? = knownState.votedIn > .zero ? (hello.sender, knownState.votedIn) : nil
+        if replica.raft.isResyncing {
             replica.noteDataLoss(vote: vote)
             return true
         }
-        let isNew: Bool = memory.run == Incarnation(0)
+        let isNew: Bool = knownState.incarnation == Incarnation(0)
         noteDataLoss(
             isNew ? loss : "node \(hello.sender) reports that this node lost data: \(loss)",
             isNew ? .notice : .error,
@@ -115,39 +115,40 @@ final class RejoinGuard {
 
     /// What the sender remembers of this node that the disk did not hold; nil if nothing is missing.
     private func loss(shownBy hello: PeerHello) -> String? {
-        let (memory, term) = (hello.memory, recovered.hardState.term)
-        if memory.run == context.incarnation || isSuperseded(memory) { return nil }
-        let known: Incarnation = disk.log.memory(of: hello.sender).knownIn
-        if memory.run > known {
+        let (knownState, term) = (hello.knownState, recovered.hardState.term)
+        if knownState.incarnation == context.incarnation || isSuperseded(knownState) { return nil }
+        let known: Incarnation = disk.log.knownState(of: hello.sender).knownIn
+        if knownState.incarnation > known {
             return replica.isBlank
                 ? "its directory was empty, and this node has been a member before"
-                : "its directory has no record of incarnation \(memory.run), which connected to that node"
+                : "its directory has no record of incarnation \(knownState.incarnation), which connected to that node"
         }
         // The directory may be new, or may have been emptied before the sender ever met this node. A node that can't tell must not vote.
         if replica.isBlank, known == Incarnation(0), hello.lastIndex > .zero {
             return "its directory was empty, and the cluster has a log"
         }
-        if term < max(memory.term, memory.votedIn) {
-            return "it had been in term \(max(memory.term, memory.votedIn)), and its directory ends in term \(term)"
+        if term < max(knownState.term, knownState.votedIn) {
+            return "it had been in term \(max(knownState.term, knownState.votedIn)), and its directory ends in term \(term)"
         }
-        if term == memory.term, recovered.lastIndex < memory.index {
-            return "it had acknowledged entry \(memory.index), and its log ends with entry \(recovered.lastIndex)"
+        if term == knownState.term, recovered.lastIndex < knownState.index {
+            return "it had acknowledged entry \(knownState.index), and its log ends with entry \(recovered.lastIndex)"
         }
         return nil
     }
 
     /// Whether this incarnation has seen a newer term commit something. What it forgot of older terms can then mislead no node any more, and
     /// without its vote the others might be stuck for good. The commit index on the disk proves nothing: the disk may be an older copy.
-    private func isSuperseded(_ memory: PeerMemory) -> Bool {
+    private func isSuperseded(_ knownState: KnownPeerState) -> Bool {
         let commitIndex: LogIndex = replica.raft.commitIndex
         if commitIndex <= committedAtStart { return false }
-        return memory.run <= context.incarnation && replica.raft.term(at: commitIndex) ?? .zero > max(memory.term, memory.votedIn)
+        return knownState.incarnation <= context.incarnation
+            && replica.raft.term(at: commitIndex) ?? .zero > max(knownState.term, knownState.votedIn)
     }
 
     /// A peer's hello has shown no data loss.
-    func met(_ peer: Peer) {
-        peer.wasMet = true
-        if transport.peers.allSatisfy(\.wasMet) { replica.endWithholding() }
+    func noteHandshakeCompleted(_ peer: Peer) {
+        peer.hasCompletedHandshake = true
+        if transport.peers.allSatisfy(\.hasCompletedHandshake) { replica.endWithholding() }
     }
 
     // MARK: data loss
@@ -159,8 +160,8 @@ final class RejoinGuard {
             "\(reason). It does not vote or serve clients until it has resynced from the cluster, which is automatic while a quorum of the members is healthy and reachable"
         )
         replica.noteDataLoss(vote: vote)
-        if disk.log.isReturning { return }
-        disk.log.append(isReturning: true)
+        if disk.log.isResyncing { return }
+        disk.log.append(isResyncing: true)
         context.lifecycle.awaitedRecords += 1
         disk.noteAppend()
     }
@@ -187,10 +188,10 @@ final class RejoinGuard {
     func resyncCompleted() {
         // Peers that this node has not met yet may also remember incarnations that its disk forgot. Those no longer matter.
         for peer in transport.peers {
-            peer.memory.knownIn = context.incarnation
-            persistMemory(of: peer)
+            peer.knownState.knownIn = context.incarnation
+            persistKnownState(of: peer)
         }
-        disk.log.append(isReturning: false)
+        disk.log.append(isResyncing: false)
         replica.endWithholding()
         disk.noteAppend()
         lossReason = ""
@@ -202,28 +203,28 @@ final class RejoinGuard {
 
     /// A peer has sent more than its hello, so it has checked what this node remembers of it.
     func noteHelloAccepted(by node: NodeID) {
-        guard let peer = transport[node], peer.memory.run != peer.incarnation else { return }
-        peer.memory.run = peer.incarnation
-        persistMemory(of: peer)
+        guard let peer = transport[node], peer.knownState.incarnation != peer.incarnation else { return }
+        peer.knownState.incarnation = peer.incarnation
+        persistKnownState(of: peer)
     }
 
-    func persistMemory(of peer: Peer) {
-        if peer.memory == disk.log.memory(of: peer.id) { return }
-        disk.log.append(memory: peer.memory)
+    func persistKnownState(of peer: Peer) {
+        if peer.knownState == disk.log.knownState(of: peer.id) { return }
+        disk.log.append(knownState: peer.knownState)
         disk.noteAppend()
     }
 
     /// Remembers the vote or acknowledgement in a message.
-    func notePromise(in message: Message) {
+    func noteVoteOrAcknowledgement(in message: Message) {
         switch message.body {
         case .appendResponse(let response):
             guard case .accepted(let matchIndex) = response.outcome else { return }
-            transport[message.from]?.memory.has(through: matchIndex, in: message.term)
+            transport[message.from]?.knownState.noteDurable(through: matchIndex, in: message.term)
         case .installStateFileResponse(let matchIndex, succeeded: true):
-            transport[message.from]?.memory.has(through: matchIndex, in: message.term)
+            transport[message.from]?.knownState.noteDurable(through: matchIndex, in: message.term)
         case .voteResponse(granted: true):
             guard let peer = transport[message.from] else { return }
-            peer.memory.votedIn = max(peer.memory.votedIn, message.term)
+            peer.knownState.votedIn = max(peer.knownState.votedIn, message.term)
         default: return
         }
     }

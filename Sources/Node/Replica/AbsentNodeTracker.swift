@@ -4,8 +4,8 @@ import Database
 
 /// Handles the blocked clients and pending deliveries of nodes that have no link to the leader.
 ///
-/// After `absentAfter` the leader declares such a node absent, and its blocked clients are skipped. Elements that were popped for them by entries
-/// that the node can't know to be committed are requeued at once. The rest is requeued when the node restarts, or after `goneAfter`.
+/// After `absenceTimeout` the leader declares such a node absent, and its blocked clients are skipped. Elements that were popped for them by entries
+/// that the node can't know to be committed are requeued at once. The rest is requeued when the node restarts, or after `deliveryRequeueTimeout`.
 ///
 /// A node that is alive after all must not send a reply whose element was requeued. Two rules prevent that:
 /// - The leader declares a node absent only while there is no link, and names the highest commit index that it ever sent to the node.
@@ -24,7 +24,7 @@ final class AbsentNodeTracker: NodeComponent {
     private(set) var removed: [(id: NodeID, since: Instant)] = []
     private var declaredAt: [NodeID: Instant] = [:]
     /// The number of the last command in which this node reported that it is back.
-    private var backReport: UInt64 = 0
+    private var returnReportNumber: UInt64 = 0
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue) {
         self.context = context
@@ -48,13 +48,15 @@ final class AbsentNodeTracker: NodeComponent {
     // MARK: on the node that may be absent
 
     /// Reports that this node is back if it was declared absent, and renews the delivery lease while clients are blocked here.
-    func keepPresent() {
-        if replica.machine.isAbsent(context.id) || hasClientsOfEarlierIncarnation, proposer.queue.appliedThrough >= backReport {
-            proposer.propose(.nodeBack)
-            backReport = proposer.lastNumber
+    func renewLiveness() {
+        if replica.machine.isAbsent(context.id) || hasClientsOfEarlierIncarnation,
+            proposer.queue.appliedThrough >= returnReportNumber
+        {
+            proposer.propose(.nodeReturned)
+            returnReportNumber = proposer.lastNumber
         }
         if replica.sink.hasBlockedClients
-            && context.now.instant - proposer.contactAt > Nanoseconds(context.options.goneAfter.rawValue / 4)
+            && context.now.instant - proposer.contactAt > Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 4)
         {
             reads.open()
         }
@@ -70,10 +72,10 @@ final class AbsentNodeTracker: NodeComponent {
     // MARK: on the leader
 
     func beforeProposing() {
-        guard isAnyNodeAway, replica.canServe else { return }
+        guard isAnyNodeAbsent, replica.canServe else { return }
         let now: Instant = context.now.instant
         for peer in transport.peers where absenceDue(peer.id, since: peer.unlinkedSince) <= now {
-            let sent: LogIndex = replica.raft.peers.first { $0.peer == peer.id }?.commitTold ?? .zero
+            let sent: LogIndex = replica.raft.peers.first { $0.peer == peer.id }?.highestCommitSent ?? .zero
             // Earlier leaders may have sent it any commit index before this term's first entry.
             declareAbsent(peer.id, mayKnowThrough: max(sent, replica.raft.termStart))
         }
@@ -88,13 +90,13 @@ final class AbsentNodeTracker: NodeComponent {
 
     var activeDeadline: Instant {
         var deadline: Instant = .never
-        if !isAnyNodeAway || !replica.canServe { return deadline }
+        if !isAnyNodeAbsent || !replica.canServe { return deadline }
         for peer in transport.peers { deadline = min(deadline, absenceDue(peer.id, since: peer.unlinkedSince)) }
         for (node, since) in removed { deadline = min(deadline, absenceDue(node, since: since), cleanupDue(node, since: since)) }
         return deadline
     }
 
-    private var isAnyNodeAway: Bool { !removed.isEmpty || transport.hasUnlinkedPeer }
+    private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer }
 
     /// When a node that has had no link since an instant is to be declared absent, or gone. Never if no client depends on it.
     private func absenceDue(_ node: NodeID, since: Instant?) -> Instant {
@@ -106,7 +108,8 @@ final class AbsentNodeTracker: NodeComponent {
         }
         // A leader does not know how long earlier leaders had a link to the node.
         let due: Instant =
-            isAbsent ? max(since, replica.leadsSince) + context.options.goneAfter : since + context.options.absentAfter
+            isAbsent
+            ? max(since, replica.leadsSince) + context.options.deliveryRequeueTimeout : since + context.options.absenceTimeout
         return max(due, retryAt(node))
     }
 
@@ -116,7 +119,7 @@ final class AbsentNodeTracker: NodeComponent {
         guard machine.clusterVersion >= .second, !machine.hasPendingDeliveries(node),
             machine.hasClients(of: node, before: Incarnation(.max))
         else { return .never }
-        return max(max(since, replica.leadsSince) + context.options.goneAfter, retryAt(node))
+        return max(max(since, replica.leadsSince) + context.options.deliveryRequeueTimeout, retryAt(node))
     }
 
     private func retryAt(_ node: NodeID) -> Instant {

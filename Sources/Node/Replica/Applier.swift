@@ -47,7 +47,7 @@ final class Applier: NodeComponent {
     var canApply: Bool {
         if replica.resync != nil { return false }
         let machine: StateMachine = replica.machine
-        if machine.awaitsOrder { return committed.last?.index ?? .zero > machine.ordersHeardThrough }
+        if machine.awaitsScriptDecision { return committed.last?.index ?? .zero > machine.decisionsScannedThrough }
         return !committed.isEmpty || machine.isSuspended
     }
 
@@ -61,7 +61,7 @@ final class Applier: NodeComponent {
         scripts.forgetFinishedScript()
         if machine.isSuspended && replica.sink.resumeRead() { return }
         if committed.isEmpty || replica.isOutdated || replica.resync != nil { return }
-        machine.hearOrders(among: committed)
+        machine.scanForScriptDecisions(among: committed)
         var batch: [Entry] = []
         swap(&batch, &committed)
         let sink: any ReplySink = replica.sink
@@ -102,8 +102,8 @@ final class Applier: NodeComponent {
 
     /// On the leader: sends the commit index at once to the nodes whose clients get something from the applied entries.
     private func announceToWaitingNodes(_ deliveries: Deliveries) {
-        if deliveries.awaitedBy.isEmpty && deliveries.copyKeepers.isEmpty { return }
-        for node in deliveries.awaitedBy + deliveries.copyKeepers {
+        if deliveries.nodesToNotify.isEmpty && deliveries.trackingNodes.isEmpty { return }
+        for node in deliveries.nodesToNotify + deliveries.trackingNodes {
             replica.announceCommit(to: node)
         }
         deliveries.entriesApplied()
@@ -113,7 +113,7 @@ final class Applier: NodeComponent {
     private func apply(_ entry: Entry, to machine: StateMachine, _ sink: any ReplySink) -> Bool {
         let deliveries: Deliveries = machine.execution.deliveries
         if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }
-        let isApplied: Bool = machine.apply(entry, marker: marker, goingOn: { sink.resumeItem(payload: $0) }) {
+        let isApplied: Bool = machine.apply(entry, marker: marker, resuming: { sink.resumeItem(payload: $0) }) {
             context.statistics.commandsApplied += 1
             let item: StateMachine.Item = machine.current
             var mustDeliver: Bool = false
@@ -123,7 +123,7 @@ final class Applier: NodeComponent {
                 machine.execute(reply: discardingWriter)
             }
             if machine.isSuspended { return true }
-            if case .notice = item.kind {
+            if case .internalCommand = item.kind {
                 if !replica.followClusterVersion() { return false }
                 digests.observe(machine.arguments, from: item.owner)
             }

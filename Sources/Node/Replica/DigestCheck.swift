@@ -4,8 +4,8 @@ import RESP
 
 /// The periodic comparison of replicas (docs/internals/divergence.md): when a round is due, this node's digest, and the results.
 ///
-/// The leader proposes `Notice.digestRequested`. Each replica takes a point-in-time view after that entry, computes its digest in slices
-/// and proposes `Notice.digestComputed`.
+/// The leader proposes `InternalCommand.digestRequested`. Each replica takes a point-in-time view after that entry, computes its
+/// digest in slices and proposes `InternalCommand.digestComputed`.
 final class DigestCheck {
     /// While nothing is written, rounds are this many intervals apart. They don't stop: RAM can fail without a write.
     private static let idleFactor: UInt64 = 6
@@ -50,7 +50,7 @@ final class DigestCheck {
 
     /// Looks at an applied internal command. Other kinds, and malformed ones, are ignored.
     func observe(_ arguments: Arguments, from owner: NodeID) {
-        guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]),
+        guard arguments[0].count == 1, let notice = InternalCommand(rawValue: arguments[0][0]),
             notice == .digestRequested || notice == .digestComputed,
             (1..<arguments.count).allSatisfy({ arguments[$0].count == 8 })
         else { return }
@@ -72,7 +72,7 @@ final class DigestCheck {
         if record == nil { record = machine.openView() }
     }
 
-    /// Digests about `budgetBytes` of the state. Returns the arguments of `Notice.digestComputed` at the end.
+    /// Digests about `budgetBytes` of the state. Returns the arguments of `InternalCommand.digestComputed` at the end.
     func advance(budgetBytes: Int) -> [UInt64]? {
         // The digest is a by-product of encoding; the bytes are not needed.
         guard let record, record.encode(into: ByteBuffer(capacity: budgetBytes), budgetBytes: budgetBytes),

@@ -57,18 +57,18 @@ final class EntryBuilder: NodeComponent {
     }
 
     /// Takes a frame in which a follower forwards a batch to the leader of a term.
-    func takeForwarded(_ frame: ByteView, from peer: NodeID, on link: PeerLink) {
+    func receiveForwarded(_ frame: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(frame)
         guard let term = reader.integer(UInt64.self), let batch = reader.bytes(reader.remaining),
             CommandBatch.validateBatch(batch), let header = header(of: batch), header.owner == peer, header.count > 0
         else { return transport.close(link, because: "a frame of commands is malformed") }
         // The sender will learn of the current leader and send the batch again.
-        guard replica.raft.role == .leader, replica.raft.term.rawValue == term else { return meets("proposedToOldLeader") }
+        guard replica.raft.role == .leader, replica.raft.term.rawValue == term else { return markCoverage("proposedToOldLeader") }
         let last: UInt64 = header.first + UInt64(header.count) - 1
         let known: Int? = proposedThrough.firstIndex { $0.node == peer }
         if let known, proposedThrough[known].incarnation == header.incarnation {
             // Sent again on a new link, and already in an entry of this term.
-            if last <= proposedThrough[known].number { return meets("proposedAgain") }
+            if last <= proposedThrough[known].number { return markCoverage("proposedAgain") }
             // A gap is fine: an earlier leader's entries had those commands, and the sender has seen them applied.
             proposedThrough[known].number = last
         } else if let known {
@@ -188,13 +188,13 @@ final class EntryBuilder: NodeComponent {
 
     /// Whether something in the database is due, and no entry that advances the time is in flight.
     private var isExpiryDue: Bool {
-        guard replica.canServe, expiryEntry == nil, let deadline = replica.machine.nextDeadline else { return false }
+        guard replica.canServe, expiryEntry == nil, let deadline = replica.machine.nextExpiryTime else { return false }
         return deadline <= context.now.wall
     }
 
     /// When the next expiry needs an entry. An entry that is already waiting will advance the time by itself.
     var activeDeadline: Instant {
-        guard replica.canServe, expiryEntry == nil, payload.isEmpty, let deadline = replica.machine.nextDeadline else {
+        guard replica.canServe, expiryEntry == nil, payload.isEmpty, let deadline = replica.machine.nextExpiryTime else {
             return .never
         }
         let now: Now = context.now

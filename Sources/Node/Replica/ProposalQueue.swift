@@ -24,7 +24,7 @@ struct ProposalQueue {
     /// Bytes of the sealed batches.
     private(set) var batchBytes = 0
     /// Items of the open batch.
-    let gathering = ByteBuffer(capacity: 1 << 16)
+    let openBuffer = ByteBuffer(capacity: 1 << 16)
     private(set) var openCount = 0
     /// The header of the batch that is being sealed; reused.
     private let header = ByteBuffer(capacity: 64)
@@ -43,14 +43,14 @@ struct ProposalQueue {
     }
 
     /// Bytes of all commands not yet applied.
-    var bytes: Int { batchBytes + gathering.count }
+    var bytes: Int { batchBytes + openBuffer.count }
     /// Whether the open batch has commands.
-    var hasGathered: Bool { openCount > 0 }
+    var hasOpenBatch: Bool { openCount > 0 }
     /// Whether every command is applied.
     var isEmpty: Bool { batches.isEmpty && openCount == 0 }
 
-    /// Counts the item that was just appended to `gathering` and returns its number.
-    mutating func gathered() -> UInt64 {
+    /// Counts the item that was just appended to `openBuffer` and returns its number.
+    mutating func noteAppended() -> UInt64 {
         openCount += 1
         nextNumber += 1
         return nextNumber - 1
@@ -62,12 +62,12 @@ struct ProposalQueue {
         let first = nextNumber - UInt64(openCount)
         header.removeAll()
         CommandBatch.appendBatchHeader(
-            owner: owner, incarnation: incarnation, first: first, count: openCount, byteCount: gathering.count, to: header)
-        let size = header.count + gathering.count
+            owner: owner, incarnation: incarnation, first: first, count: openCount, byteCount: openBuffer.count, to: header)
+        let size = header.count + openBuffer.count
         let bytes = [UInt8](unsafeUninitializedCapacity: size) { target, count in
             UnsafeMutableRawBufferPointer(target).copyBytes(from: header.view.rawBuffer)
             UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(target)[header.count...])
-                .copyBytes(from: gathering.view.rawBuffer)
+                .copyBytes(from: openBuffer.view.rawBuffer)
             count = size
         }
         let batch = Batch(firstNumber: first, count: openCount, bytes: bytes)
@@ -77,7 +77,7 @@ struct ProposalQueue {
         batches.append(batch)
         takenAt.append((batch.lastNumber, now))
         batchBytes += batch.bytes.count
-        gathering.removeAll(keeping: 1 << 20)
+        openBuffer.removeAll(keeping: 1 << 20)
         openCount = 0
     }
 
@@ -90,7 +90,7 @@ struct ProposalQueue {
     /// Passes the batches that the current leader has not been sent to `body`, oldest first. Stops before more than `windowBytes`
     /// would be in flight, but always allows one batch.
     ///
-    /// Urgent batches (`hurry`) ignore the window.
+    /// Urgent batches (`bypassWindow`) ignore the window.
     mutating func takeUnsent(windowBytes: Int, _ body: (Batch) -> Void) {
         if sentThrough + 1 == nextNumber - UInt64(openCount) { return }
         var bytes = 0
@@ -105,7 +105,7 @@ struct ProposalQueue {
     }
 
     /// Lets all commands added so far bypass the window of `takeUnsent`.
-    mutating func hurry() { urgentThrough = nextNumber - 1 }
+    mutating func bypassWindow() { urgentThrough = nextNumber - 1 }
 
     /// Call when the leader, its term or the link to it has changed. Every command that is not yet applied is proposed again.
     mutating func leaderChanged() {

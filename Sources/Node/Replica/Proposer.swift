@@ -14,7 +14,7 @@ final class Proposer: NodeComponent {
     /// The leader and term that `queue.sentThrough` refers to.
     private var sentTo: (leader: NodeID, term: Term)?
     /// Commands up to this number may predate that leader, or the current link to it.
-    private var unprovenThrough: UInt64 = 0
+    private var unconfirmedThrough: UInt64 = 0
     /// A leader heard from this node at this instant or later, and everything committed by then is applied.
     private(set) var contactAt: Instant = Instant(nanoseconds: 0)
 
@@ -31,24 +31,24 @@ final class Proposer: NodeComponent {
 
     // MARK: adding commands
 
-    /// Counts the item that was just appended to `queue.gathering`, and closes the batch if it is large.
+    /// Counts the item that was just appended to `queue.openBuffer`, and closes the batch if it is large.
     @inline(__always)
     func itemAdded() {
-        _ = queue.gathered()
-        if queue.gathering.count >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
+        _ = queue.noteAppended()
+        if queue.openBuffer.count >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
     }
 
     /// Proposes an internal command. It is numbered like a client's command, and no client waits for it.
-    func propose(_ notice: Notice, _ numbers: UInt64...) { propose(notice, numbers) }
+    func propose(_ notice: InternalCommand, _ numbers: UInt64...) { propose(notice, numbers) }
 
-    func propose(_ notice: Notice, _ numbers: [UInt64]) {
+    func propose(_ notice: InternalCommand, _ numbers: [UInt64]) {
         let bytes = ByteBuffer(capacity: 64)
         bytes.append(byte: notice.rawValue)
         for number in numbers { bytes.append(integer: number) }
         propose(bytes, argumentEnds: (0...numbers.count).map { 1 + $0 * 8 })
     }
 
-    /// Proposes the internal command in `bytes`, whose first argument is the `Notice`, and empties `bytes`.
+    /// Proposes the internal command in `bytes`, whose first argument is the `InternalCommand`, and empties `bytes`.
     func propose(_ bytes: ByteBuffer, argumentEnds: [Int]) {
         let arguments = Arguments()
         arguments.removeAll(over: bytes.view)
@@ -57,13 +57,13 @@ final class Proposer: NodeComponent {
             arguments.append(offset: start, count: end - start)
             start = end
         }
-        CommandBatch.appendItem(.notice, database: 0, connection: 0, arguments: arguments, to: queue.gathering)
+        CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: queue.openBuffer)
         itemAdded()
         bytes.removeAll()
     }
 
     /// Sends what was added so far even if the window to the leader is full.
-    func hurry() { queue.hurry() }
+    func bypassWindow() { queue.bypassWindow() }
 
     /// Makes the commands that this node proposes next get a later TIME than the reads that it has answered.
     @inline(__always)
@@ -94,8 +94,8 @@ final class Proposer: NodeComponent {
         if sentTo?.leader != leader || sentTo?.term != term {
             if leader != context.id && transport.openLink(to: leader) == nil { return }
             sentTo = (leader, term)
-            unprovenThrough = lastNumber
-            if replica.sink.hasBlockedClients { propose(.nodeBack) }
+            unconfirmedThrough = lastNumber
+            if replica.sink.hasBlockedClients { propose(.nodeReturned) }
             queue.leaderChanged()
             entries.leaderChanged()
         }
@@ -129,7 +129,7 @@ final class Proposer: NodeComponent {
         guard var last = machine.lastApplied(of: context.id) else { return }
         if last.incarnation < context.incarnation {
             // The first command of an incarnation ends the previous one and requeues its pending deliveries. Don't wait for a client to send one.
-            if queue.nextNumber == 1 && machine.hasClients(of: context.id, before: context.incarnation) { propose(.nodeBack) }
+            if queue.nextNumber == 1 && machine.hasClients(of: context.id, before: context.incarnation) { propose(.nodeReturned) }
             return
         }
         // The state machine already counts a suspended command.
@@ -149,8 +149,8 @@ final class Proposer: NodeComponent {
         guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation else {
             return false
         }
-        return last.number > unprovenThrough
-            && context.now.instant - contactAt < Nanoseconds(context.options.goneAfter.rawValue / 2)
+        return last.number > unconfirmedThrough
+            && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
     }
 
     var leak: String? {

@@ -55,7 +55,7 @@ final class RaftDriver: NodeComponent {
         // Moved out, because serving a read can lead to another drain.
         var drained = RaftEffects()
         swap(&drained, &effects)
-        if let index = drained.contradiction { return rejoin.exitForConflictingCommit(at: index) }
+        if let index = drained.conflictingCommit { return rejoin.exitForConflictingCommit(at: index) }
         if let persist = drained.persist {
             disk.log.append(persist, group: replica.id)
             disk.noteAppend()
@@ -67,7 +67,7 @@ final class RaftDriver: NodeComponent {
             applier.enqueue(drained.committed)
             entries.committed(through: last.index, owners: &waitingNodes)
             // Any node may be waiting for the running script's next quota.
-            if replica.machine.scriptInLog != nil {
+            if replica.machine.loggedScript != nil {
                 for peer in transport.peers where !waitingNodes.contains(peer.id) { waitingNodes.append(peer.id) }
             }
         }

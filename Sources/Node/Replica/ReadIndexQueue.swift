@@ -19,8 +19,8 @@ final class ReadIndexQueue: NodeComponent {
     }
 
     /// The batch of this turn's reads, if there is one.
-    var openBatch: ReadQueue.Batch? { queue.gathering }
-    var hasOpenBatch: Bool { queue.gathering != nil }
+    var openBatch: ReadQueue.Batch? { queue.openBatch }
+    var hasOpenBatch: Bool { queue.openBatch != nil }
     var isEmpty: Bool { queue.isEmpty }
 
     /// The batch of this turn's reads; begins one if necessary.
@@ -28,8 +28,8 @@ final class ReadIndexQueue: NodeComponent {
 
     /// Drops this turn's batch, whose reads have been moved into the log.
     func dropOpenBatch() {
-        guard let batch = queue.gathering else { return }
-        queue.gathering = nil
+        guard let batch = queue.openBatch else { return }
+        queue.openBatch = nil
         queue.recycle(batch)
     }
 
@@ -39,8 +39,8 @@ final class ReadIndexQueue: NodeComponent {
     /// Requests an index for this turn's batch, and again for the batches whose request failed.
     func requestIndex() {
         if replica.leader != nil { for batch in queue.takeFailed() { request(batch) } }
-        guard let batch = queue.gathering else { return }
-        queue.gathering = nil
+        guard let batch = queue.openBatch else { return }
+        queue.openBatch = nil
         if replica.leader == nil { return queue.fail(batch) }
         request(batch)
     }
@@ -71,7 +71,7 @@ final class ReadIndexQueue: NodeComponent {
     func serveConfirmed() {
         while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
             let applied: LogIndex = replica.machine.appliedIndex
-            if needed > applied { return meets("readBeforeApply") }
+            if needed > applied { return markCoverage("readBeforeApply") }
             if !replica.sink.serve(batch) { return }
             queue.removeNext()
             batch.probe?()

@@ -70,7 +70,7 @@ struct ReadQueue {
     }
 
     /// The reads of this turn.
-    var gathering: Batch?
+    var openBatch: Batch?
     /// Requested and not granted, in order of request.
     var requested: [Batch] = []
     /// Granted at an index that is not applied yet, in the order of their numbers.
@@ -83,12 +83,12 @@ struct ReadQueue {
 
     /// The batch that this turn's reads go into.
     mutating func open(now: Instant) -> Batch {
-        if let gathering { return gathering }
+        if let openBatch { return openBatch }
         let batch = pool.popLast() ?? Batch()
         batch.since = now
         lastNumber += 1
         batch.number = lastNumber
-        gathering = batch
+        openBatch = batch
         return batch
     }
 
@@ -129,7 +129,7 @@ struct ReadQueue {
         guard let first = granted.first else { return nil }
         if let waiting = failed.first, waiting.number < first.number { return nil }
         guard requested.contains(where: { $0.number < first.number }) else { return first }
-        meets("grantOvertakes")
+        markCoverage("grantOvertakes")
         return nil
     }
 
@@ -159,5 +159,5 @@ struct ReadQueue {
     }
 
     /// Whether no read is pending.
-    var isEmpty: Bool { gathering == nil && requested.isEmpty && granted.isEmpty && failed.isEmpty }
+    var isEmpty: Bool { openBatch == nil && requested.isEmpty && granted.isEmpty && failed.isEmpty }
 }

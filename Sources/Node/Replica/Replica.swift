@@ -45,7 +45,7 @@ final class Replica: NodeComponent {
     // MARK: status
 
     /// The leader that commands can be sent to. Nil also while this node has lost data or diverged.
-    var leader: NodeID? { raft.isReturning || isDiverged ? nil : raft.leader }
+    var leader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
     /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
     var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
     var isDiverged: Bool { resync?.divergence != nil }
@@ -70,7 +70,7 @@ final class Replica: NodeComponent {
         if isDiverged {
             return "LOADING this node's data diverged from the majority and it is resyncing; the command was not executed"
         }
-        if raft.isReturning {
+        if raft.isResyncing {
             return
                 "LOADING this node lost data and is resyncing from the cluster; the command was not executed"
         }
@@ -115,7 +115,7 @@ final class Replica: NodeComponent {
 
     /// Has the state machine report the commands that scripts call, for MONITOR.
     func reportScriptCalls(_ isOn: Bool) {
-        localSettings.showsCalls = isOn
+        localSettings.isMonitored = isOn
         machine.configure(localSettings)
     }
 
@@ -202,17 +202,17 @@ final class Replica: NodeComponent {
             raft.applied(through: file.index)
             compact(through: file.index, term: file.term)
         case .kept: disk.log.compact(group: id, through: file.index, term: file.term)
-        case .restarted: disk.log.restart(group: id, behind: file.index, term: file.term)
+        case .restarted: disk.log.restart(group: id, after: file.index, term: file.term)
         }
     }
 
     // MARK: Raft's inputs after a start (`RejoinGuard`)
 
     func skipTerms(_ count: UInt64) { raft.termsToSkip = count }
-    func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.cameBackWithLess(vote: vote, now: context.now) }
-    func endWithholding() { raft.endReserve() }
+    func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.noteDataLoss(vote: vote, now: context.now) }
+    func endWithholding() { raft.endWithholding() }
 
     func withhold(votesUntil: Instant, acknowledgementsUntil: Instant) {
-        raft.reserve(votesUntil: votesUntil, acknowledgementsUntil: acknowledgementsUntil)
+        raft.withhold(votesUntil: votesUntil, acknowledgementsUntil: acknowledgementsUntil)
     }
 }

@@ -6,7 +6,7 @@ import Database
 /// for it; everything else continues.
 ///
 /// A script in the log runs on every node, so all must stop it at the same instruction. The leader therefore grants it one instruction quota
-/// after another through the log, and SCRIPT KILL goes through the log too (`ScriptOrders`).
+/// after another through the log, and SCRIPT KILL goes through the log too (`ScriptQuota`).
 final class ScriptSupervisor: NodeComponent {
     static let hasWrittenError: String =
         "UNKILLABLE the script has already written data. It runs until it finishes or reaches script-max-instructions."
@@ -19,9 +19,9 @@ final class ScriptSupervisor: NodeComponent {
     private(set) var runningSince: Instant?
     private var runningNumber: UInt64 = 0
     /// The quotas that this node has granted as leader.
-    private var granted: (script: StateMachine.ScriptInLog, quotas: UInt64)?
+    private var granted: (script: StateMachine.LoggedScript, quotas: UInt64)?
     /// Clients that wait for the outcome of SCRIPT KILL.
-    private var killers: [(client: ConnectionID, script: StateMachine.ScriptInLog)] = []
+    private var killRequests: [(client: ConnectionID, script: StateMachine.LoggedScript)] = []
 
     init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ keepalive: BusyKeepalive) {
         self.context = context
@@ -32,11 +32,11 @@ final class ScriptSupervisor: NodeComponent {
 
     /// Makes the scripts of a state machine pause by the driver's clock too, and send busy keepalives during long steps.
     func meterScripts(of machine: StateMachine) {
-        var isTurnLong: (() -> Bool)?
+        var isLongRunning: (() -> Bool)?
         if let clock = context.options.scriptClock {
-            isTurnLong = { [unowned context] in clock() > context.now.instant + NodeOptions.scriptTime }
+            isLongRunning = { [unowned context] in clock() > context.now.instant + NodeOptions.scriptTime }
         }
-        machine.meterScripts(willWork: { [unowned keepalive] in keepalive.startOncePerTurn() }, isTurnLong: isTurnLong)
+        machine.meterScripts(willWork: { [unowned keepalive] in keepalive.startOncePerTurn() }, isLongRunning: isLongRunning)
     }
 
     /// Call before entries are applied.
@@ -46,23 +46,23 @@ final class ScriptSupervisor: NodeComponent {
 
     func prepareTurn() {
         let machine: StateMachine = replica.machine
-        if machine.isSuspended && machine.isScriptSuspended && (runningSince == nil || runningNumber != machine.scriptsBegun) {
+        if machine.isSuspended && machine.isScriptSuspended && (runningSince == nil || runningNumber != machine.scriptsStarted) {
             runningSince = context.now.instant
-            runningNumber = machine.scriptsBegun
+            runningNumber = machine.scriptsStarted
         }
-        if !killers.isEmpty { answerKillers() }
+        if !killRequests.isEmpty { answerKillRequests() }
     }
 
     /// On the leader: grants the next quota when half of the current one is used.
     func beforeProposing() {
         let machine: StateMachine = replica.machine
-        guard machine.isSuspended, replica.raft.role == .leader, let script = machine.scriptInLog,
+        guard machine.isSuspended, replica.raft.role == .leader, let script = machine.loggedScript,
             let quotas = machine.quotasWanted
         else { return }
         if let granted, granted.script == script, granted.quotas >= quotas { return }
         granted = (script, quotas)
-        proposer.propose(.scriptGoesOn, script.entry.rawValue, script.number, quotas)
-        proposer.hurry()
+        proposer.propose(.extendScriptQuota, script.entry.rawValue, script.number, quotas)
+        proposer.bypassWindow()
     }
 
     // MARK: what other clients are told
@@ -70,7 +70,7 @@ final class ScriptSupervisor: NodeComponent {
     /// Whether the script has run for longer than `busy-reply-threshold`.
     var isOverdue: Bool {
         guard let since = runningSince, let threshold = context.configuration.busyTime else { return false }
-        return replica.machine.isScriptSuspended && runningNumber == replica.machine.scriptsBegun
+        return replica.machine.isScriptSuspended && runningNumber == replica.machine.scriptsStarted
             && context.now.instant - since > threshold
     }
 
@@ -82,30 +82,30 @@ final class ScriptSupervisor: NodeComponent {
 
     /// Whether held-back reads stop waiting: the script is overdue, or it needs a quota that no leader can grant.
     var refusesWaitingReads: Bool {
-        isOverdue || (replica.machine.awaitsOrder || replica.resync != nil) && replica.isRefusingCommands
+        isOverdue || (replica.machine.awaitsScriptDecision || replica.resync != nil) && replica.isRefusingCommands
     }
 
     var refusalOfReads: String { replica.isRefusingCommands || replica.leader == nil ? replica.refusal : busyError }
 
     // MARK: SCRIPT KILL
 
-    func kill(_ script: StateMachine.ScriptInLog, for client: ConnectionID) {
-        let isProposed: Bool = killers.contains { $0.script == script }
-        killers.append((client, script))
+    func kill(_ script: StateMachine.LoggedScript, for client: ConnectionID) {
+        let isProposed: Bool = killRequests.contains { $0.script == script }
+        killRequests.append((client, script))
         if isProposed { return }
-        proposer.propose(.scriptEnds, script.entry.rawValue, script.number)
-        proposer.hurry()
+        proposer.propose(.killScript, script.entry.rawValue, script.number)
+        proposer.bypassWindow()
     }
 
-    private func answerKillers() {
-        let (machine, waiting) = (replica.machine, killers)
-        let running: StateMachine.ScriptInLog? = machine.scriptInLog
-        killers.removeAll()
+    private func answerKillRequests() {
+        let (machine, waiting) = (replica.machine, killRequests)
+        let running: StateMachine.LoggedScript? = machine.loggedScript
+        killRequests.removeAll()
         for (client, script) in waiting {
             if script == running && !machine.scriptHasWritten {
                 // One disconnected client stays listed, so that the kill is not proposed twice.
-                if replica.sink.isConnected(client) || !killers.contains(where: { $0.script == script }) {
-                    killers.append((client, script))
+                if replica.sink.isConnected(client) || !killRequests.contains(where: { $0.script == script }) {
+                    killRequests.append((client, script))
                 }
             } else if script == running {
                 replica.sink.complete(client, error: ScriptSupervisor.hasWrittenError)

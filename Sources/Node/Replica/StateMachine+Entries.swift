@@ -4,40 +4,42 @@ import Database
 import RESP
 
 extension StateMachine {
-    /// If a script is waiting for an order (`ScriptOrders`), looks for one in the committed entries that were not scanned yet.
+    /// If a script is waiting for an order (`ScriptQuota`), looks for one in the committed entries that were not scanned yet.
     /// Returns whether it scanned any new entry.
-    @discardableResult package func hearOrders(among entries: some Sequence<Entry>) -> Bool {
-        if !awaitsOrder { return false }
-        let before = ordersHeardThrough
+    @discardableResult package func scanForScriptDecisions(among entries: some Sequence<Entry>) -> Bool {
+        if !awaitsScriptDecision { return false }
+        let before = decisionsScannedThrough
         for entry in entries where entry.index > before {
-            check(entry.index == ordersHeardThrough.next, "no entry is skipped when scanning for script stop requests")
-            if entry.kind == .command { entry.payload.withView { hearOrders(in: $0) } }
-            ordersHeardThrough = entry.index
+            check(entry.index == decisionsScannedThrough.next, "no entry is skipped when scanning for script stop requests")
+            if entry.kind == .command { entry.payload.withView { scanForScriptDecisions(in: $0) } }
+            decisionsScannedThrough = entry.index
         }
-        return ordersHeardThrough > before
+        return decisionsScannedThrough > before
     }
 
     /// Applies the final entries of a log, for a restore. A script gets only the orders in these entries, and then runs to its
     /// end.
     package func apply(_ entries: [Entry]) {
-        let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+        let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         for (place, entry) in entries.enumerated() {
-            if apply(entry, replies: nobody) { continue }
-            hearOrders(among: entries[place...])
-            if apply(entry, replies: nobody) { continue }
-            dispenseWithOrders()
-            let isOver = apply(entry, replies: nobody)
-            check(isOver, "a script that is not stopped runs to completion")
+            if apply(entry, replies: discardingWriter) { continue }
+            scanForScriptDecisions(among: entries[place...])
+            if apply(entry, replies: discardingWriter) { continue }
+            stopRequiringScriptDecisions()
+            let isFinished = apply(entry, replies: discardingWriter)
+            check(isFinished, "a script that is not stopped runs to completion")
         }
     }
 
     /// Applies a committed entry when no client waits for replies: at start-up, or in a check.
     ///
-    /// - Parameter nobody: a writer that discards its replies.
+    /// - Parameter discardingWriter: a writer that discards its replies.
     /// - Returns: false if a script is suspended. The caller must then pass the same entry again.
-    @discardableResult package func apply(_ entry: Entry, replies nobody: ReplyWriter, marker: ApplyMarker? = nil) -> Bool {
-        apply(entry, marker: marker, goingOn: { goOn(payload: $0) }) {
-            execute(reply: nobody)
+    @discardableResult package func apply(_ entry: Entry, replies discardingWriter: ReplyWriter, marker: ApplyMarker? = nil)
+        -> Bool
+    {
+        apply(entry, marker: marker, resuming: { resumeScript(payload: $0) }) {
+            execute(reply: discardingWriter)
             return true
         }
     }
@@ -46,11 +48,11 @@ extension StateMachine {
     ///
     /// - Parameters:
     ///   - marker: records the entry's index, in case the process crashes while applying it.
-    ///   - goingOn: resumes the suspended item, given the entry's payload.
-    ///   - carryOut: executes the current item; returns false to stop permanently.
+    ///   - resuming: resumes the suspended item, given the entry's payload.
+    ///   - execute: executes the current item; returns false to stop permanently.
     /// - Returns: whether the entry is completely applied.
     @inline(__always)
-    func apply(_ entry: Entry, marker: ApplyMarker?, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
+    func apply(_ entry: Entry, marker: ApplyMarker?, resuming: (ByteView) -> Void, execute: () -> Bool) -> Bool {
         guard entry.kind == .command else {
             applyEmpty(index: entry.index, term: entry.term)
             return true
@@ -59,10 +61,10 @@ extension StateMachine {
         let suspect = marker?.enter(entry.index) == true ? marker : nil
         defer { marker?.leave() }
         return entry.payload.withView { payload in
-            if isSuspended { goingOn(payload) } else { begin(payload: payload, index: entry.index, term: entry.term) }
+            if isSuspended { resuming(payload) } else { begin(payload: payload, index: entry.index, term: entry.term) }
             while !isSuspended && nextItem() {
                 suspect?.noteCommand(of: self)
-                if !carryOut() { return false }
+                if !execute() { return false }
             }
             if isSuspended { return false }
             suspect?.clearCommand()

@@ -8,11 +8,11 @@ import Base
 /// further.
 struct BackgroundPace {
     /// The node counts as idle after this long without client work.
-    static let calmAfter = Nanoseconds.milliseconds(50)
+    static let idleAfter = Nanoseconds.milliseconds(50)
     /// The rate doubles each time the idle time grows by this much.
     static let doublesAfter = Nanoseconds.milliseconds(10)
     /// The smallest slice worth encoding, in bytes.
-    static let leastBytes = 4096
+    static let sliceBytesMin = 4096
     /// The rate is raised so that a state of any size is encoded in about this many seconds, if the machine is fast enough.
     static let secondsMax = 60
 
@@ -45,8 +45,8 @@ struct BackgroundPace {
 
     /// The bytes that each file may encode in this turn; 0 for none.
     mutating func slice(now: Instant) -> Int {
-        let pause = workedAt.map { now > $0 ? now - $0 : Nanoseconds(0) } ?? BackgroundPace.calmAfter
-        isBusy = pause < BackgroundPace.calmAfter
+        let pause = workedAt.map { now > $0 ? now - $0 : Nanoseconds(0) } ?? BackgroundPace.idleAfter
+        isBusy = pause < BackgroundPace.idleAfter
         let elapsed = now > filledAt ? (now - filledAt).rawValue : 0
         filledAt = now
         guard isBusy else { return options.idleTurnBytes }
@@ -57,7 +57,7 @@ struct BackgroundPace {
         allowance = min(Double(most), allowance + earned)
         let bytes = Int(allowance)
         check(bytes >= 0 && bytes <= most, "a slice in a busy turn is within its limit")
-        if bytes < min(BackgroundPace.leastBytes, options.busyTurnBytes) { return 0 }
+        if bytes < min(BackgroundPace.sliceBytesMin, options.busyTurnBytes) { return 0 }
         allowance -= Double(bytes)
         return bytes
     }

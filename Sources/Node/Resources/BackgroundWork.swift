@@ -39,7 +39,8 @@ final class BackgroundScheduler: NodeComponent {
     private var hasWork: Bool { saver.canAdvance || digests.isComputing || parts.canAdvance }
 
     func afterProposing() {
-        let count: UInt64 = context.statistics.commandsTaken + context.statistics.entriesApplied + context.statistics.readRequests
+        let count: UInt64 =
+            context.statistics.commandsDispatched + context.statistics.entriesApplied + context.statistics.readRequests
         if count != workCount { budget.pace.noteWork(context.now.instant) }
         workCount = count
         budget.slice = hasWork ? max(budget.pace.slice(now: context.now.instant), memory.catchUpBytes) : 0
@@ -61,10 +62,10 @@ final class IdleFreeing: NodeComponent {
     }
 
     func afterProposing() {
-        if context.isTurnWanted || !replica.machine.hasDropped || rounds.hasWork { return }
-        replica.machine.freeDropped()
-        context.isTurnWanted = replica.machine.hasDropped
+        if context.isTurnWanted || !replica.machine.hasPendingFrees || rounds.hasWork { return }
+        replica.machine.freePending()
+        context.isTurnWanted = replica.machine.hasPendingFrees
     }
 
-    var leak: String? { replica.machine.hasDropped ? "dropped values that are not freed" : nil }
+    var leak: String? { replica.machine.hasPendingFrees ? "dropped values that are not freed" : nil }
 }

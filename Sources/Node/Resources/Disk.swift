@@ -48,7 +48,7 @@ final class Disk: NodeComponent {
 
     /// Requests the next chunk of a file, if it needs one.
     func readMore(_ file: FileReadBack) {
-        guard let (offset, count) = file.nextPiece(max: context.options.stateFiles.pieceBytes) else { return }
+        guard let (offset, count) = file.nextChunk(max: context.options.stateFiles.fetchChunkBytes) else { return }
         file.asks(for: count)
         readsBack.append((emit(.read(name: file.name, offset: offset, count: count)), file))
     }
@@ -57,7 +57,7 @@ final class Disk: NodeComponent {
 
     /// Counts a file that failed verification, and returns the reason for the operator.
     func noteFailure(of file: FileReadBack, _ error: StorageError) -> String {
-        if file.isContentWrong { context.statistics.filesWrittenWrong += 1 }
+        if file.isContentInvalid { context.statistics.invalidFilesWritten += 1 }
         return "\(error)"
     }
 

@@ -92,7 +92,7 @@ final class DiskSpace: NodeComponent {
     func runDueCheck() -> Bool {
         guard let due = checkAt, due <= context.now.instant else { return false }
         checkAt = own.level == .sufficient && refused == .nothing ? nil : context.now.instant + DiskSpace.checkInterval
-        disk.log.askForSegments()
+        disk.log.allowNewSegments()
         if disk.log.isSpareReady { lacksSegment = false }
         if disk.log.pendingBytes > DiskSpace.pendingBytesMax {
             exitForLackOfSpace("\(disk.log.pendingBytes) bytes are waiting to be written to the log")
@@ -112,8 +112,8 @@ final class DiskSpace: NodeComponent {
     /// Recomputes this node's level, and which writes the cluster can take.
     func evaluate() {
         let (before, shared, log) = (own.level, reserve(on: own), disk.log)
-        disk.noteLog(isBlocked: log.isWithoutPlace)
-        if log.isWithoutPlace {
+        disk.noteLog(isBlocked: log.isOutOfSegments)
+        if log.isOutOfSegments {
             own.level = .exhausted
         } else {
             // Hysteresis: a disk that was low needs a quarter more.

@@ -58,7 +58,7 @@ final class LogWriter: NodeComponent {
                 check(started == context.incarnation, "a start record belongs to the current incarnation")
                 context.lifecycle.isIncarnationDurable = true
                 activate()
-            case .standing:
+            case .resyncState:
                 check(context.lifecycle.awaitedRecords > 0, "only an awaited record is reported")
                 context.lifecycle.awaitedRecords -= 1
                 if !rejoin.needsNewIncarnation && context.lifecycle.awaitedRecords == 0 { activate() }

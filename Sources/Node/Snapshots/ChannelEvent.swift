@@ -13,7 +13,7 @@ package enum ChannelEvent: Sendable {
     /// The local state was recorded.
     case recorded(SnapshotID)
     /// This node's part is complete.
-    case partMade(SnapshotPart)
+    case partCreated(SnapshotPart)
     /// The part is stored in its file.
     case partStored(SnapshotID)
     /// The node dropped it to free disk space.

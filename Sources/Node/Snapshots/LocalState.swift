@@ -7,7 +7,7 @@ import Storage
 /// What a node records of its group for a distributed snapshot, in one step (docs/design.md, 7.5). It excludes the database,
 /// which has its own point-in-time view, and the clients, whose in-flight commands are summarised in `proposals`.
 package struct LocalState: Equatable, Sendable {
-    package var run: NodeRun
+    package var nodeIncarnation: NodeIncarnation
     package var group: GroupID
     /// By this node's clock.
     package var recordedAt: WallTime
@@ -49,7 +49,7 @@ package struct LocalState: Equatable, Sendable {
     }
 
     package struct SessionState: Equatable, Sendable {
-        package var run: NodeRun
+        package var nodeIncarnation: NodeIncarnation
         /// Number of the last command applied.
         package var lastApplied: UInt64
     }
@@ -68,7 +68,7 @@ extension LocalState {
     /// The state of a replica between two events.
     init(_ context: NodeContext, _ replica: Replica, _ queue: ProposalQueue) {
         let (raft, machine) = (replica.raft, replica.machine)
-        run = NodeRun(context.id, context.incarnation)
+        nodeIncarnation = NodeIncarnation(context.id, context.incarnation)
         group = replica.id
         recordedAt = context.now.wall
         term = raft.term
@@ -105,7 +105,7 @@ extension LocalState {
     private static func sessions(of replica: Replica) -> [SessionState] {
         replica.raft.configuration.members.compactMap { member in
             replica.machine.lastApplied(of: member).map {
-                SessionState(run: NodeRun(member, $0.incarnation), lastApplied: $0.number)
+                SessionState(nodeIncarnation: NodeIncarnation(member, $0.incarnation), lastApplied: $0.number)
             }
         }
     }
@@ -137,7 +137,7 @@ extension LocalState {
     /// Encodes a state in slices, because the unapplied entries can be many megabytes.
     package struct Encoder {
         private var state: LocalState
-        private var hasFacts = false
+        private var hasEncodedMetadata = false
         /// The next entry to encode, and how much of its payload is already encoded.
         private var position = 0
         private var offset = 0
@@ -152,9 +152,9 @@ extension LocalState {
         package mutating func encode(into buffer: ByteBuffer, budgetBytes: Int) -> Bool {
             check(budgetBytes > 0, "a slice has a budget")
             let start = buffer.count
-            if !hasFacts {
-                state.encodeFacts(into: buffer)
-                hasFacts = true
+            if !hasEncodedMetadata {
+                state.encodeMetadata(into: buffer)
+                hasEncodedMetadata = true
             }
             while position < state.tail.count && buffer.count - start < budgetBytes {
                 encodeEntry(into: buffer, bytesMax: budgetBytes - (buffer.count - start))
@@ -181,11 +181,11 @@ extension LocalState {
     }
 
     /// Appends everything except the tail's entries, ending with their count.
-    private func encodeFacts(into buffer: ByteBuffer) {
+    private func encodeMetadata(into buffer: ByteBuffer) {
         buffer.append(integer: LocalState.magic)
         buffer.append(integer: LocalState.version)
-        buffer.append(integer: run.node.rawValue)
-        buffer.append(integer: run.incarnation.rawValue)
+        buffer.append(integer: nodeIncarnation.node.rawValue)
+        buffer.append(integer: nodeIncarnation.incarnation.rawValue)
         buffer.append(integer: group.rawValue)
         buffer.append(integer: recordedAt.microseconds)
         buffer.append(integer: term.rawValue)
@@ -196,9 +196,9 @@ extension LocalState {
         buffer.append(integer: baseTerm.rawValue)
         buffer.append(integer: appliedTerm.rawValue)
         buffer.append(integer: UInt32(termRuns.count))
-        for run in termRuns {
-            buffer.append(integer: run.first.rawValue)
-            buffer.append(integer: run.term.rawValue)
+        for nodeIncarnation in termRuns {
+            buffer.append(integer: nodeIncarnation.first.rawValue)
+            buffer.append(integer: nodeIncarnation.term.rawValue)
         }
         buffer.append(integer: UInt32(progress.count))
         for peer in progress {
@@ -210,8 +210,8 @@ extension LocalState {
         buffer.append(integer: time.microseconds)
         buffer.append(integer: UInt32(sessions.count))
         for session in sessions {
-            buffer.append(integer: session.run.node.rawValue)
-            buffer.append(integer: session.run.incarnation.rawValue)
+            buffer.append(integer: session.nodeIncarnation.node.rawValue)
+            buffer.append(integer: session.nodeIncarnation.incarnation.rawValue)
             buffer.append(integer: session.lastApplied)
         }
         for number in [proposals.nextNumber, proposals.sentThrough, proposals.appliedThrough, proposals.waitingBytes] {
@@ -229,7 +229,7 @@ extension LocalState {
             let term = reader.integer(UInt64.self), let vote = reader.integer(UInt32.self),
             let role = reader.integer(UInt8.self).flatMap({ Role(rawValue: $0) }), let leader = reader.integer(UInt32.self)
         else { return nil }
-        run = NodeRun(NodeID(node), Incarnation(incarnation))
+        nodeIncarnation = NodeIncarnation(NodeID(node), Incarnation(incarnation))
         self.group = GroupID(group)
         self.recordedAt = WallTime(microseconds: recordedAt)
         self.term = Term(term)
@@ -294,7 +294,7 @@ extension LocalState {
             guard let node = reader.integer(UInt32.self), let incarnation = reader.integer(UInt64.self),
                 let last = reader.integer(UInt64.self)
             else { return nil }
-            return SessionState(run: NodeRun(NodeID(node), Incarnation(incarnation)), lastApplied: last)
+            return SessionState(nodeIncarnation: NodeIncarnation(NodeID(node), Incarnation(incarnation)), lastApplied: last)
         }
     }
 

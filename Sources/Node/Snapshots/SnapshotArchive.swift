@@ -29,7 +29,7 @@ final class SnapshotArchive {
                 + (manifestBytes == nil && !hasDamagedManifest ? [] : [SnapshotFile.manifest(id).name])
         }
 
-        var isOver: Bool { outcome != nil || isFromEarlierIncarnation }
+        var hasEnded: Bool { outcome != nil || isFromEarlierIncarnation }
     }
 
     /// The number of snapshots that are remembered. It exceeds the participant's limit of 64 open ones.
@@ -96,7 +96,7 @@ final class SnapshotArchive {
         trim()
     }
 
-    func made(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
+    func partCreated(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
 
     func stored(part id: SnapshotID, bytes: Int) {
         change(id) { $0.partBytes = bytes }
@@ -132,7 +132,9 @@ final class SnapshotArchive {
     /// Drops the oldest part of a finished snapshot to free disk space; nil if there is none. The small manifest stays, so that the other
     /// nodes' parts can still be fetched.
     func dropOldestPart() -> (id: SnapshotID, bytes: Int)? {
-        guard let item = items.first(where: { $0.isOver && $0.partBytes != nil }), let bytes = item.partBytes else { return nil }
+        guard let item = items.first(where: { $0.hasEnded && $0.partBytes != nil }), let bytes = item.partBytes else {
+            return nil
+        }
         toDiscard.append(SnapshotFile.part(item.id).name)
         space.dropped(bytes)
         change(item.id) { $0.partBytes = nil }
@@ -167,14 +169,14 @@ final class SnapshotArchive {
     /// Enforces the limits: deletes the files of old finished snapshots, then forgets the oldest finished ones.
     private func trim() {
         var kept = 0
-        for item in items.reversed() where item.isOver && !item.files.isEmpty {
+        for item in items.reversed() where item.hasEnded && !item.files.isEmpty {
             if kept == SnapshotFile.keptMax {
                 dropFiles(item.id)
             } else if item.partBytes != nil || item.manifestBytes != nil {
                 kept += 1
             }
         }
-        while items.count > SnapshotArchive.itemsMax, let oldest = items.first(where: \.isOver) { remove(oldest.id) }
+        while items.count > SnapshotArchive.itemsMax, let oldest = items.first(where: \.hasEnded) { remove(oldest.id) }
         check(items.count <= SnapshotArchive.itemsMax, "the archive stays within its limit")
     }
 }

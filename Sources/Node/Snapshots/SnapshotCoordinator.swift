@@ -38,7 +38,7 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     var openIDs: [SnapshotID] { participant.openIDs }
-    func newestIncarnation(of peer: NodeID) -> Incarnation { inPlace(&participant) { $0.newestRun(of: peer) } }
+    func newestIncarnation(of peer: NodeID) -> Incarnation { inPlace(&participant) { $0.newestIncarnation(of: peer) } }
     var activeDeadline: Instant { inPlace(&participant) { $0.nextDeadline } }
     var leak: String? { participant.recordedBytes == 0 && parts.isIdle ? nil : "work on snapshots" }
 
@@ -67,7 +67,7 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     /// Raft must be drained before this and before `begin`, because both may record the local state.
-    func takeMessage(_ payload: ByteView, from peer: NodeID) {
+    func receiveMessage(_ payload: ByteView, from peer: NodeID) {
         update { $0.messageArrived(from: peer, payload: payload, now: context.now.instant) }
     }
 
@@ -105,7 +105,7 @@ final class SnapshotCoordinator: NodeComponent {
     private func record(_ id: SnapshotID) {
         archive.record(id, now: context.now)
         // A restore relies on a part's log, and this one lacks entries that the node had acknowledged.
-        if replica.raft.isReturning { return fail(id, "this node lost data and is resyncing, so it can't record a part") }
+        if replica.raft.isResyncing { return fail(id, "this node lost data and is resyncing, so it can't record a part") }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)
         // The result of the current entry depends on nothing that arrives from now on, except for the quotas of its script.
@@ -146,7 +146,7 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     private func channelsEnded(_ part: SnapshotPart) {
-        archive.made(part)
+        archive.partCreated(part)
         for job in archive.jobs where job.id == part.id { job.part = part }
         for index in deferred.indices where deferred[index].id == part.id { deferred[index].part = part }
     }
@@ -184,7 +184,7 @@ final class SnapshotCoordinator: NodeComponent {
         case .reset(let peer, _): if let link = transport.openLink(to: peer) { transport.close(link) }
         case .partComplete(let part):
             channelsEnded(part)
-            context.channelEvents?.append(.partMade(part))
+            context.channelEvents?.append(.partCreated(part))
         case .finished(let manifest):
             parts.write(manifest)
             context.channelEvents?.append(.concluded(manifest))

@@ -22,7 +22,7 @@ package enum SnapshotManifestFile {
         var reader = StateFileReader(file: file, kind: .snapshotPart, clusterID: clusterID, nodeID: node)
         let content = ByteBuffer()
         reader.append(bytes)
-        while let item = try reader.next() { if case .chunk(.manifest, let piece) = item { content.append(piece) } }
+        while let item = try reader.next() { if case .chunk(.manifest, let chunk) = item { content.append(chunk) } }
         try reader.finish()
         if let version = SnapshotManifest.unknownVersion(of: content.view) {
             throw .unsupportedVersion(file: file, version: version)

@@ -62,8 +62,9 @@ package struct SnapshotPartFile {
             throw damaged("its database does not match its summary")
         }
         guard state.appliedIndex == machine.appliedIndex, header.index == machine.appliedIndex,
-            header.term == machine.appliedTerm, header.snapshot == part.id.rawValue, state.run == part.run,
-            header.nodeID == part.run.node
+            header.term == machine.appliedTerm, header.snapshot == part.id.rawValue,
+            state.nodeIncarnation == part.nodeIncarnation,
+            header.nodeID == part.nodeIncarnation.node
         else { throw damaged("its sections are from different points in time or different nodes") }
         (self.header, self.state, self.machine, self.part) = (header, state, machine, part)
     }

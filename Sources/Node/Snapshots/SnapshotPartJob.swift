@@ -25,7 +25,7 @@ final class SnapshotPartJob {
     var offset = 0
     var headIsWritten = false
     /// The disk operations in flight, and the one that publishes the file.
-    var underWay: [UInt64] = []
+    var operationsInFlight: [UInt64] = []
     var publication: UInt64?
     /// Set once the file is published: reads it back to verify it.
     var readBack: FileReadBack?

@@ -15,7 +15,7 @@ final class SnapshotPartWriter {
     }
     typealias Report = (Progress, SnapshotID) -> Void
 
-    static let viewsMax: Int = StateMachine.recordsMax
+    static let viewsMax: Int = StateMachine.viewsMax
 
     private let context: NodeContext
     private let disk: Disk
@@ -112,7 +112,7 @@ final class SnapshotPartWriter {
     }
 
     private func canAdvance(_ job: SnapshotPartJob) -> Bool {
-        job.canAdvance && job.underWay.count < context.options.stateFiles.operationsMax
+        job.canAdvance && job.operationsInFlight.count < context.options.stateFiles.operationsMax
     }
 
     private func encode(_ job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
@@ -125,11 +125,11 @@ final class SnapshotPartWriter {
                 + "\(space.usageText). Free disk space or delete data"
             return fail(job, reason, report)
         }
-        job.underWay += disk.emit(job.writer.takeOperations())
+        job.operationsInFlight += disk.emit(job.writer.takeOperations())
         if job.step == .written {
             let operation: UInt64 = disk.emit(job.writer.publish)
             job.publication = operation
-            job.underWay.append(operation)
+            job.operationsInFlight.append(operation)
         }
         if stepBefore == .database, job.step == .channels, let digest = job.record.digest {
             report(.stateWritten(digest: digest.high ^ digest.low, bytes: job.writer.payloadBytes), job.id)
@@ -138,13 +138,13 @@ final class SnapshotPartWriter {
 
     private func verify(_ file: FileReadBack, of job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
         do throws(StorageError) {
-            guard try file.advance(budgetBytes: budgetBytes) == .whole else { return disk.readMore(file) }
+            guard try file.advance(budgetBytes: budgetBytes) == .complete else { return disk.readMore(file) }
             let found = try file.finish()
             let part = try SnapshotPartFile(
                 file: file.name.text, found.header, state: file.section(.group), found.machine, digest: found.digest,
                 channels: file.section(.channels))
             guard found.header == job.writer.header, found.digest == job.record.digest, part.part.id == job.id else {
-                throw file.wrong("its contents differ from the recorded state")
+                throw file.invalidContent("its contents differ from the recorded state")
             }
             succeed(job, report)
         } catch {
@@ -189,9 +189,9 @@ final class SnapshotPartWriter {
         for stored in manifests where stored.isPublished {
             do throws(StorageError) {
                 disk.readMore(stored.file)
-                guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .whole else { continue }
+                guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .complete else { continue }
                 guard SnapshotManifest(decoding: stored.file.section(.manifest)) == stored.manifest else {
-                    throw stored.file.wrong("it contains a different manifest")
+                    throw stored.file.invalidContent("it contains a different manifest")
                 }
                 archive.stored(manifest: stored.manifest.id, bytes: stored.file.byteCount)
             } catch {
@@ -212,8 +212,8 @@ final class SnapshotPartWriter {
             context.isTurnWanted = true
             return true
         }
-        guard let job = archive.jobs.first(where: { $0.underWay.contains(operation) }) else { return false }
-        job.underWay.removeAll { $0 == operation }
+        guard let job = archive.jobs.first(where: { $0.operationsInFlight.contains(operation) }) else { return false }
+        job.operationsInFlight.removeAll { $0 == operation }
         context.isTurnWanted = true
         if job.publication == operation {
             check(job.step == .written && job.record.isComplete, "a durable part is complete")
@@ -228,7 +228,7 @@ final class SnapshotPartWriter {
                 .error, "snapshot \(manifests.remove(at: index).manifest.id): the manifest could not be written: \(reason)")
             return true
         }
-        guard let job = archive.jobs.first(where: { $0.underWay.contains(operation) }) else { return false }
+        guard let job = archive.jobs.first(where: { $0.operationsInFlight.contains(operation) }) else { return false }
         fail(job, "the part could not be written: \(reason)", report)
         return true
     }

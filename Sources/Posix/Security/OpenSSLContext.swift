@@ -71,11 +71,11 @@
 
     extension Certificate {
         init(x509: OpaquePointer) {
-            func moment(_ time: UnsafePointer<ASN1_TIME>?) -> WallTime {
+            func wallTime(_ time: UnsafePointer<ASN1_TIME>?) -> WallTime {
                 var parts = tm()
                 return WallTime(microseconds: ASN1_TIME_to_tm(time, &parts) == 1 ? Int64(timegm(&parts)) * 1_000_000 : 0)
             }
-            self.init(names: [], notBefore: moment(X509_get0_notBefore(x509)), notAfter: moment(X509_get0_notAfter(x509)))
+            self.init(names: [], notBefore: wallTime(X509_get0_notBefore(x509)), notAfter: wallTime(X509_get0_notAfter(x509)))
             guard let all = coracle_alternative_names(x509) else { return }
             defer { GENERAL_NAMES_free(all) }
             for index in 0..<coracle_name_count(all) {

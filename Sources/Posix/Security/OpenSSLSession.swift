@@ -30,7 +30,7 @@
                 SSL_ctrl(ssl, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(TLS1_3_VERSION), nil)
                 if isDialler { SSL_set_connect_state(ssl) } else { SSL_set_accept_state(ssl) }
             }
-            try shakeHands()
+            try advanceHandshake()
             collectOutput()
         }
 
@@ -45,7 +45,7 @@
             }
         }
 
-        var otherCertificate: Certificate? { SSL_get0_peer_certificate(ssl).map { Certificate(x509: $0) } }
+        var remoteCertificate: Certificate? { SSL_get0_peer_certificate(ssl).map { Certificate(x509: $0) } }
 
         func receive(_ bytes: ByteView, into plaintext: ByteBuffer) throws(SecurityError) {
             defer { collectOutput() }
@@ -56,12 +56,12 @@
                 let count = min(rest.count, tlsRecordBytesMax)
                 if BIO_write(SSL_get_rbio(ssl), rest.start, Int32(count)) != count { throw failure() }
                 rest = rest.dropFirst(count)
-                if !isEstablished { try shakeHands() }
+                if !isEstablished { try advanceHandshake() }
                 if isEstablished { try decrypt(into: plaintext) }
             }
         }
 
-        private func shakeHands() throws(SecurityError) {
+        private func advanceHandshake() throws(SecurityError) {
             let result = SSL_do_handshake(ssl)
             isEstablished = result == 1
             if !isEstablished && SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ { throw failure() }

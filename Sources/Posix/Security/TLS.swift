@@ -65,7 +65,7 @@ package protocol TLSSession: AnyObject {
     /// The remote end has sent `close_notify`.
     var hasInputEnded: Bool { get }
     /// The remote end's verified certificate.
-    var otherCertificate: Certificate? { get }
+    var remoteCertificate: Certificate? { get }
     /// Takes bytes from the network and appends the content of every complete record to `plaintext`. No complete record stays
     /// buffered.
     func receive(_ bytes: ByteView, into plaintext: ByteBuffer) throws(SecurityError)

@@ -11,7 +11,7 @@ package struct Credentials {
     var secrets: [[UInt8]] = []
     /// Reasons why others will reject a certificate. The node still starts, because its clock may be corrected later; a reload is
     /// refused.
-    package var flaws: [String] = []
+    package var problems: [String] = []
 
     /// A recorded handshake allows offline guessing, so secrets must be long.
     private static let secretBytesMin = 32
@@ -21,16 +21,20 @@ package struct Credentials {
     package init(_ options: SecurityOptions) throws(SecurityError) {
         if let files = options.files {
             clients = try files.load()
-            if let flaw = Credentials.flawOfDates(clients?.certificate) { note(flaw, files) }
+            if let problem = Credentials.dateProblem(clients?.certificate) { note(problem, files) }
         }
         if let files = options.peerFiles {
             let context = try files.load()
-            if let flaw = PeerAdmission.flaw(of: context.certificate?.names ?? [], cluster: options.cluster, node: options.node) {
+            if let problem = PeerAdmission.certificateProblem(
+                of: context.certificate?.names ?? [], cluster: options.cluster, node: options.node)
+            {
                 let name = PeerAdmission.certificateName(cluster: options.cluster, node: options.node)
                 throw SecurityError(
-                    "the certificate in \(files.certificate ?? "") \(flaw): it needs the subjectAltName URI:\(name)")
+                    "the certificate in \(files.certificate ?? "") \(problem): it needs the subjectAltName URI:\(name)")
             }
-            if let flaw = Credentials.flawOfDates(context.certificate) ?? Credentials.flawInTrial(context) { note(flaw, files) }
+            if let problem = Credentials.dateProblem(context.certificate) ?? Credentials.trialHandshakeProblem(context) {
+                note(problem, files)
+            }
             peers = context
         }
         if let path = options.secretPath {
@@ -46,12 +50,12 @@ package struct Credentials {
     /// The earliest expiry time of the certificates.
     var expiry: WallTime? { [clients, peers].compactMap { $0?.certificate?.notAfter }.min() }
 
-    private mutating func note(_ flaw: String, _ files: TLSFiles) {
-        let text = "the certificate in \(files.certificate ?? "") \(flaw)"
-        if !flaws.contains(text) { flaws.append(text) }
+    private mutating func note(_ problem: String, _ files: TLSFiles) {
+        let text = "the certificate in \(files.certificate ?? "") \(problem)"
+        if !problems.contains(text) { problems.append(text) }
     }
 
-    private static func flawOfDates(_ certificate: Certificate?) -> String? {
+    private static func dateProblem(_ certificate: Certificate?) -> String? {
         guard let certificate else { return nil }
         let now = SystemClock.wall()
         if certificate.notAfter < now { return "expired at \(timestamp(certificate.notAfter))" }
@@ -59,7 +63,7 @@ package struct Credentials {
     }
 
     /// Runs a handshake with itself, to find what another node with the same CAs would reject.
-    private static func flawInTrial(_ context: any TLSContext) -> String? {
+    private static func trialHandshakeProblem(_ context: any TLSContext) -> String? {
         let (there, back, plaintext) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
         do throws(SecurityError) {
             let dialler = try context.session(.peer(isDialler: true), output: there)

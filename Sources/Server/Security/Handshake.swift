@@ -106,23 +106,23 @@ final class Handshake {
             admission = PeerAdmission(
                 cluster: options.cluster, node: options.node, dialled: dialled,
                 evidence: session == nil
-                    ? .secrets(credentials.secrets) : .certificate(names: session?.otherCertificate?.names ?? []),
+                    ? .secrets(credentials.secrets) : .certificate(names: session?.remoteCertificate?.names ?? []),
                 nonce: nonce.view.array, output: frames)
         }
         do throws(PeerAdmission.Failure) { try admission?.receive(plaintext, output: frames) } catch {
             switch error {
             case .refused(let reason): throw SecurityError("it refused the connection: \(reason)")
-            case .objection(let reason):
+            case .rejected(let reason):
                 PeerAdmission.refuse(reason, to: frames)
-                try say(frames)
+                try sendFrames(frames)
                 throw SecurityError(reason)
             }
         }
-        if !frames.isEmpty { try say(frames) }
+        if !frames.isEmpty { try sendFrames(frames) }
         if admission?.peer != nil { phase = .done }
     }
 
-    private func say(_ frames: ByteBuffer) throws(SecurityError) {
+    private func sendFrames(_ frames: ByteBuffer) throws(SecurityError) {
         if let session { try session.seal(frames.view) } else { output.append(frames.view) }
     }
 }

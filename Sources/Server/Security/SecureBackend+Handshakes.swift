@@ -6,7 +6,7 @@ import Posix
 extension SecureBackend {
     func expect(_ node: NodeID, at socket: SocketID) { handshakes[socket]?.origin = .dialled(node) }
 
-    func proven(at socket: SocketID) -> (node: NodeID, by: PeerProof)? {
+    func authenticatedPeer(at socket: SocketID) -> (node: NodeID, by: PeerProof)? {
         guard let opening, opening.socket == socket, let node = opening.admission?.peer else { return nil }
         return (node, opening.session == nil ? .secret : .certificate)
     }
@@ -18,7 +18,9 @@ extension SecureBackend {
         handshake.deadline = SystemClock.instant() + time(for: handshake)
         nextDeadline = min(nextDeadline, handshake.deadline)
         if handshake.isDialled { return advance(handshake, sink: sink) }
-        if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax { makeRoom() }
+        if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax {
+            evictOldestHandshake()
+        }
         handshakes[handshake.socket] = handshake
         handshakeCounts[handshake.purpose.counted, default: 0] += 1
     }
@@ -30,7 +32,7 @@ extension SecureBackend {
 
     /// Closes the oldest handshake of the host that has the most. Refusing the newest would let silent unauthenticated
     /// connections lock members out.
-    private func makeRoom() {
+    private func evictOldestHandshake() {
         let hosts = Dictionary(grouping: handshakes.values.filter { $0.purpose == Purpose.peers && !$0.isDialled }, by: \.host)
         let most = hosts.values.map(\.count).max()
         guard let oldest = hosts.values.filter({ $0.count == most }).joined().min(by: { $0.deadline < $1.deadline }) else {
@@ -145,8 +147,8 @@ extension SecureBackend {
     private func note(_ handshake: Handshake, _ reason: String) {
         statistics.handshakeFailures += 1
         if !failureLog.admits("\(handshake.host) \(reason)", on: handshake.purpose, now: SystemClock.instant()) { return }
-        let who = handshake.purpose == Purpose.peers ? "peer" : handshake.purpose == Purpose.web ? "HTTP client" : "client"
-        logger.log(.warning, "handshake with the \(who) at \(handshake.address.text) failed: \(reason)")
+        let kind = handshake.purpose == Purpose.peers ? "peer" : handshake.purpose == Purpose.web ? "HTTP client" : "client"
+        logger.log(.warning, "handshake with the \(kind) at \(handshake.address.text) failed: \(reason)")
     }
 }
 

@@ -9,7 +9,7 @@ protocol SecureNetwork: AnyObject {
     /// Sets the node that a socket must authenticate as. Called right after `dial`.
     func expect(_ node: NodeID, at socket: SocketID)
     /// The authenticated identity of the remote end. Available only while its connection is being reported.
-    func proven(at socket: SocketID) -> (node: NodeID, by: PeerProof)?
+    func authenticatedPeer(at socket: SocketID) -> (node: NodeID, by: PeerProof)?
     /// Connections that are accepted and not reported yet.
     func handshakeCount(on purpose: SocketPurpose) -> Int
     /// Reloads certificates and secrets, for new connections.
@@ -53,14 +53,14 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         self.credentials = credentials
         self.logger = logger
         self.statistics = statistics
-        isActive = options.guardsPeers || options.clientTLS != .off || options.webTLS != .off
+        isActive = options.authenticatesPeers || options.clientTLS != .off || options.webTLS != .off
         statistics.certificateExpiry = credentials.expiry
         if !isActive { return }
         logger.log(
             .notice,
             "TLS for clients: \(options.clientTLS), for HTTP: \(options.webTLS), between nodes: \(options.peerTLS); "
                 + "peer secret: \(options.peerSecret)\(expiryText)")
-        for flaw in credentials.flaws { logger.log(.warning, flaw) }
+        for problem in credentials.problems { logger.log(.warning, problem) }
     }
 
     private var expiryText: String { credentials.expiry.map { "; the certificate is valid until \(timestamp($0))" } ?? "" }
@@ -69,7 +69,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         if !isActive { return }
         do throws(SecurityError) {
             let fresh = try Credentials(options)
-            if let flaw = fresh.flaws.first { throw SecurityError(flaw) }
+            if let problem = fresh.problems.first { throw SecurityError(problem) }
             credentials = fresh
             statistics.certificateExpiry = fresh.expiry
             logger.log(.notice, "SIGHUP: reloaded certificates and secrets\(expiryText)")
@@ -108,7 +108,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     /// `deadline` covers only the connect; the handshake has its own timeout.
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
         let socket = try lower.dial(address, deadline: deadline)
-        if options.guardsPeers {
+        if options.authenticatesPeers {
             handshakes[socket] = Handshake(socket, purpose: Purpose.peers, address: address, origin: .dialled(nil))
         }
         return socket
@@ -142,10 +142,10 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return .sent
     }
 
-    package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
-        guard let stream = stream(of: socket) else { return lower.interject(socket, from: buffer) }
+    package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {
+        guard let stream = stream(of: socket) else { return lower.sendImmediately(socket, from: buffer) }
         while !buffer.isEmpty, (try? stream.seal(from: buffer)) != nil {
-            lower.interject(socket, from: stream.output)
+            lower.sendImmediately(socket, from: stream.output)
             stream.consumeSent(from: buffer)
             if !stream.output.isEmpty { return }
         }
@@ -161,10 +161,10 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         stream(of: socket)?.session.hasInputEnded == true || lower.hasEnded(socket)
     }
 
-    package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool {
+    package func hasArrived(_ socket: SocketID, except rest: Int) -> Bool {
         // The record that holds the last relevant byte must arrive completely. Later records are at least as long as their
         // content.
-        lower.hasArrived(socket, but: stream(of: socket) == nil ? rest : max(0, rest - tlsRecordBytesMax))
+        lower.hasArrived(socket, except: stream(of: socket) == nil ? rest : max(0, rest - tlsRecordBytesMax))
     }
 
     package func unacknowledgedBytes(_ socket: SocketID) -> Int? {
@@ -201,18 +201,18 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return true
     }
 
-    package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
-        if unfinished.isEmpty && queued.isEmpty { lower.doze(for: span, heeding: sockets, and: descriptor) }
+    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
+        if unfinished.isEmpty && queued.isEmpty { lower.deferPolling(for: span, wakingFor: sockets, and: descriptor) }
     }
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
         if !isActive { return try lower.wait(until: deadline, now: now, sink: sink) }
-        let carried = unfinished
+        let deferredEvents = unfinished
         unfinished = []
         turnHandshakeNanoseconds = 0
-        let hasWork = !carried.isEmpty || !queued.isEmpty
+        let hasWork = !deferredEvents.isEmpty || !queued.isEmpty
         let hasEvents = try lower.wait(until: hasWork ? now : min(deadline, nextDeadline), now: now, sink: SecureSink(self, sink))
-        for socket in carried { if let stream = stream(of: socket) { writable(stream, socket, sink: sink) } }
+        for socket in deferredEvents { if let stream = stream(of: socket) { writable(stream, socket, sink: sink) } }
         advanceQueued(sink: sink)
         if nextDeadline != .never { expireHandshakes(sink: sink) }
         return hasEvents || hasWork
@@ -231,7 +231,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             return sink.ended(socket, reason: error.description)
         }
         if !plaintext.isEmpty { sink.received(socket, plaintext.view) }
-        if !stream.output.isEmpty && self.stream(of: socket) != nil { sendAnswersOfTLS(stream, socket, sink: sink) }
+        if !stream.output.isEmpty && self.stream(of: socket) != nil { sendTLSReplies(stream, socket, sink: sink) }
         if stream.session.hasInputEnded && self.stream(of: socket) != nil { reportInputEnd(socket, sink: sink) }
     }
 
@@ -246,14 +246,14 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     }
 
     func writable<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
-        if !stream.isBlocked { return sendAnswersOfTLS(stream, socket, sink: sink) }
+        if !stream.isBlocked { return sendTLSReplies(stream, socket, sink: sink) }
         stream.isBlocked = false
         sink.writable(socket)
     }
 
     /// Sends TLS's own replies. If records of the owner are pending, the replies wait, because those are sent only on the owner's
     /// request.
-    private func sendAnswersOfTLS<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
+    private func sendTLSReplies<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
         guard stream.sealedBytes == 0, case .broken(let reason) = lower.send(socket, from: stream.output) else { return }
         forget(socket)
         sink.ended(socket, reason: reason)

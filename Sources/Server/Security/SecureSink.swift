@@ -16,10 +16,10 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
     func notified(_ purpose: SocketPurpose) { sink.notified(purpose) }
 
     func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
-        guard let words = sink.refusal(on: purpose, outOfDescriptors: outOfDescriptors) else { return nil }
+        guard let refusalText = sink.refusal(on: purpose, outOfDescriptors: outOfDescriptors) else { return nil }
         // A plaintext error would make a TLS client report that it is on the wrong port.
         let mode = layer.options.tls(on: purpose)
-        return mode == .off || mode == .optional ? words : ""
+        return mode == .off || mode == .optional ? refusalText : ""
     }
 
     func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
@@ -27,8 +27,8 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
     }
 
     func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress) {
-        let isGuarded = purpose == Purpose.peers ? layer.options.guardsPeers : layer.options.tls(on: purpose) != .off
-        if !isGuarded { return sink.accepted(socket, on: purpose, address: address, local: local) }
+        let isSecured = purpose == Purpose.peers ? layer.options.authenticatesPeers : layer.options.tls(on: purpose) != .off
+        if !isSecured { return sink.accepted(socket, on: purpose, address: address, local: local) }
         layer.begin(Handshake(socket, purpose: purpose, address: address, origin: .accepted(local: local)), sink: sink)
     }
 

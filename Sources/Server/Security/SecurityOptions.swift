@@ -46,7 +46,7 @@ package struct SecurityOptions: Sendable {
         self.node = node
     }
 
-    var guardsPeers: Bool { peerTLS != .off || peerSecret != .off }
+    var authenticatesPeers: Bool { peerTLS != .off || peerSecret != .off }
 
     func tls(on purpose: SocketPurpose) -> Mode {
         switch purpose {

@@ -4,7 +4,7 @@ import Consensus
 /// Reads a state file or a snapshot's part sequentially. The bytes may come from a disk or a peer, in slices of any size. Each
 /// chunk is verified before it is returned, but only `.end` proves that the file is complete.
 package struct StateFileReader {
-    /// What comes next in a file.
+    /// The next item in a state file.
     package enum Item {
         /// First, once.
         case header(StateFileHeader)

@@ -50,7 +50,7 @@ package struct StateFileWriter {
         self.section = section
         var rest = bytes
         while !rest.isEmpty {
-            let block = chunk ?? begunChunk()
+            let block = chunk ?? openChunk()
             chunk = block
             let count = min(rest.count, chunkBytes - block.buffer.count)
             block.buffer.append(rest.slice(0, count))
@@ -64,7 +64,7 @@ package struct StateFileWriter {
     package mutating func finish() {
         check(!isFinished, "a file is finished once")
         closeChunk()
-        let block = begunChunk()
+        let block = openChunk()
         block.buffer.append(integer: chunks)
         block.buffer.append(integer: payloadBytes)
         block.buffer.append(integer: digest)
@@ -88,7 +88,7 @@ package struct StateFileWriter {
         return .publish(name: name)
     }
 
-    private func begunChunk() -> DiskBlock {
+    private func openChunk() -> DiskBlock {
         let block = DiskBlock(capacity: chunkBytes)
         block.buffer.append(zeros: StateFileFormat.chunkHeaderBytes)
         return block

@@ -240,7 +240,7 @@ final class ModelRun {
         let outcome = cluster.change(member, grows ? .add(address: "") : .remove(chosen))
         switch outcome {
         case .appended: changed += 1
-        case .leads: transfer(member)
+        case .targetIsLeader: transfer(member)
         default: break
         }
         return outcome
@@ -321,7 +321,7 @@ final class ModelRun {
             if round == 4 { return }
             switch change(leader) {
             case .appended: break
-            case .leads: cluster.run(.milliseconds(1000)) { isLed && cluster.leader !== leader }
+            case .targetIsLeader: cluster.run(.milliseconds(1000)) { isLed && cluster.leader !== leader }
             case let outcome: cluster.report("no change after everything healed: \(outcome.map { "\($0)" } ?? "no leader")")
             }
         }

@@ -9,7 +9,7 @@ final class TestMember {
     var disk = TestDisk()
     /// Nil while it is down.
     var raft: Raft?
-    var memory: RaftInvariants.Memory?
+    var memory: RaftInvariants.PreviousState?
     /// All entries applied in this incarnation.
     var applied: [Entry] = []
     var readable: [RaftEffects.ReadGrant] = []
@@ -87,7 +87,7 @@ final class TestCluster {
             options: member.options, configuration: member.configuration, recovered: recovered, now: now,
             random: generator.next())
         member.raft = raft
-        member.memory = RaftInvariants.Memory(raft)
+        member.memory = RaftInvariants.PreviousState(raft)
         member.met = raft.peerIDs
         drain(member)
     }
@@ -338,7 +338,7 @@ final class TestCluster {
             report(RaftInvariants.violation(of: raft).map { "\(member.options.id): \($0)" })
             report(RaftInvariants.violation(from: memory, to: raft).map { "\(member.options.id): \($0)" })
         }
-        member.memory = RaftInvariants.Memory(raft)
+        member.memory = RaftInvariants.PreviousState(raft)
         report(invariants.observe(raft))
     }
 

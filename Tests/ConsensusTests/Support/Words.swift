@@ -24,7 +24,7 @@ enum Words {
         case .installStateFile(let index, let term): "state file \(index)/\(term)"
         case .installStateFileResponse(let index, let succeeded):
             "state file \(index) \(succeeded ? "installed" : "failed")"
-        case .standing(let isReturning): isReturning ? "lost data" : "is healthy again"
+        case .resyncStatus(let isResyncing): isResyncing ? "lost data" : "is healthy again"
         case .readmission(let index): "readmitted at \(index)"
         }
     }

@@ -12,7 +12,7 @@ struct BlockingCommandTests {
         #expect(clients.run(3, "blmpop 0 1 l left count 2") == "")
         #expect(clients.run(4, "blpop l 0") == "")
         #expect(clients.machine.waitingCommands == 4)
-        #expect(clients.machine.awaitedKeys == 2)
+        #expect(clients.machine.blockingKeyCount == 2)
         #expect(clients.run(9, "rpush l a b c d") == ":4")
         #expect(clients.read(1) == "*2|$1|l|$1|a")
         #expect(clients.read(2) == "*2|$1|l|$1|d")
@@ -22,7 +22,7 @@ struct BlockingCommandTests {
         #expect(clients.run(9, "lpush l e") == ":1")
         #expect(clients.read(4) == "*2|$1|l|$1|e")
         #expect(clients.machine.waitingCommands == 0)
-        #expect(clients.machine.awaitedKeys == 0)
+        #expect(clients.machine.blockingKeyCount == 0)
     }
 
     @Test func servingBlmoveWakesClientsBlockedOnItsDestination() {
@@ -93,7 +93,7 @@ struct BlockingCommandTests {
         clients.run(2, "blpop l 0")
         clients.advance(milliseconds: 10)
         #expect(clients.read(1) == "")
-        #expect(clients.machine.nextDeadline == WallTime(microseconds: 1_700_000_000_011_000))
+        #expect(clients.machine.nextExpiryTime == WallTime(microseconds: 1_700_000_000_011_000))
         // Data pushed by the entry that reaches the timeout goes to the next client.
         clients.now.microseconds += 1000
         clients.run(9, "rpush l x")
@@ -135,7 +135,7 @@ struct BlockingCommandTests {
             clients.run(client, "xreadgroup count 1 group \(client % 2 == 0 ? "g" : "h") \(client) noack block 0 streams s >")
         }
         clients.run(41, "xread block 0 streams s $")
-        #expect(clients.machine.awaitedKeys == 1 && clients.machine.awaitedKeysThatAreNeeded == 1)
+        #expect(clients.machine.blockingKeyCount == 1 && clients.machine.unblockOnDeleteKeyCount == 1)
         func served() -> [UInt64] { (1...41).filter { clients.read($0) != "" } }
         clients.run(99, "xadd s 1 a b")
         #expect(served() == [1, 2, 41])

@@ -18,7 +18,7 @@ struct BlockingOnceTests {
         #expect(clients.read(3) == "*2|$1|l|$1|y")
         #expect(clients.run(4, "kv.once a blpop l 0") == "*2|$1|l|$1|x")
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|z")
-        #expect(clients.handovers.count == 1, "an element that is stored for retries needs no pending delivery")
+        #expect(clients.pendingDeliveries.count == 1, "an element that is stored for retries needs no pending delivery")
     }
 
     @Test func availableElementIsPoppedOnce() {
@@ -38,7 +38,7 @@ struct BlockingOnceTests {
         clients.run(9, "rpush l x y")
         #expect(clients.run(1, "kv.once a blpop l 0") == "*2|$1|l|$1|x")
         #expect(clients.machine.waitingCommands == 0)
-        clients.tell(.nodeBack, node: 2)
+        clients.tell(.nodeReturned, node: 2)
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|y")
     }
 

@@ -17,7 +17,7 @@ final class WaitingClients {
     private var runs: [UInt32: UInt64] = [:]
     private var answers: [UInt64: String] = [:]
     /// Unconfirmed deliveries to clients of node 1.
-    var handovers: [UInt64] = []
+    var pendingDeliveries: [UInt64] = []
 
     init(version: ClusterVersion = .newest) {
         machine = StateMachine(seed: 5, version: version)
@@ -35,7 +35,7 @@ final class WaitingClients {
         listen()
     }
 
-    private func listen() { machine.execution.deliveries.audience = (NodeID(1), Incarnation(1)) }
+    private func listen() { machine.execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1)) }
 
     private func take(_ text: String, _ client: UInt64) {
         answers[client, default: ""] += text.split(separator: "\r\n", omittingEmptySubsequences: false).dropLast().joined(
@@ -55,12 +55,14 @@ final class WaitingClients {
     }
 
     /// Applies an internal command from a node.
-    func tell(_ notice: Notice, node: UInt32 = 1, _ numbers: UInt64...) {
-        tell(notice, node: node, words: numbers.map { number in withUnsafeBytes(of: number.littleEndian) { [UInt8]($0) } })
+    func tell(_ internalCommand: InternalCommand, node: UInt32 = 1, _ numbers: UInt64...) {
+        tell(
+            internalCommand, node: node, words: numbers.map { number in withUnsafeBytes(of: number.littleEndian) { [UInt8]($0) } }
+        )
     }
 
-    func tell(_ notice: Notice, node: UInt32 = 1, words: [[UInt8]]) {
-        apply(UInt64(node - 1) * WaitingClients.perNode, .notice, database: 0, [[notice.rawValue]] + words)
+    func tell(_ internalCommand: InternalCommand, node: UInt32 = 1, words: [[UInt8]]) {
+        apply(UInt64(node - 1) * WaitingClients.perNode, .internalCommand, database: 0, [[internalCommand.rawValue]] + words)
     }
 
     /// Node 1 reports that it has no link to another node.
@@ -70,7 +72,7 @@ final class WaitingClients {
         tell(.nodeAbsent, UInt64(node), runs[node] ?? 1, last ?? numbers[node] ?? 0, entry)
     }
 
-    func close(_ client: UInt64) { tell(.clientGone, node: node(of: client), client) }
+    func close(_ client: UInt64) { tell(.clientDisconnected, node: node(of: client), client) }
 
     /// Starts a new incarnation of a node.
     func restart(_ node: UInt32) {
@@ -108,7 +110,9 @@ final class WaitingClients {
         machine.begin(payload: payload.view, index: machine.appliedIndex.next, term: max(Term(1), machine.appliedTerm))
         while machine.nextItem() {
             machine.execute(reply: ReplyWriter(output, version: version))
-            if machine.handover != 0 && client < WaitingClients.perNode { handovers.append(machine.handover) }
+            if machine.pendingDelivery != 0 && client < WaitingClients.perNode {
+                pendingDeliveries.append(machine.pendingDelivery)
+            }
             drain()
         }
         machine.end()
@@ -120,9 +124,9 @@ final class WaitingClients {
         let deliveries = machine.execution.deliveries
         for delivery in deliveries.list {
             switch delivery {
-            case .reply(let connection, let range, let handover):
+            case .reply(let connection, let range, let pendingDelivery):
                 take(deliveries.bytes.view.slice(range.lowerBound, range.count).text, connection)
-                if handover != 0 { handovers.append(handover) }
+                if pendingDelivery != 0 { pendingDeliveries.append(pendingDelivery) }
             case .claimed(let connection, let isItsOwn): take(isItsOwn ? "own\r\n" : "gone\r\n", connection)
             default: break
             }

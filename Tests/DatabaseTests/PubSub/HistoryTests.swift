@@ -14,9 +14,9 @@ import Testing
     /// Returns a channel's retained messages, starting at an offset.
     private func kept(_ machine: TestMachine, _ channel: String, from offset: UInt64 = 0) -> [String] {
         let execution = machine.machine.execution
-        execution.deliveries.audience = (NodeID(1), Incarnation(1))
+        execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
         defer {
-            execution.deliveries.audience = nil
+            execution.deliveries.localIncarnation = nil
             execution.deliveries.removeAll()
         }
         return Array(channel.utf8).withView { name in
@@ -64,10 +64,10 @@ import Testing
         machine.advance(milliseconds: 301_000)
         machine.run("publish b 1")
         #expect(kept(machine, "a", from: 3).isEmpty && kept(machine, "a", from: 2) == ["3 a"])
-        #expect(machine.machine.execution.pubSub.history.restingCount == 1)
+        #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 1)
         machine.run("publish a 3")
         #expect(kept(machine, "a", from: 3) == ["3"] && kept(machine, "a", from: 1) == ["3 a", "3"])
-        #expect(machine.machine.execution.pubSub.history.restingCount == 0)
+        #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 0)
     }
 
     /// An unreachable node may still be running. It later gets the events that its clients missed from a state file.
@@ -79,7 +79,7 @@ import Testing
         execution.setAbsent(NodeID(2), true)
         machine.run("set a 1")
         #expect(kept(machine, events).isEmpty, "there are no subscribers")
-        Array(topic.utf8).withView { #expect(execution.listen(kind, $0, client(owner: 2, 8))) }
+        Array(topic.utf8).withView { #expect(execution.addSubscription(kind, $0, client(owner: 2, 8))) }
         machine.run("set b 1")
         machine.run("del b")
         #expect(kept(machine, events) == ["b"] && kept(machine, "__keyevent@0__:del").isEmpty)
@@ -146,7 +146,7 @@ import Testing
         #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
         execution.indexes.namedSubscribers.nodeReachable(NodeID(1), execution)
         #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
-        execution.indexes.namedSubscribers.clientsGone(of: NodeID(1), before: Incarnation(2), execution)
+        execution.indexes.namedSubscribers.clientsDisconnected(of: NodeID(1), before: Incarnation(2), execution)
         #expect(execution.indexes.namedSubscribers.progress.isEmpty)
     }
 
@@ -158,7 +158,7 @@ import Testing
         let execution = machine.machine.execution
         func listen(_ client: ClientReference) {
             Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
-            Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client)) }
+            Array("a".utf8).withView { #expect(execution.addSubscription(.channel, $0, client)) }
         }
         let (first, second) = (client(7), client(owner: 2, 8))
         listen(first)
@@ -166,12 +166,12 @@ import Testing
         machine.run("publish a 1")
         listen(second)
         execution.indexes.namedSubscribers.nodeUnreachable(NodeID(2), Incarnation(1), after: last, execution)
-        execution.deliveries.audience = (NodeID(2), Incarnation(1))
+        execution.deliveries.localIncarnation = (NodeID(2), Incarnation(1))
         defer {
-            execution.deliveries.audience = nil
+            execution.deliveries.localIncarnation = nil
             execution.deliveries.removeAll()
         }
-        execution.indexes.namedSubscribers.clientGone(first, after: last, execution)
+        execution.indexes.namedSubscribers.clientDisconnected(first, after: last, execution)
         #expect(execution.indexes.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
     }
 
@@ -184,7 +184,7 @@ import Testing
         func comeBack(_ client: ClientReference) -> UInt64? {
             Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
             return Array("a".utf8).withView {
-                #expect(execution.listen(.channel, $0, client))
+                #expect(execution.addSubscription(.channel, $0, client))
                 return execution.resumeSubscription(.channel, $0, client)?.after
             }
         }
@@ -193,8 +193,8 @@ import Testing
         machine.run("publish a 1")
         #expect(comeBack(client(owner: 2, 8)) == nil)
         execution.setAbsent(NodeID(1), true)
-        execution.indexes.namedSubscribers.clientGone(client(owner: 2, 8), after: execution.changes, execution)
-        execution.indexes.namedSubscribers.clientGone(client(7), after: last, execution)
+        execution.indexes.namedSubscribers.clientDisconnected(client(owner: 2, 8), after: execution.changes, execution)
+        execution.indexes.namedSubscribers.clientDisconnected(client(7), after: last, execution)
         #expect(comeBack(client(owner: 3, 9)) == last)
     }
 
@@ -207,9 +207,9 @@ import Testing
             Array("reader\(connection)".utf8).withView {
                 execution.indexes.namedSubscribers.setName($0, of: client(connection), execution)
             }
-            Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client(connection))) }
+            Array("a".utf8).withView { #expect(execution.addSubscription(.channel, $0, client(connection))) }
         }
-        machine.machine.clientGone(client(7), after: execution.changes)
+        machine.machine.clientDisconnected(client(7), after: execution.changes)
         execution.indexes.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: execution.changes, execution)
         machine.run("publish a 1")
         let copy = try copy(machine)

@@ -32,7 +32,7 @@ import Testing
                 let reached = all.filter { $0.cohort == one }.map { member in
                     member.sent.map { $0 >= delivered } == true ? member.since : delivered
                 }
-                #expect(index.reachedByAll(in: one, by: delivered) == reached.min())
+                #expect(index.deliveredToAll(in: one, by: delivered) == reached.min())
             }
         }
     }

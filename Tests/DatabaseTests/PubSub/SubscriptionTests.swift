@@ -25,13 +25,13 @@ import Testing
     /// The number of subscriptions in the state.
     private func records(_ machine: TestMachine) -> Int {
         var count = 0
-        machine.machine.execution.forEachRecord(.subscription) { _, _, _ in count += 1 }
+        machine.machine.execution.forEachSystemKey(.subscription) { _, _, _ in count += 1 }
         return count
     }
 
     private func machine() -> TestMachine {
         let machine = TestMachine()
-        machine.machine.execution.deliveries.audience = (NodeID(1), Incarnation(1))
+        machine.machine.execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
         return machine
     }
 
@@ -66,9 +66,9 @@ import Testing
         machine.run("subscribe a")
         let execution = machine.machine.execution
         for client in [listener(9), listener(8), listener(owner: 2, 7), listener(incarnation: 2, 7)] {
-            Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client)) }
+            Array("a".utf8).withView { #expect(execution.addSubscription(.channel, $0, client)) }
         }
-        Array("?".utf8).withView { #expect(execution.listen(.pattern, $0, listener(9))) }
+        Array("?".utf8).withView { #expect(execution.addSubscription(.pattern, $0, listener(9))) }
         #expect(machine.run("publish a hello") == ":6\r\n")
         #expect(delivered(machine) == ["[7, 8, 9] *3|$7|message|$1|a|$5|hello", "[9] *4|$8|pmessage|$1|?|$1|a|$5|hello"])
         machine.run("publish b bye")
@@ -83,14 +83,14 @@ import Testing
         let clients = [listener(7), listener(8), listener(owner: 2, 7), listener(owner: 2, incarnation: 2, 7)]
         for client in clients {
             for (kind, name) in [(TopicKind.channel, "a"), (.pattern, "a"), (.shard, "a"), (.channel, "b")] {
-                Array(name.utf8).withView { #expect(execution.listen(kind, $0, client)) }
+                Array(name.utf8).withView { #expect(execution.addSubscription(kind, $0, client)) }
             }
         }
         #expect(records(machine) == 16)
-        machine.machine.clientGone(clients[0])
+        machine.machine.clientDisconnected(clients[0])
         #expect(machine.run("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:3\r\n")
         machine.tick()
-        machine.machine.runsOver(of: NodeID(2), before: Incarnation(2))
+        machine.machine.incarnationsEnded(of: NodeID(2), before: Incarnation(2))
         #expect(machine.run("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:2\r\n")
         #expect(records(machine) == 8 && execution.subscriptions.count == 8)
         machine.checkInvariants()
@@ -102,12 +102,12 @@ import Testing
         machine.run("subscribe a b \"\"")
         machine.run("psubscribe *")
         machine.run("ssubscribe c")
-        machine.machine.indexSystemRecords()
+        machine.machine.indexSystemKeys()
         #expect(machine.run("pubsub channels") == "*3\r\n$0\r\n\r\n$1\r\na\r\n$1\r\nb\r\n")
-        #expect(machine.machine.listening(of: listener(7)) == machine.machine.topicCounts)
+        #expect(machine.machine.subscriptionCounts(of: listener(7)) == machine.machine.topicCounts)
         #expect(machine.run("publish a x") == ":2\r\n" && machine.run("spublish c x") == ":1\r\n")
         machine.tick()
-        machine.machine.clientGone(listener(7))
+        machine.machine.clientDisconnected(listener(7))
         #expect(records(machine) == 0)
     }
 

@@ -13,16 +13,16 @@ import Testing
 
     /// Builds a payload with a directive for the first script of the entry at index 1.
     private func payload(_ order: Order, script: UInt64 = 1) -> [UInt8] {
-        let (notice, numbers): (Notice, [UInt64]) =
+        let (internalCommand, numbers): (InternalCommand, [UInt64]) =
             switch order {
-            case .goOn(let stretches): (.scriptGoesOn, [1, script, stretches])
-            case .end: (.scriptEnds, [1, script])
+            case .goOn(let stretches): (.extendScriptQuota, [1, script, stretches])
+            case .end: (.killScript, [1, script])
             }
         let body = ByteBuffer()
         withArguments(
-            [[notice.rawValue]] + numbers.map { number in (0..<8).map { UInt8(truncatingIfNeeded: number >> ($0 * 8)) } }
+            [[internalCommand.rawValue]] + numbers.map { number in (0..<8).map { UInt8(truncatingIfNeeded: number >> ($0 * 8)) } }
         ) {
-            CommandBatch.appendItem(.notice, database: 0, connection: 0, arguments: $0, to: body)
+            CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: $0, to: body)
         }
         let payload = ByteBuffer()
         CommandBatch.beginPayload(time: WallTime(microseconds: 1), seed: 1, to: payload)
@@ -43,7 +43,7 @@ import Testing
     private func play(_ scripts: [String], arguments: [String]? = nil, slice: Int, _ orders: [[UInt8]]) -> Outcome {
         let test = TestMachine()
         let machine = test.machine
-        machine.awaitOrders(afterEach: ScriptQuotaTests.stretch)
+        machine.requireScriptDecisions(afterEach: ScriptQuotaTests.stretch)
         let output = ByteBuffer()
         let evaluated = scripts.map { [$0, "0"] } + (arguments.map { [$0] } ?? [])
         let items = evaluated.map { (database: 0, words: (["EVAL"] + $0).map { Array($0.utf8) }) }
@@ -54,13 +54,13 @@ import Testing
                 machine.scriptSlice = slice
                 machine.execute(reply: ReplyWriter(output))
                 while machine.isSuspended {
-                    if machine.awaitsOrder {
+                    if machine.awaitsScriptDecision {
                         if heard == orders.count { return false }
-                        orders[heard].withView { machine.hearOrders(in: $0) }
+                        orders[heard].withView { machine.scanForScriptDecisions(in: $0) }
                         heard += 1
                     }
                     machine.scriptSlice = slice
-                    machine.goOn(payload: payload)
+                    machine.resumeScript(payload: payload)
                 }
             }
             machine.end()

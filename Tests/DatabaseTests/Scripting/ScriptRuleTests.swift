@@ -143,7 +143,7 @@ import Testing
 
     @Test func timeSlicingDoesNotChangeTheResult() {
         let (plain, timed) = (TestMachine(), TestMachine())
-        timed.machine.execution.scriptMeter.isTurnLong = { true }
+        timed.machine.execution.scriptMeter.isLongRunning = { true }
         for machine in [plain, timed] {
             machine.run("KV.SET-PARAMETER script-max-instructions 300000")
             machine.run([

@@ -65,7 +65,7 @@ import Testing
         expect(machine, [("evalsha \(hash) 0", "-NOSCRIPT No matching script. Please use EVAL.")])
         #expect(machine.run(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
         for _ in 0..<3 { #expect(eval(machine, "return 2") == ":2") }
-        machine.machine.indexSystemRecords()
+        machine.machine.indexSystemKeys()
         machine.machine.execution.scripting.setRunner(nil)
         expect(
             machine,
@@ -98,7 +98,7 @@ import Testing
         for number in 0..<ScriptCache.evaluatedMax { _ = both(["eval", "return \(number)", "0"]) }
         // They keep their positions in the first machine's eviction order.
         for number in stride(from: 0, to: 100, by: 2) { _ = both(["script", "load", "return \(number)"]) }
-        machines[1].machine.indexSystemRecords()
+        machines[1].machine.indexSystemKeys()
         machines[1].machine.execution.scripting.setRunner(nil)
         for number in 0..<100 { _ = both(["eval", "return 'new \(number)'", "0"]) }
         let hashes = (0..<ScriptCache.evaluatedMax).map { number in

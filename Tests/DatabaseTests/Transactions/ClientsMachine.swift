@@ -47,10 +47,10 @@ final class ClientsMachine {
     }
 
     /// Applies a node's internal command about one of its connections.
-    func tell(_ notice: Notice, _ connection: UInt64, node: Int = 1) {
+    func tell(_ internalCommand: InternalCommand, _ connection: UInt64, node: Int = 1) {
         let number = ByteBuffer()
         number.append(integer: connection)
-        _ = apply(.notice, [[notice.rawValue], number.view.array], 0, node, .two)
+        _ = apply(.internalCommand, [[internalCommand.rawValue], number.view.array], 0, node, .two)
     }
 
     /// Encodes the state, loads it as another node would, and continues with the copy.

@@ -21,7 +21,7 @@ import Testing
 
     private var replyCount: Int {
         var count = 0
-        clients.machine.execution.forEachRecord(.userOnceReply) { _, _, _ in count += 1 }
+        clients.machine.execution.forEachSystemKey(.userOnceReply) { _, _, _ in count += 1 }
         return count
     }
 

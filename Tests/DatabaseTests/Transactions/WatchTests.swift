@@ -104,7 +104,7 @@ import Testing
         machine.run("WATCH a", 1, node: 2)
         machine.run("SET a 1", 3)
         #expect(machine.machine.execution.system.count == 3)
-        machine.tell(.clientGone, 1)
+        machine.tell(.clientDisconnected, 1)
         machine.tell(.unwatched, 2)
         #expect(machine.exec(["GET none"], 2) == Self.intact)
         #expect(machine.machine.execution.system.count == 1)

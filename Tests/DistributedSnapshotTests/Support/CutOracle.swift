@@ -51,12 +51,12 @@ struct CutOracle {
     private func contents(_ manifest: SnapshotManifest) -> [String] {
         var found: [String] = []
         for part in manifest.parts {
-            let y = Int(part.run.node.rawValue) - 1
+            let y = Int(part.nodeIncarnation.node.rawValue) - 1
             guard let stored = cluster.machines[y].parts[manifest.id] else {
                 found.append("\(manifest.id): content: node \(y + 1) has no part")
                 continue
             }
-            for source in part.summary.sources where manifest.parts.contains(where: { $0.run.node == source.from }) {
+            for source in part.summary.sources where manifest.parts.contains(where: { $0.nodeIncarnation.node == source.from }) {
                 let x = Int(source.from.rawValue) - 1
                 var got: [[UInt8]] = []
                 var isTruncated = false
@@ -102,7 +102,7 @@ struct CutOracle {
     private func money(_ manifest: SnapshotManifest) -> [String] {
         var sum = 0
         for part in manifest.parts {
-            let x = Int(part.run.node.rawValue) - 1
+            let x = Int(part.nodeIncarnation.node.rawValue) - 1
             sum += record(x, manifest.id)?.balance ?? 0
             for content in cluster.machines[x].parts[manifest.id]?.contents ?? [] {
                 for frame in SnapshotPart.frames(of: content) {
@@ -118,10 +118,10 @@ struct CutOracle {
 
     /// No reply that depends on an event outside the cut was sent before the cut was complete.
     private func realTime(_ manifest: SnapshotManifest) -> [String] {
-        let last = manifest.parts.compactMap { record(Int($0.run.node.rawValue) - 1, manifest.id)?.step }.max() ?? 0
+        let last = manifest.parts.compactMap { record(Int($0.nodeIncarnation.node.rawValue) - 1, manifest.id)?.step }.max() ?? 0
         var found: [String] = []
         for part in manifest.parts {
-            let x = Int(part.run.node.rawValue) - 1
+            let x = Int(part.nodeIncarnation.node.rawValue) - 1
             guard let record = record(x, manifest.id) else { continue }
             for reply in cluster.machines[x].replies {
                 if let left = reply.leftAtStep, reply.at > record.at, left < last {

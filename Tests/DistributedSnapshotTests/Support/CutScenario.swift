@@ -159,7 +159,7 @@ final class CutScenario {
             let ended = opening.ended.map { name($0) }.joined(separator: " ")
             return "opening \(opening.channel), colour \(name(opening.colour)), open [\(open)], ended [\(ended)]"
         case .marker(let marker, _): return "marker \(name(marker.id))\(marker.isEnded ? ", which is over" : "")"
-        case .runs(let runs): return "runs " + runs.map { "\($0.node)/\($0.incarnation)" }.joined(separator: " ")
+        case .incarnations(let runs): return "runs " + runs.map { "\($0.node)/\($0.incarnation)" }.joined(separator: " ")
         case .floor(let id): return "floor \(name(id))"
         case .report(let report):
             guard case .missing(let reason) = report.body else { return "report \(name(report.id))" }
@@ -209,7 +209,8 @@ final class CutScenario {
     private func describe(_ manifest: SnapshotManifest) {
         output.append("  \(name(manifest.id)) is \(manifest.outcome)\(manifest.isStrict ? ", strict" : "")")
         for part in manifest.parts {
-            output.append("    \(part.run.node)/\(part.run.incarnation) owned \(part.summary.stateDigest)")
+            output.append(
+                "    \(part.nodeIncarnation.node)/\(part.nodeIncarnation.incarnation) owned \(part.summary.stateDigest)")
         }
         for channel in manifest.channels where channel.inFlight > 0 || channel.lost != 0 || !channel.isExact {
             let lost = channel.lost.map { "\($0) lost" } ?? "unknown losses"

@@ -122,7 +122,7 @@ import Testing
     }
 
     private func confirmUsers() {
-        connection.login.asked = connection.bytesIn
+        connection.login.requestedThrough = connection.bytesIn
         bench.components.authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
     }
 

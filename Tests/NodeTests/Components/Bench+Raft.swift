@@ -76,7 +76,7 @@ extension Bench {
         for line in lines {
             let (command, arguments) = command(line)
             if case .setUser = command.access {
-                arguments.replace(with: try Rules.concealed(arguments.copies, table: replica.table))
+                arguments.replace(with: try Rules.withHashedPasswords(arguments.copies, table: replica.table))
             }
             CommandBatch.appendItem(database: 0, connection: 1, arguments: arguments, to: items)
         }
@@ -89,7 +89,7 @@ extension Bench {
 
     /// Adds a command of this node's client 1 to the proposer.
     func submit(_ line: String) {
-        CommandBatch.appendItem(database: 0, connection: 1, arguments: command(line).1, to: proposer.queue.gathering)
+        CommandBatch.appendItem(database: 0, connection: 1, arguments: command(line).1, to: proposer.queue.openBuffer)
         proposer.itemAdded()
     }
 
@@ -97,8 +97,10 @@ extension Bench {
     func joinCluster() {
         follow()
         let (items, arguments, batch) = (ByteBuffer(), Arguments(), ByteBuffer())
-        arguments.replace(with: [[Notice.clusterVersion.rawValue], [ClusterVersion.newest.rawValue, 0, 0, 0, 0, 0, 0, 0]])
-        CommandBatch.appendItem(.notice, database: 0, connection: 0, arguments: arguments, to: items)
+        arguments.replace(with: [
+            [InternalCommand.clusterVersion.rawValue], [ClusterVersion.newest.rawValue, 0, 0, 0, 0, 0, 0, 0],
+        ])
+        CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: items)
         CommandBatch.appendBatchHeader(
             owner: NodeID(1), incarnation: Incarnation(1), first: 1, count: 1, byteCount: items.count, to: batch)
         commit(batch.view.array + items.view.array)

@@ -40,9 +40,11 @@ final class Bench: PeerTransportDelegate {
         replica.configureNewMachine()
         transport.delegate = self
         for member in members where member.id != options.id {
-            let memory = disk.log.memory(of: member.id)
+            let memory = disk.log.knownState(of: member.id)
             transport.add(
-                Peer(id: member.id, address: member.address, memory: memory, now: now.instant, retryDelay: options.dialRetryMin))
+                Peer(
+                    id: member.id, address: member.address, knownState: memory, now: now.instant, retryDelay: options.dialRetryMin
+                ))
         }
     }
 
@@ -76,7 +78,7 @@ final class Bench: PeerTransportDelegate {
         return (command, arguments)
     }
 
-    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
     func take(_ frame: PeerFrame, on link: PeerLink) { frames.append(frame.type) }
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) { endedLinks.append(peer.id) }
     func colour(ofFrameTo peer: NodeID) -> SnapshotID { .none }

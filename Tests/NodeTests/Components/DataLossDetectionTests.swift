@@ -12,17 +12,17 @@ import Testing
     init() throws { bench = try Bench() }
 
     /// Whether a disk that ends in term 5 without entries passes the hello of node 1, which remembers this of it.
-    private func passes(votedFor vote: UInt32? = nil, _ remember: (inout PeerMemory) -> Void) -> Bool {
+    private func passes(votedFor vote: UInt32? = nil, _ remember: (inout KnownPeerState) -> Void) -> Bool {
         var state: RecoveredState = bench.recovered.raftState
         state.hardState = HardState(term: Term(5), vote: vote.map { NodeID($0) })
         let rejoin = RejoinGuard(bench.context, bench.disk, bench.transport, bench.replica, recovered: state)
-        var memory = PeerMemory(node: bench.context.id)
+        var memory = KnownPeerState(node: bench.context.id)
         remember(&memory)
         let options: NodeOptions = bench.context.options
         let hello = PeerHello(
             clusterID: options.clusterID, sender: NodeID(1), receiver: options.id, incarnation: Incarnation(3),
-            release: options.release, memory: memory)
-        return rejoin.checkForDataLoss(hello) && !bench.replica.raft.isReturning
+            release: options.release, knownState: memory)
+        return rejoin.checkForDataLoss(hello) && !bench.replica.raft.isResyncing
     }
 
     @Test func aForgottenTermIsDataLoss() {
@@ -31,8 +31,8 @@ import Testing
     }
 
     @Test func aForgottenAcknowledgementIsDataLossUnlessALaterTermMayHaveTruncatedIt() {
-        #expect(passes { $0.has(through: LogIndex(1), in: Term(4)) })
-        #expect(!passes { $0.has(through: LogIndex(1), in: Term(5)) })
+        #expect(passes { $0.noteDurable(through: LogIndex(1), in: Term(4)) })
+        #expect(!passes { $0.noteDurable(through: LogIndex(1), in: Term(5)) })
     }
 
     @Test func aForgottenVoteIsDataLoss() {
@@ -48,9 +48,10 @@ import Testing
             (5, .installStateFileResponse(index: LogIndex(9), succeeded: false)),
         ]
         for (term, body) in bodies {
-            bench.components.rejoin.notePromise(in: Message(from: peer.id, to: bench.context.id, term: Term(term), body: body))
+            bench.components.rejoin.noteVoteOrAcknowledgement(
+                in: Message(from: peer.id, to: bench.context.id, term: Term(term), body: body))
         }
-        #expect(peer.memory.votedIn == Term(2) && peer.memory.term == Term(4) && peer.memory.index == LogIndex(7))
+        #expect(peer.knownState.votedIn == Term(2) && peer.knownState.term == Term(4) && peer.knownState.index == LogIndex(7))
     }
 
     @Test func aNewIncarnationIsHigherEvenIfTheClockWentBack() {

@@ -41,14 +41,14 @@ import Testing
     @Test func framesAreReassembledAndACorruptOneEndsTheLink() throws {
         let bench = try Bench()
         let link = bench.link(to: 1)
-        bench.transport.send(.presence, on: link) { $0.append(text: "a") }
+        bench.transport.send(.keepalive, on: link) { $0.append(text: "a") }
         bench.transport.sendCounted(.raft, to: NodeID(1), on: link) { $0.append(text: "b") }
         var bytes = link.output.view.array
         for byte in bytes { [byte].withView { bench.transport.receive($0, on: link) } }
-        #expect(bench.frames == [.presence, .raft] && link.input.isEmpty)
+        #expect(bench.frames == [.keepalive, .raft] && link.input.isEmpty)
         bytes[bytes.count - 1] ^= 1
         bytes.withView { bench.transport.receive($0, on: link) }
-        #expect(bench.frames == [.presence, .raft, .presence])
+        #expect(bench.frames == [.keepalive, .raft, .keepalive])
         #expect(bench.endedLinks == [NodeID(1)] && bench.transport.openLink(to: NodeID(1)) == nil)
     }
 }
@@ -64,24 +64,24 @@ import Testing
 
     /// A hello from node 1, which remembers the given incarnation of this node.
     private func hello(remembering incarnation: UInt64) -> PeerHello {
-        var memory = bench.disk.log.memory(of: bench.context.id)
-        memory.run = Incarnation(incarnation)
+        var memory = bench.disk.log.knownState(of: bench.context.id)
+        memory.incarnation = Incarnation(incarnation)
         return PeerHello(
             clusterID: bench.context.options.clusterID, sender: NodeID(1), receiver: bench.context.id,
             incarnation: Incarnation(3),
-            release: bench.context.options.release, memory: memory, lastIndex: .zero)
+            release: bench.context.options.release, knownState: memory, lastIndex: .zero)
     }
 
     @Test func aFirstMeetingIsLoggedBeforeTheNodeAnswers() {
-        #expect(rejoin.recordsMeeting(before: hello(remembering: 0)) && !bench.context.lifecycle.isActive)
-        #expect(!rejoin.recordsMeeting(before: hello(remembering: 0)))
-        #expect(rejoin.checkForDataLoss(hello(remembering: 0)) && !bench.replica.raft.isReturning)
+        #expect(rejoin.recordsFirstContact(before: hello(remembering: 0)) && !bench.context.lifecycle.isActive)
+        #expect(!rejoin.recordsFirstContact(before: hello(remembering: 0)))
+        #expect(rejoin.checkForDataLoss(hello(remembering: 0)) && !bench.replica.raft.isResyncing)
     }
 
     @Test func aForgottenIncarnationIsDataLoss() {
         bench.link(to: 3)
         #expect(!rejoin.checkForDataLoss(hello(remembering: 5)))
-        #expect(bench.replica.raft.isReturning && bench.disk.log.isReturning && !bench.context.lifecycle.isActive)
+        #expect(bench.replica.raft.isResyncing && bench.disk.log.isResyncing && !bench.context.lifecycle.isActive)
         #expect(bench.endedLinks == [NodeID(3)] && !rejoin.needsNewIncarnation)
     }
 

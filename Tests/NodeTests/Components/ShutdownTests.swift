@@ -30,7 +30,7 @@ import Testing
         shutdown.begin()
         shutdown.afterProposing()
         shutdown.afterProposing()
-        #expect(bench.clients.takesNoCommands && !bench.disk.log.isIdle)
+        #expect(bench.clients.isDispatchSuspended && !bench.disk.log.isIdle)
         #expect(bench.context.effects.exit == nil && !connection.isClosing)
         #expect(exits() && bench.context.effects.closeClients.map(\.afterOutput) == [true])
     }

@@ -66,7 +66,7 @@ import Testing
         #expect(!connection.isClosing)
         bench.components.gate.release()
         push(to: connection)
-        #expect(connection.isClosing && connection.output.isEmpty && bench.context.statistics.clientsClosedForOutput == 1)
+        #expect(connection.isClosing && connection.output.isEmpty && bench.context.statistics.clientsClosedForOutputLimit == 1)
     }
 
     @Test func theSoftLimitClosesASubscriberAfterItsTime() throws {

@@ -14,7 +14,7 @@ import Testing
     }
 
     /// Takes the batches that were forwarded on a link: the term of each, and the number of its first command.
-    private func takeForwarded(on link: PeerLink) throws -> [[UInt64]] {
+    private func receiveForwarded(on link: PeerLink) throws -> [[UInt64]] {
         var found: [[UInt64]] = []
         var consumed: Int = 0
         while let frame = try PeerFrame.decode(link.output.view, payloadLimit: PeerFrame.payloadBytesMax, consumed: &consumed) {
@@ -38,7 +38,7 @@ import Testing
         #expect(link.output.isEmpty)
         bench.follow()
         send("SET b 2")
-        #expect(try takeForwarded(on: link) == [[1, 1], [1, 2]])
+        #expect(try receiveForwarded(on: link) == [[1, 1], [1, 2]])
         bench.proposer.sendToLeader()
         #expect(link.output.isEmpty)
     }
@@ -53,7 +53,7 @@ import Testing
         #expect(link.output.isEmpty)
         bench.proposer.linkChanged(to: NodeID(1))
         bench.proposer.sendToLeader()
-        #expect(try takeForwarded(on: link) == [[1, 1]])
+        #expect(try receiveForwarded(on: link) == [[1, 1]])
     }
 
     @Test func aNewLeaderGetsOnlyWhatIsNotApplied() throws {
@@ -66,7 +66,7 @@ import Testing
         bench.components.applier.applyCommitted()
         bench.follow(3)
         bench.proposer.sendToLeader()
-        #expect(try takeForwarded(on: link) == [[2, 2]])
+        #expect(try receiveForwarded(on: link) == [[2, 2]])
     }
 
     @Test func aFullWindowHoldsBatchesBackUnlessTheyAreUrgent() throws {
@@ -77,10 +77,10 @@ import Testing
             bench.submit(line)
             bench.proposer.sendToLeader()
         }
-        #expect(try takeForwarded(on: link) == [[1, 1]])
-        bench.proposer.hurry()
+        #expect(try receiveForwarded(on: link) == [[1, 1]])
+        bench.proposer.bypassWindow()
         bench.proposer.sendToLeader()
-        #expect(try takeForwarded(on: link) == [[1, 2]])
+        #expect(try receiveForwarded(on: link) == [[1, 2]])
     }
 }
 
@@ -98,7 +98,8 @@ import Testing
         let frame = ByteBuffer()
         frame.append(integer: (term ?? bench.replica.raft.term).rawValue)
         frame.append(batch)
-        bench.entries.takeForwarded(frame.view, from: NodeID(node), on: try #require(bench.transport.openLink(to: NodeID(node))))
+        bench.entries.receiveForwarded(
+            frame.view, from: NodeID(node), on: try #require(bench.transport.openLink(to: NodeID(node))))
     }
 
     /// Proposes what was collected; returns the number of new entries.

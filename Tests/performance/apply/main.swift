@@ -87,7 +87,7 @@ final class Applier {
             }
         }
         if gathered > 0 { applyEntry(&gathered) }
-        while machine.hasDropped { machine.freeDropped() }
+        while machine.hasPendingFrees { machine.freePending() }
         return true
     }
 
@@ -220,7 +220,7 @@ final class Applier {
             let loaded = try loader.finish()
             let isEqual = loaded.digest() == digest && record.digest == digest
             loaded.abandon()
-            while loaded.hasDropped { loaded.freeDropped() }
+            while loaded.hasPendingFrees { loaded.freePending() }
             return
                 "\(record.keysTotal) \(output.count) \(toBegin) \(toEncode) \(longestSlice) \(toLoad) \(longestPiece) \(isEqual)"
         } catch {

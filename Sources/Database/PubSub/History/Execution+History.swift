@@ -2,25 +2,25 @@ import Base
 
 /// The message history: the latest messages of each channel, for subscribers that resume after a reconnect.
 ///
-/// Each message is a system key (`HistoryRecords`) named by its sequence number, which is the value of the `changes` counter at
-/// its PUBLISH:
+/// Each message is a system key (`HistorySystemTable`) named by its sequence number, which is the value of the `changes` counter
+/// at its PUBLISH:
 ///
 ///     UInt8 form | UInt8 kind | Int64 milliseconds | UInt64 offset | UInt64 previous | UInt32 bytes of the name | name | message
 ///
 /// Offsets are consecutive within a channel. `previous` is the sequence number of the channel's previous message; it shows
-/// whether a message that a resuming subscriber missed was trimmed. Key 0 holds `MessageHistory.forgottenThrough`.
+/// whether a message that a resuming subscriber missed was trimmed. Key 0 holds `MessageHistory.evictedThrough`.
 extension Execution {
-    enum KeptForm: UInt8 {
+    enum HistoryEntryKind: UInt8 {
         case message = 1
         /// A placeholder for a message that exceeded the channel's byte limit.
         case tooLong = 2
         /// A placeholder for the last message of a channel whose messages are all trimmed.
-        case resting = 3
+        case emptyChannel = 3
     }
 
     /// A decoded history message.
-    struct KeptMessage {
-        var form: KeptForm
+    struct HistoryMessage {
+        var form: HistoryEntryKind
         var kind: TopicKind
         var time: Int64
         var offset: UInt64
@@ -30,7 +30,7 @@ extension Execution {
 
         init?(_ record: ByteView) {
             var reader = ByteReader(record)
-            guard let form = reader.integer(UInt8.self).flatMap(KeptForm.init),
+            guard let form = reader.integer(UInt8.self).flatMap(HistoryEntryKind.init),
                 let kind = reader.integer(UInt8.self).flatMap(TopicKind.init), let time = reader.integer(Int64.self),
                 let offset = reader.integer(UInt64.self), let previous = reader.integer(UInt64.self),
                 let count = reader.integer(UInt32.self), let name = reader.bytes(Int(count)),
@@ -47,11 +47,11 @@ extension Execution {
     }
 
     /// The size of the fixed fields before the name.
-    private static let keptHeadBytes = 30
+    private static let historyHeaderBytes = 30
 
     /// Reads a message that the history index refers to.
-    func keptMessage(_ sequence: UInt64) -> KeptMessage? {
-        let message = record(.history, sequenceKey(sequence)).flatMap(KeptMessage.init)
+    func historyMessage(_ sequence: UInt64) -> HistoryMessage? {
+        let message = systemValue(.history, sequenceKey(sequence)).flatMap(HistoryMessage.init)
         check(message != nil, "a retained message has a system key")
         return message
     }
@@ -63,41 +63,41 @@ extension Execution {
     func keep(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
         if name.count > Execution.topicBytesMax { return }
         let channel = pubSub.history.channel(kind, name)
-        let (isNew, rested, last) = (channel.lastSequence == 0, channel.rests, channel.lastSequence)
+        let (isNew, hadNoMessages, last) = (channel.lastSequence == 0, channel.hasNoMessages, channel.lastSequence)
         // An offset never exceeds its message's sequence number. So this is above every offset of a forgotten channel with the
         // same name.
-        let offset = (isNew ? pubSub.history.forgottenThrough : channel.lastOffset) + 1
+        let offset = (isNew ? pubSub.history.evictedThrough : channel.lastOffset) + 1
         let isLong = name.count + message.count > historyLimits.bytes
         let bytes = setMessage(
-            isLong ? .tooLong : .message, channel, offset: offset, previous: isNew ? pubSub.history.forgottenThrough : last,
+            isLong ? .tooLong : .message, channel, offset: offset, previous: isNew ? pubSub.history.evictedThrough : last,
             isLong ? .empty : message)
         pubSub.history.append(.init(sequence: changes, time: nowMilliseconds, channel: channel), offset: offset, bytes: bytes)
-        if rested && !isNew { removeRecord(.history, sequenceKey(last)) }
-        makeRoom(in: channel)
-        makeRoom()
+        if hadNoMessages && !isNew { removeSystemKey(.history, sequenceKey(last)) }
+        trimToLimits(in: channel)
+        trimToLimits()
     }
 
     /// Stores a newly published message; returns its stored size.
     private func setMessage(
-        _ form: KeptForm, _ channel: ChannelHistory, offset: UInt64, previous: UInt64, _ message: ByteView
+        _ form: HistoryEntryKind, _ channel: ChannelHistory, offset: UInt64, previous: UInt64, _ message: ByteView
     ) -> Int {
-        let record = systemKeys.emptyBuffer(for: .history)
-        record.append(byte: form.rawValue)
-        record.append(byte: channel.kind.rawValue)
-        record.append(integer: nowMilliseconds)
-        record.append(integer: offset)
-        record.append(integer: previous)
-        record.append(integer: UInt32(channel.name.count))
-        record.append(channel.name)
-        record.append(message)
+        let value = systemKeys.emptyBuffer(for: .history)
+        value.append(byte: form.rawValue)
+        value.append(byte: channel.kind.rawValue)
+        value.append(integer: nowMilliseconds)
+        value.append(integer: offset)
+        value.append(integer: previous)
+        value.append(integer: UInt32(channel.name.count))
+        value.append(channel.name)
+        value.append(message)
         let sequence = changes + 1
-        setSystemKey(.history, sequenceKey(sequence), record.view)
+        setSystemKey(.history, sequenceKey(sequence), value.view)
         check(changes == sequence, "writing a system key counts as one change")
-        return record.count
+        return value.count
     }
 
     /// Trims the oldest messages of a channel that exceeds its limits. The newest message stays.
-    private func makeRoom(in channel: ChannelHistory) {
+    private func trimToLimits(in channel: ChannelHistory) {
         for _ in 0..<HistoryLimits.removedPerMessage {
             if channel.messages.count <= 1 { return }
             if channel.messages.count <= historyLimits.messages && channel.byteCount <= historyLimits.bytes { return }
@@ -106,76 +106,76 @@ extension Execution {
     }
 
     private func removeFirst(of channel: ChannelHistory) {
-        guard let sequence = channel.messages.first, let record = record(.history, sequenceKey(sequence)) else {
+        guard let sequence = channel.messages.first, let record = systemValue(.history, sequenceKey(sequence)) else {
             unreachable("a retained message has a system key")
         }
         pubSub.history.removeFirst(of: channel, bytes: record.count)
-        removeRecord(.history, sequenceKey(sequence))
+        removeSystemKey(.history, sequenceKey(sequence))
     }
 
     /// Trims messages that are too old, and the oldest messages overall while the history exceeds its total size limit.
-    private func makeRoom() {
+    private func trimToLimits() {
         let start = historyStart
         for _ in 0..<HistoryLimits.removedPerMessage {
             guard let oldest = pubSub.history.oldest() else { break }
             if oldest.time >= start && pubSub.history.byteCount <= HistoryLimits.allBytesMax { break }
             if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
-        forgetResting()
+        evictEmptyChannels()
     }
 
     /// Replaces a channel's last message with a placeholder that keeps its offset.
     private func trimLastMessage(_ channel: ChannelHistory) {
         let sequence = channel.lastSequence
-        let record = systemKeys.emptyBuffer(for: .history)
-        guard let known = self.record(.history, sequenceKey(sequence)) else {
+        let value = systemKeys.emptyBuffer(for: .history)
+        guard let known = self.systemValue(.history, sequenceKey(sequence)) else {
             unreachable("a retained message has a system key")
         }
         pubSub.history.removeFirst(of: channel, bytes: known.count)
-        record.append(known.slice(0, Execution.keptHeadBytes + channel.name.count))
-        record.overwrite(at: 0, integer: KeptForm.resting.rawValue)
-        setSystemKey(.history, sequenceKey(sequence), record.view)
+        value.append(known.slice(0, Execution.historyHeaderBytes + channel.name.count))
+        value.overwrite(at: 0, integer: HistoryEntryKind.emptyChannel.rawValue)
+        setSystemKey(.history, sequenceKey(sequence), value.view)
         pubSub.history.rest(channel)
     }
 
     /// Forgets the oldest empty ("resting") channels while they exceed their limits.
-    private func forgetResting() {
-        let before = pubSub.history.forgottenThrough
+    private func evictEmptyChannels() {
+        let before = pubSub.history.evictedThrough
         for _ in 0...HistoryLimits.removedPerMessage {
-            if pubSub.history.restingCount <= HistoryLimits.restingMax
-                && pubSub.history.restingBytes <= HistoryLimits.restingBytesMax
+            if pubSub.history.emptyChannelCount <= HistoryLimits.emptyChannelsMax
+                && pubSub.history.emptyChannelBytes <= HistoryLimits.emptyChannelBytesMax
             {
                 break
             }
-            guard let channel = pubSub.history.forgetOldestResting() else {
+            guard let channel = pubSub.history.evictOldestEmpty() else {
                 unreachable("the count of idle channels matches the history")
             }
-            removeRecord(.history, sequenceKey(channel.lastSequence))
+            removeSystemKey(.history, sequenceKey(channel.lastSequence))
         }
-        if pubSub.history.forgottenThrough != before { noteForgotten() }
+        if pubSub.history.evictedThrough != before { storeEvictedThrough() }
     }
 
-    private func noteForgotten() {
+    private func storeEvictedThrough() {
         let value = ByteBuffer(capacity: 16)
-        value.append(integer: pubSub.history.forgottenThrough)
+        value.append(integer: pubSub.history.evictedThrough)
         setSystemKey(.history, sequenceKey(0), value.view)
     }
 
     /// Changes the history limits.
     func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
-        if historyLimits.resumesByName && !limits.resumesByName { indexes.namedSubscribers.forgetDepartures(self) }
+        if historyLimits.resumesByName && !limits.resumesByName { indexes.namedSubscribers.removeDepartures(self) }
         configuration.setHistory(limits)
-        if isSwitched { forgetHistory() }
+        if isSwitched { clearHistory() }
     }
 
     /// Clears the history and marks all earlier messages as lost. Called when the history is turned on or off.
-    private func forgetHistory() {
+    private func clearHistory() {
         var sequences: [UInt64] = []
-        forEachRecord(.history) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian) }
-        for sequence in sequences.ordered() { removeRecord(.history, sequenceKey(sequence)) }
+        forEachSystemKey(.history) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian) }
+        for sequence in sequences.ordered() { removeSystemKey(.history, sequenceKey(sequence)) }
         pubSub.clearHistory()
-        pubSub.history.forgottenThrough = changes + 1
-        noteForgotten()
+        pubSub.history.evictedThrough = changes + 1
+        storeEvictedThrough()
     }
 }

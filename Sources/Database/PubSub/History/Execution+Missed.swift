@@ -10,7 +10,7 @@ package struct MissedMessages {
     /// The end of the range, inclusive. The subscriber gets later messages anyway.
     var through = UInt64.max
     /// Whether to send a gap message if part of the range was trimmed.
-    var tellsGap = true
+    var reportsGap = true
 }
 
 extension Execution {
@@ -28,8 +28,8 @@ extension Execution {
     /// anything.
     package func send(_ missed: [MissedMessages], to client: ClientReference) {
         if missed.isEmpty { return }
-        deliveries.note(awaitedBy: client.owner)
-        if !deliveries.reaches(client) { return }
+        deliveries.note(nodeToNotify: client.owner)
+        if !deliveries.isLocal(client) { return }
         var found: [FoundMessage] = []
         var hasGap = missed.indices.map { collect(missed[$0], $0, &found) }
         found = found.ordered { ($0.sequence, $0.index) < ($1.sequence, $1.index) }
@@ -41,24 +41,24 @@ extension Execution {
         for one in found[..<first] { hasGap[one.index] = true }
         var firsts = [UInt64?](repeating: nil, count: missed.count)
         for one in found[first...].reversed() { firsts[one.index] = one.sequence }
-        for (index, one) in missed.enumerated() where hasGap[index] && one.tellsGap {
-            let next = firsts[index].flatMap { keptMessage($0)?.offset }
+        for (index, one) in missed.enumerated() where hasGap[index] && one.reportsGap {
+            let next = firsts[index].flatMap { historyMessage($0)?.offset }
             one.topic.withView { topic in
                 sendGap(topic, next: one.kind == .pattern ? 0 : next ?? nextOffset(one.kind, topic), to: client)
             }
         }
         for one in found[first...] {
-            guard let kept = keptMessage(one.sequence) else { return }
+            guard let stored = historyMessage(one.sequence) else { return }
             let topic = missed[one.index]
-            if kept.form == .tooLong {
-                sendGap(kept.name, next: kept.offset + 1, to: client)
+            if stored.form == .tooLong {
+                sendGap(stored.name, next: stored.offset + 1, to: client)
                 continue
             }
             deliveries.send(to: client) { writer in
                 switch topic.kind {
-                case .channel: writer.message("message", kept.name, kept.message)
-                case .shard: writer.message("smessage", kept.name, kept.message)
-                case .pattern: topic.topic.withView { writer.message("pmessage", $0, kept.name, kept.message) }
+                case .channel: writer.message("message", stored.name, stored.message)
+                case .shard: writer.message("smessage", stored.name, stored.message)
+                case .pattern: topic.topic.withView { writer.message("pmessage", $0, stored.name, stored.message) }
                 }
             }
         }
@@ -66,7 +66,7 @@ extension Execution {
 
     /// The offset of the next message of a channel.
     package func nextOffset(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
-        (pubSub.history.find(kind, name)?.lastOffset ?? pubSub.history.forgottenThrough) + 1
+        (pubSub.history.find(kind, name)?.lastOffset ?? pubSub.history.evictedThrough) + 1
     }
 
     private func sendGap(_ name: ByteView, next: UInt64, to client: ClientReference) {
@@ -83,19 +83,19 @@ extension Execution {
             missed.kind == .pattern
                 ? pubSub.history.channels(matching: topic) : pubSub.history.find(missed.kind, topic).map { [$0] } ?? []
         }
-        var hasGap = pubSub.history.forgottenThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
+        var hasGap = pubSub.history.evictedThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
         for channel in channels where channel.lastSequence > missed.after {
-            if channel.rests { hasGap = true }
-            var place = channel.messages.count - 1
-            while place >= 0 && channel.messages[place] > missed.after {
-                let sequence = channel.messages[place]
-                guard let kept = keptMessage(sequence) else { return true }
+            if channel.hasNoMessages { hasGap = true }
+            var position = channel.messages.count - 1
+            while position >= 0 && channel.messages[position] > missed.after {
+                let sequence = channel.messages[position]
+                guard let stored = historyMessage(sequence) else { return true }
                 if sequence <= missed.through {
-                    let bytes = kept.name.count + kept.message.count + HistoryLimits.messageOverhead
+                    let bytes = stored.name.count + stored.message.count + HistoryLimits.messageOverhead
                     found.append(FoundMessage(sequence: sequence, index: index, bytes: bytes))
                 }
-                if place == 0 && kept.previous > missed.after { hasGap = true }
-                place -= 1
+                if position == 0 && stored.previous > missed.after { hasGap = true }
+                position -= 1
             }
         }
         return hasGap
@@ -117,7 +117,7 @@ extension Execution {
         if offset == next { return (nil, next) }
         let first = next - UInt64(channel.messages.count)
         if offset < first {
-            return (MissedMessages(kind: .channel, topic: name.array, after: 0, tellsGap: offset > 0), first)
+            return (MissedMessages(kind: .channel, topic: name.array, after: 0, reportsGap: offset > 0), first)
         }
         let after = channel.messages[Int(offset - first)] - 1
         return (MissedMessages(kind: .channel, topic: name.array, after: after), offset)
@@ -126,7 +126,7 @@ extension Execution {
 
 extension StateMachine {
     /// Whether the message history is enabled.
-    package var keepsMessages: Bool { !execution.historyLimits.isOff }
+    package var isHistoryEnabled: Bool { !execution.historyLimits.isOff }
 
     /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions.
     package func sendMissed(to client: ClientReference, after changes: UInt64) {

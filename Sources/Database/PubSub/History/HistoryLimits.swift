@@ -22,9 +22,9 @@ package struct HistoryLimits: Equatable {
     /// The maximum size of the history across all channels.
     static let allBytesMax = 64 << 20
     /// The maximum number of empty channels whose last offset is remembered.
-    static let restingMax = 65_536
+    static let emptyChannelsMax = 65_536
     /// The maximum total size of their names.
-    static let restingBytesMax = 16 << 20
+    static let emptyChannelBytesMax = 16 << 20
     /// The bytes charged for each message in addition to its stored size.
     static let messageOverhead = 96
     /// The maximum number of messages trimmed in one pass of a PUBLISH.

@@ -21,12 +21,13 @@ final class ChannelHistory {
         self.hash = hash
     }
 
-    var rests: Bool { messages.isEmpty }
+    var hasNoMessages: Bool { messages.isEmpty }
 }
 
 /// The in-memory index of the system keys of kind `history`.
 ///
-/// No result may depend on dictionary order or on stale elements in `order` and `resting`, because both differ between nodes.
+/// No result may depend on dictionary order or on stale elements in `order` and `emptyChannels`, because both differ between
+/// nodes.
 struct MessageHistory {
     struct Place {
         var sequence: UInt64
@@ -40,15 +41,15 @@ struct MessageHistory {
     private var order = RingBuffer<Place>()
     /// Empty channels, ordered by their last message. May include channels that are active again. All are older than the
     /// messages in `order`.
-    private var resting = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
+    private var emptyChannels = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
     private(set) var messageCount = 0
-    private(set) var restingCount = 0
+    private(set) var emptyChannelCount = 0
     /// The total size of the empty channels' names.
-    private(set) var restingBytes = 0
+    private(set) var emptyChannelBytes = 0
     /// The stored size of all messages, plus `HistoryLimits.messageOverhead` for each.
     private(set) var byteCount = 0
     /// The highest sequence number of any forgotten channel.
-    var forgottenThrough: UInt64 = 0
+    var evictedThrough: UInt64 = 0
 
     init(seed: UInt64) { self.seed = seed }
 
@@ -71,10 +72,10 @@ struct MessageHistory {
     mutating func channel(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory {
         let hash = hash(kind, name)
         if let known = find(kind, name, hash) { return known }
-        let made = ChannelHistory(kind, name.array, hash: hash)
-        made.next = channels[hash]
-        channels[hash] = made
-        return made
+        let created = ChannelHistory(kind, name.array, hash: hash)
+        created.next = channels[hash]
+        channels[hash] = created
+        return created
     }
 
     /// The non-shard channels that match a pattern, sorted by name.
@@ -92,18 +93,18 @@ struct MessageHistory {
 
     // MARK: messages
 
-    mutating func append(_ place: Place, offset: UInt64, bytes: Int) {
-        let channel = place.channel
-        check(place.sequence > channel.lastSequence, "messages are kept in order")
-        if channel.rests && channel.lastSequence > 0 { noLongerRests(channel) }
-        channel.messages.append(place.sequence)
+    mutating func append(_ position: Place, offset: UInt64, bytes: Int) {
+        let channel = position.channel
+        check(position.sequence > channel.lastSequence, "messages are kept in order")
+        if channel.hasNoMessages && channel.lastSequence > 0 { unmarkEmpty(channel) }
+        channel.messages.append(position.sequence)
         channel.byteCount += bytes
-        channel.lastSequence = place.sequence
+        channel.lastSequence = position.sequence
         channel.lastOffset = offset
-        order.append(place)
+        order.append(position)
         messageCount += 1
         byteCount += bytes + HistoryLimits.messageOverhead
-        if order.count > 2 * messageCount + 1024 { dropGone() }
+        if order.count > 2 * messageCount + 1024 { dropStaleEntries() }
     }
 
     /// Notes that a channel's oldest message was trimmed.
@@ -117,49 +118,49 @@ struct MessageHistory {
 
     /// Notes that a channel has no messages left, only its last offset.
     mutating func rest(_ channel: ChannelHistory) {
-        check(channel.rests, "a channel that is marked empty has no messages")
-        resting.append((channel.lastSequence, channel))
-        restingCount += 1
-        restingBytes += channel.name.count
-        if resting.count > 2 * restingCount + 1024 {
+        check(channel.hasNoMessages, "a channel that is marked empty has no messages")
+        emptyChannels.append((channel.lastSequence, channel))
+        emptyChannelCount += 1
+        emptyChannelBytes += channel.name.count
+        if emptyChannels.count > 2 * emptyChannelCount + 1024 {
             var left = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
-            while let place = resting.popFirst() { if isResting(place) { left.append(place) } }
-            resting = left
+            while let position = emptyChannels.popFirst() { if isEmptyChannel(position) { left.append(position) } }
+            emptyChannels = left
         }
     }
 
-    private mutating func noLongerRests(_ channel: ChannelHistory) {
-        restingCount -= 1
-        restingBytes -= channel.name.count
-        check(restingCount >= 0 && restingBytes >= 0, "the counters of empty channels don't underflow")
+    private mutating func unmarkEmpty(_ channel: ChannelHistory) {
+        emptyChannelCount -= 1
+        emptyChannelBytes -= channel.name.count
+        check(emptyChannelCount >= 0 && emptyChannelBytes >= 0, "the counters of empty channels don't underflow")
     }
 
-    private func isResting(_ place: (sequence: UInt64, channel: ChannelHistory)) -> Bool {
-        place.channel.rests && place.channel.lastSequence == place.sequence
+    private func isEmptyChannel(_ position: (sequence: UInt64, channel: ChannelHistory)) -> Bool {
+        position.channel.hasNoMessages && position.channel.lastSequence == position.sequence
     }
 
-    private func isKept(_ place: Place) -> Bool {
-        guard let first = place.channel.messages.first else { return false }
-        return place.sequence >= first
+    private func isKept(_ position: Place) -> Bool {
+        guard let first = position.channel.messages.first else { return false }
+        return position.sequence >= first
     }
 
     /// The oldest message of any channel.
     mutating func oldest() -> Place? {
-        while let place = order.first {
-            if isKept(place) { return place }
+        while let position = order.first {
+            if isKept(position) { return position }
             _ = order.popFirst()
         }
         return nil
     }
 
     /// Evicts the empty channel with the oldest last message.
-    mutating func forgetOldestResting() -> ChannelHistory? {
-        while let place = resting.popFirst() {
-            if !isResting(place) { continue }
-            noLongerRests(place.channel)
-            forgottenThrough = max(forgottenThrough, place.sequence)
-            remove(place.channel)
-            return place.channel
+    mutating func evictOldestEmpty() -> ChannelHistory? {
+        while let position = emptyChannels.popFirst() {
+            if !isEmptyChannel(position) { continue }
+            unmarkEmpty(position.channel)
+            evictedThrough = max(evictedThrough, position.sequence)
+            remove(position.channel)
+            return position.channel
         }
         return nil
     }
@@ -176,9 +177,9 @@ struct MessageHistory {
         before.next = channel.next
     }
 
-    private mutating func dropGone() {
+    private mutating func dropStaleEntries() {
         var left = RingBuffer<Place>()
-        while let place = order.popFirst() { if isKept(place) { left.append(place) } }
+        while let position = order.popFirst() { if isKept(position) { left.append(position) } }
         order = left
     }
 

@@ -14,10 +14,10 @@ import Base
 /// Concurrent clients that share a name don't succeed each other: no departure is stored while another client of that name is
 /// subscribed.
 final class NamedSubscribers {
-    // The indexes of the system keys `listenerName`, `subscription`, `listeningRun` and `departure`.
+    // The indexes of the system keys `subscriberName`, `subscription`, `deliveryProgress` and `departure`.
     private var names: SubscriberNames = SubscriberNames()
     private var index: NamedSubscriptions = NamedSubscriptions()
-    private(set) var progress: [NodeID: ListeningRun] = [:]
+    private(set) var progress: [NodeID: DeliveryProgress] = [:]
     private(set) var departureCount: Int = 0
 
     func name(of client: ClientReference) -> [UInt8]? { names.name(of: client) }
@@ -27,19 +27,19 @@ final class NamedSubscribers {
     /// Stores the name of a client that is about to subscribe.
     func setName(_ name: ByteView, of client: ClientReference, _ execution: Execution) {
         if execution.historyLimits.isOff || name.isEmpty || name.count > HistoryLimits.nameBytesMax {
-            return forgetName(client, execution)
+            return removeName(client, execution)
         }
         indexName(name.array, of: client, execution)
-        execution.setSystemKey(.listenerName, execution.systemKeys.client(client), name)
+        execution.setSystemKey(.subscriberName, execution.systemKeys.client(client), name)
         if progress[client.owner]?.incarnation != client.incarnation {
-            setProgress(client.owner, ListeningRun(incarnation: client.incarnation, sequence: execution.changes), execution)
+            setProgress(client.owner, DeliveryProgress(incarnation: client.incarnation, sequence: execution.changes), execution)
         }
     }
 
-    private func forgetName(_ client: ClientReference, _ execution: Execution) {
+    private func removeName(_ client: ClientReference, _ execution: Execution) {
         if names.name(of: client) == nil { return }
         indexName(nil, of: client, execution)
-        execution.removeRecord(.listenerName, execution.systemKeys.client(client))
+        execution.removeSystemKey(.subscriberName, execution.systemKeys.client(client))
     }
 
     /// Changes a client's name in the indexes; nil removes it.
@@ -60,7 +60,7 @@ final class NamedSubscribers {
         -> NamedSubscriptions.Member?
     {
         guard let name = names.number(of: client), let number = execution.pubSub.subscriptions.find(kind, topic)?.number,
-            let value = execution.record(.subscription, execution.systemKeys.subscription(kind, topic, client))
+            let value = execution.systemValue(.subscription, execution.systemKeys.subscription(kind, topic, client))
         else { return nil }
         return NamedSubscriptions.Member(
             cohort: NamedSubscriptions.Cohort(topic: number, name: name, owner: client.owner, incarnation: client.incarnation),
@@ -78,38 +78,39 @@ final class NamedSubscribers {
     /// Called when a connection closes or its node's incarnation ends.
     ///
     /// - Parameter sequence: the client is known to have all messages up to this one; nil if it unsubscribed by itself.
-    func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
+    func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
         if let sequence { leave(client, after: sequence, isGone: true, execution) }
-        execution.stopListening(client)
-        forgetName(client, execution)
+        execution.removeSubscription(client)
+        removeName(client, execution)
     }
 
     /// Ends the subscriptions of a node's incarnations before `incarnation`.
-    func clientsGone(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
+    func clientsDisconnected(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         let named = names.clients(of: owner, before: incarnation)
-        let listening = execution.pubSub.subscriptions.subscribers.clients(of: owner, before: incarnation)
-        if !named.isEmpty || !listening.isEmpty {
+        let subscriptionsOfClient = execution.pubSub.subscriptions.subscribers.clients(of: owner, before: incarnation)
+        if !named.isEmpty || !subscriptionsOfClient.isEmpty {
             // A state from an older release may have no progress reports. Then the last second of messages is uncertain.
             let last = execution.pubSub.history.sequence(before: 1000, or: execution.changes)
             for client in named {
-                let run = progress[owner].flatMap { $0.incarnation == client.incarnation ? $0 : nil }
-                clientGone(client, after: run?.sequence ?? last, execution)
+                let nodeProgress = progress[owner].flatMap { $0.incarnation == client.incarnation ? $0 : nil }
+                clientDisconnected(client, after: nodeProgress?.sequence ?? last, execution)
             }
-            for client in listening { execution.stopListening(client) }
+            for client in subscriptionsOfClient { execution.removeSubscription(client) }
         }
         if progress.removeValue(forKey: owner) != nil {
-            execution.removeRecord(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)))
+            execution.removeSystemKey(.deliveryProgress, execution.sequenceKey(UInt64(owner.rawValue)))
         }
     }
 
     /// Applies a node's progress report: its clients have received all messages up to `sequence`.
     func nodeDelivered(_ owner: NodeID, _ incarnation: Incarnation, _ sequence: UInt64, _ execution: Execution) {
-        guard !execution.historyLimits.isOff, var run = progress[owner], run.incarnation == incarnation, run.sequence < sequence
+        guard !execution.historyLimits.isOff, var nodeProgress = progress[owner], nodeProgress.incarnation == incarnation,
+            nodeProgress.sequence < sequence
         else {
             return
         }
-        run.sequence = min(sequence, execution.changes)
-        setProgress(owner, run, execution)
+        nodeProgress.sequence = min(sequence, execution.changes)
+        setProgress(owner, nodeProgress, execution)
     }
 
     /// Notes that a peer lost contact with a node, which may be the first sign that the node has failed.
@@ -119,52 +120,54 @@ final class NamedSubscribers {
     func nodeUnreachable(_ owner: NodeID, _ incarnation: Incarnation, after sequence: UInt64, _ execution: Execution) {
         if execution.historyLimits.isOff { return }
         let known = progress[owner].flatMap { $0.incarnation == incarnation ? $0 : nil }
-        if let known, known.unheardSince > 0, isUnreachable(owner, known, execution) { return }
-        let run = ListeningRun(
+        if let known, known.unreachableSince > 0, isUnreachable(owner, known, execution) { return }
+        let nodeProgress = DeliveryProgress(
             incarnation: incarnation, sequence: known?.sequence ?? min(sequence, execution.changes),
-            unheardSince: execution.nowMilliseconds)
-        setProgress(owner, run, execution)
+            unreachableSince: execution.nowMilliseconds)
+        setProgress(owner, nodeProgress, execution)
         for client in names.clients(of: owner, before: Incarnation(incarnation.rawValue + 1))
         where client.incarnation == incarnation {
-            leave(client, after: run.sequence, isGone: false, execution)
+            leave(client, after: nodeProgress.sequence, isGone: false, execution)
         }
     }
 
     /// Notes that a node is reachable again.
     func nodeReachable(_ owner: NodeID, _ execution: Execution) {
-        guard var run = progress[owner], run.unheardSince > 0 else { return }
-        run.unheardSince = 0
-        setProgress(owner, run, execution)
+        guard var nodeProgress = progress[owner], nodeProgress.unreachableSince > 0 else { return }
+        nodeProgress.unreachableSince = 0
+        setProgress(owner, nodeProgress, execution)
     }
 
-    private func setProgress(_ owner: NodeID, _ run: ListeningRun, _ execution: Execution) {
-        progress[owner] = run
+    private func setProgress(_ owner: NodeID, _ nodeProgress: DeliveryProgress, _ execution: Execution) {
+        progress[owner] = nodeProgress
         let value = ByteBuffer(capacity: 32)
-        value.append(integer: run.incarnation.rawValue)
-        value.append(integer: run.sequence)
-        value.append(integer: run.unheardSince)
-        execution.setSystemKey(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)), value.view)
+        value.append(integer: nodeProgress.incarnation.rawValue)
+        value.append(integer: nodeProgress.sequence)
+        value.append(integer: nodeProgress.unreachableSince)
+        execution.setSystemKey(.deliveryProgress, execution.sequenceKey(UInt64(owner.rawValue)), value.view)
     }
 
-    private func isUnreachable(_ owner: NodeID, _ run: ListeningRun, _ execution: Execution) -> Bool {
-        execution.nowMilliseconds - run.unheardSince < ListeningRun.unheardMilliseconds
+    private func isUnreachable(_ owner: NodeID, _ nodeProgress: DeliveryProgress, _ execution: Execution) -> Bool {
+        execution.nowMilliseconds - nodeProgress.unreachableSince < DeliveryProgress.unreachableMilliseconds
             || execution.waiters.absent.contains(owner)
     }
 
     /// If a cohort's node is unreachable, the sequence number up to which it has delivered all messages; otherwise nil.
     private func deliveredIfUnreachable(_ cohort: NamedSubscriptions.Cohort, _ execution: Execution) -> UInt64? {
-        guard let run = progress[cohort.owner], run.incarnation == cohort.incarnation, isUnreachable(cohort.owner, run, execution)
+        guard let nodeProgress = progress[cohort.owner], nodeProgress.incarnation == cohort.incarnation,
+            isUnreachable(cohort.owner, nodeProgress, execution)
         else {
             return nil
         }
-        return run.sequence
+        return nodeProgress.sequence
     }
 
     /// The sequence number up to which all subscribers on unreachable nodes have their messages; nil if no cohort is on such a
     /// node.
     private func deliveredByUnreachable(_ cohorts: [NamedSubscriptions.Cohort], _ execution: Execution) -> UInt64? {
-        cohorts.compactMap { cohort in deliveredIfUnreachable(cohort, execution).map { index.reachedByAll(in: cohort, by: $0) } }
-            .min()
+        cohorts.compactMap { cohort in deliveredIfUnreachable(cohort, execution).map { index.deliveredToAll(in: cohort, by: $0) }
+        }
+        .min()
     }
 
     /// Handles a named client's departure: replays its missed messages to a successor that has already subscribed, or stores its
@@ -202,11 +205,11 @@ final class NamedSubscribers {
     }
 
     /// Forgets where named subscribers left. After a time without resuming, these positions would repeat messages.
-    func forgetDepartures(_ execution: Execution) {
+    func removeDepartures(_ execution: Execution) {
         var keys: [[UInt8]] = []
-        execution.forEachRecord(.departure) { key, _, _ in keys.append(key.array) }
+        execution.forEachSystemKey(.departure) { key, _, _ in keys.append(key.array) }
         for key in keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
-            key.withView { _ = execution.removeRecord(.departure, $0) }
+            key.withView { _ = execution.removeSystemKey(.departure, $0) }
         }
         departureCount = 0
     }
@@ -215,7 +218,7 @@ final class NamedSubscribers {
         _ kind: TopicKind, _ topic: ByteView, _ name: [UInt8], after sequence: UInt64, _ execution: Execution
     ) {
         var last = sequence
-        if let known = execution.record(.departure, execution.systemKeys.departure(kind, topic, name)) {
+        if let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) {
             last = max(last, known.integer(at: 0, as: UInt64.self))
         } else if departureCount >= HistoryLimits.departuresMax {
             return
@@ -227,7 +230,7 @@ final class NamedSubscribers {
         let seconds = max(HistoryLimits.departureSeconds, execution.historyLimits.seconds)
         execution.setSystemKey(
             .departure, execution.systemKeys.departure(kind, topic, name), value.view,
-            deadline: execution.nowMilliseconds + Int64(seconds) * 1000)
+            expiryTime: execution.nowMilliseconds + Int64(seconds) * 1000)
     }
 
     // MARK: resuming
@@ -235,9 +238,9 @@ final class NamedSubscribers {
     /// The messages to replay to a client that has just subscribed; nil if it has no predecessor.
     func resume(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution) -> MissedMessages? {
         guard execution.historyLimits.resumes, let name = names.name(of: client) else { return nil }
-        if let known = execution.record(.departure, execution.systemKeys.departure(kind, topic, name)) {
+        if let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) {
             let sequence = known.integer(at: 0, as: UInt64.self)
-            execution.removeRecord(.departure, execution.systemKeys.departure(kind, topic, name))
+            execution.removeSystemKey(.departure, execution.systemKeys.departure(kind, topic, name))
             departureCount -= 1
             setCompleteSince(kind, topic, client, sequence, execution)
             return MissedMessages(kind: kind, topic: topic.array, after: sequence)
@@ -270,7 +273,7 @@ final class NamedSubscribers {
     func loadNames(_ execution: Execution) {
         names = SubscriberNames()
         index = NamedSubscriptions()
-        execution.forEachRecord(.listenerName) { key, name, _ in
+        execution.forEachSystemKey(.subscriberName) { key, name, _ in
             var reader = ByteReader(key)
             guard let client = ClientReference(&reader) else { unreachable("a stored subscriber name can be decoded") }
             indexName(name.array, of: client, execution)
@@ -279,16 +282,16 @@ final class NamedSubscribers {
 
     func loadDepartures(_ execution: Execution) {
         departureCount = 0
-        execution.forEachRecord(.departure) { _, _, _ in departureCount += 1 }
+        execution.forEachSystemKey(.departure) { _, _, _ in departureCount += 1 }
     }
 
     func loadProgress(_ execution: Execution) {
         progress = [:]
-        execution.forEachRecord(.listeningRun) { key, value, _ in
+        execution.forEachSystemKey(.deliveryProgress) { key, value, _ in
             let owner = NodeID(UInt32(truncatingIfNeeded: key.integer(at: 0, as: UInt64.self).bigEndian))
-            progress[owner] = ListeningRun(
+            progress[owner] = DeliveryProgress(
                 incarnation: Incarnation(value.integer(at: 0, as: UInt64.self)), sequence: value.integer(at: 8, as: UInt64.self),
-                unheardSince: value.integer(at: 16, as: Int64.self))
+                unreachableSince: value.integer(at: 16, as: Int64.self))
         }
     }
 }

@@ -38,7 +38,7 @@ struct NamedSubscriptions {
     }
 
     private var members: OrderedSet<Member> = OrderedSet()
-    /// Members that may not have received their missed messages yet. `reachedByAll` drops the others as it meets them.
+    /// Members that may not have received their missed messages yet. `deliveredToAll` drops the others as it encounters them.
     private var unconfirmed: OrderedSet<Member> = OrderedSet()
 
     mutating func insert(_ member: Member) {
@@ -77,7 +77,7 @@ struct NamedSubscriptions {
     /// The sequence number up to which all members of a cohort have their messages, if their node has delivered everything up to `sequence`.
     ///
     /// A member whose missed messages were sent later than that is still at its `since`. For one cohort `sequence` never decreases.
-    mutating func reachedByAll(in cohort: Cohort, by sequence: UInt64) -> UInt64 {
+    mutating func deliveredToAll(in cohort: Cohort, by sequence: UInt64) -> UInt64 {
         while let first = unconfirmed.first(skipping: { $0.cohort < cohort }), first.cohort == cohort, first.since <= sequence {
             if let sent = first.sent, sent >= sequence { return first.since }
             unconfirmed.remove(first)

@@ -1,6 +1,6 @@
 import Base
 
-/// The names of subscribers: the in-memory index of the system keys of kind `listenerName`.
+/// The names of subscribers: the in-memory index of the system keys of kind `subscriberName`.
 struct SubscriberNames {
     private var names: [ClientReference: [UInt8]] = [:]
     /// For each name in use, a number that stands for it on this node, and how many clients have it.
@@ -32,14 +32,14 @@ struct SubscriberNames {
 }
 
 /// The delivery progress of a node incarnation that has named subscribers.
-struct ListeningRun {
+struct DeliveryProgress {
     var incarnation: Incarnation
     /// Its subscribers have received all messages up to here. The node reports this periodically, because it can't be asked after
     /// a crash.
     var sequence: UInt64
     /// When a peer lost contact with the node, in milliseconds since 1970; 0 if none did.
-    var unheardSince: Int64 = 0
+    var unreachableSince: Int64 = 0
 
-    /// How long `unheardSince` applies. After that it applies only while the node is marked absent.
-    static let unheardMilliseconds: Int64 = 10_000
+    /// How long `unreachableSince` applies. After that it applies only while the node is marked absent.
+    static let unreachableMilliseconds: Int64 = 10_000
 }

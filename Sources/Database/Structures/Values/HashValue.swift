@@ -5,14 +5,14 @@ import Base
 @usableFromInline package final class HashValue: CollectionValue {
     /// A packed list, or the root of a table. Owned.
     @usableFromInline private(set) var page: Page
-    /// Bytes of fields and values with their slots, in a table.
+    /// The size of all fields, values and their slots. Zero while the hash is packed.
     private var tableBytes = 0
     /// The field TTLs; nil if no field has one.
-    @usableFromInline var deadlines: FieldDeadlines?
+    @usableFromInline var expiryTimes: FieldExpiries?
 
-    /// An empty hash, to be filled at once.
+    /// An empty hash, which the caller must fill immediately.
     package override init() {
-        page = PackedList(room: 0).page
+        page = PackedList(capacity: 0).page
         super.init()
     }
 
@@ -20,7 +20,7 @@ import Base
         page = other.page
         page.retain()
         tableBytes = other.tableBytes
-        deadlines = other.deadlines?.copy()
+        expiryTimes = other.expiryTimes?.copy()
         super.init()
     }
 
@@ -39,9 +39,9 @@ import Base
 
     deinit { if !page.isNone { page.release() } }
 
-    override var isBarePage: Bool { isPacked && deadlines == nil }
+    override var isBarePage: Bool { isPacked && expiryTimes == nil }
 
-    override func giveUpPage() -> Page {
+    override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(tableBytes == 0, "a packed hash has no table bytes accounted")
         let given = page
@@ -62,23 +62,23 @@ import Base
     @inline(__always) var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
     /// Number of fields.
-    package override var count: Int { storedCount - (hiding?.expiredCount ?? 0) }
+    package override var count: Int { storedCount - (activeExpiries?.expiredCount ?? 0) }
 
     package override var memoryBytes: Int {
         if isBarePage { return allocatedBytes(page.capacity) }
         let bytes = isPacked ? allocatedBytes(page.capacity) : tableBytes + tableBytes / 8
-        return CollectionValue.objectBytes + bytes + (deadlines?.memoryBytes ?? 0)
+        return CollectionValue.objectBytes + bytes + (expiryTimes?.memoryBytes ?? 0)
     }
 
     package override var encodingName: StaticString {
         if !isPacked { return "hashtable" }
-        return deadlines == nil ? "listpack" : "listpackex"
+        return expiryTimes == nil ? "listpack" : "listpackex"
     }
 
     package override func copy() -> CollectionValue { HashValue(copying: self) }
 
     package override func discard(budget: inout Int) -> Bool {
-        if let deadlines, !deadlines.discard(budget: &budget) { return false }
+        if let expiryTimes, !expiryTimes.discard(budget: &budget) { return false }
         var root = page
         defer { page = root }
         return CountedTree.discard(&root, budget: &budget)
@@ -86,8 +86,8 @@ import Base
 
     override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? HashValue, page.isSame(other.page) else { return false }
-        guard let deadlines else { return other.deadlines == nil }
-        return other.deadlines.map { deadlines.sharesContent(with: $0) } ?? false
+        guard let expiryTimes else { return other.expiryTimes == nil }
+        return other.expiryTimes.map { expiryTimes.sharesContent(with: $0) } ?? false
     }
 
     package override func digest(seed: UInt64) -> Digest {
@@ -95,7 +95,9 @@ import Base
         forEachStored { field, value in
             var pair = field.withBytes { Digest($0, seed: seed) }
             pair.append(value.withBytes { Digest($0, seed: seed) })
-            if let deadline = field.withBytes({ deadlines?.deadline(of: $0) }) { pair.append(UInt64(bitPattern: deadline)) }
+            if let expiryTime = field.withBytes({ expiryTimes?.expiryTime(of: $0) }) {
+                pair.append(UInt64(bitPattern: expiryTime))
+            }
             sum.add(pair)
         }
         return sum
@@ -103,10 +105,10 @@ import Base
 
     // MARK: Reading
 
-    /// The value of a field, nil when it is not there. Valid until the next change.
+    /// The value of a field; nil if it does not exist. Valid until the next change.
     @inline(__always)
     package func value(of field: ByteView, seed: UInt64) -> PackedElement? {
-        if let hiding, hiding.isExpired(field) { return nil }
+        if let activeExpiries, activeExpiries.isExpired(field) { return nil }
         if isPacked {
             let list = PackedList(page: page)
             guard let position = list.find(PackedElement(field), from: list.first, skipping: 1) else { return nil }
@@ -119,9 +121,9 @@ import Base
     /// Calls `body` with each field and its value.
     @inlinable @inline(__always)
     package func forEach(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
-        guard let hiding else { return forEachStored(body) }
+        guard let activeExpiries else { return forEachStored(body) }
         forEachStored { field, value in
-            if !field.withBytes({ hiding.isExpired($0) }) { body(field, value) }
+            if !field.withBytes({ activeExpiries.isExpired($0) }) { body(field, value) }
         }
     }
 
@@ -161,10 +163,10 @@ import Base
         }
     }
 
-    /// Field `rank` of the hash's order, and its value.
+    /// The field at position `rank` in iteration order, and its value.
     package func entry(at rank: Int) -> (field: PackedElement, value: PackedElement) {
         check(rank >= 0 && rank < count, "a field's rank is within bounds")
-        if let hiding { return storedEntry(at: hiding.storedRank(rank, in: self)) }
+        if let activeExpiries { return storedEntry(at: activeExpiries.storedRank(rank, in: self)) }
         return storedEntry(at: rank)
     }
 
@@ -189,9 +191,9 @@ import Base
             forEach(body)
             return 0
         }
-        let hiding = self.hiding
+        let activeExpiries = self.activeExpiries
         return ByteStringTable(root: page, seed: seed).scan(from: cursor, count: count, isAligned: isAligned) { leaf, index in
-            if let hiding, hiding.isExpired(leaf.member(index)) { return }
+            if let activeExpiries, activeExpiries.isExpired(leaf.member(index)) { return }
             body(PackedElement(raw: leaf.member(index)), PackedElement(raw: leaf.value(index)))
         }
     }
@@ -210,12 +212,12 @@ import Base
     }
 
     /// Sets a field; returns true if it is new. Neither argument may point into this hash. The field loses its TTL unless
-    /// `keepsDeadline` is set, as it is for increments.
+    /// `keepsExpiry` is set, as it is for increments.
     @inline(__always)
     package func set(
-        _ field: ByteView, to value: ByteView, seed: UInt64, limits: CollectionLimits, keepsDeadline: Bool = false
+        _ field: ByteView, to value: ByteView, seed: UInt64, limits: CollectionLimits, keepsExpiry: Bool = false
     ) -> Bool {
-        let wasExpired = deadlines != nil && overwritten(field, keepsDeadline: keepsDeadline)
+        let wasExpired = expiryTimes != nil && overwritten(field, keepsExpiry: keepsExpiry)
         return setStored(field, value, seed, limits) || wasExpired
     }
 
@@ -261,10 +263,10 @@ import Base
             + KeyedLeaf.accountedBytes(value, inlineMax: KeyedLeaf.inlineBytesMax)
     }
 
-    /// Removes a field; false when it was not there.
+    /// Removes a field; false if it did not exist.
     @inline(__always)
     package func remove(_ field: ByteView, seed: UInt64) -> Bool {
-        if deadlines != nil, !mayRemove(field) { return false }
+        if expiryTimes != nil, !mayRemove(field) { return false }
         return removeStored(field, seed: seed)
     }
 
@@ -310,6 +312,6 @@ import Base
             forEachStored { bytes += HashValue.entryBytes($0.bytes.count, $1.bytes.count) }
             check(bytes == tableBytes, "a hash's byte count matches its entries")
         }
-        deadlines?._checkInvariants(of: self)
+        expiryTimes?._checkInvariants(of: self)
     }
 }

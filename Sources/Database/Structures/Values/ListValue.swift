@@ -10,9 +10,9 @@ import Base
     /// Bytes of all entries of a chunked list.
     private var chunkedBytes = 0
 
-    /// An empty list, to be filled at once.
+    /// An empty list, which the caller must fill immediately.
     package override init() {
-        page = PackedList(room: 0).page
+        page = PackedList(capacity: 0).page
         super.init()
     }
 
@@ -40,7 +40,7 @@ import Base
 
     override var isBarePage: Bool { isPacked }
 
-    override func giveUpPage() -> Page {
+    override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(chunkedBytes == 0, "a packed list has no chunk bytes accounted")
         let given = page
@@ -79,12 +79,12 @@ import Base
     }
 
     package override func digest(seed: UInt64) -> Digest {
-        var whole = Digest()
+        var total = Digest()
         forEach { element in
-            whole.append(element.withBytes { Digest($0, seed: seed) })
+            total.append(element.withBytes { Digest($0, seed: seed) })
             return true
         }
-        return whole
+        return total
     }
 
     // MARK: Reading
@@ -138,17 +138,17 @@ import Base
 
     // MARK: Changing (elements must not point into this list)
 
-    /// Becomes chunked where `elements` more elements of `bytes` bytes in all are too much for one packed list.
+    /// Becomes chunked if `elements` more elements of `bytes` bytes in all are too much for one packed list.
     package func prepare(forElements elements: Int, bytes: Int, limits: CollectionLimits) {
         if !isPacked { return }
         let list = PackedList(page: page)
         let limit = ListChunkLimit(limits)
         if limit.isExceeded(bytes: list.byteCount + PackedList.frameBytes + bytes, count: list.count + elements) {
-            becomeChunked(limit)
+            convertToChunked(limit)
         }
     }
 
-    private func becomeChunked(_ limit: ListChunkLimit) {
+    private func convertToChunked(_ limit: ListChunkLimit) {
         let list = PackedList(page: page)
         chunkedBytes = list.byteCount
         if list.count == 0 || !limit.isExceeded(bytes: list.byteCount + PackedList.frameBytes, count: list.count) {
@@ -156,7 +156,7 @@ import Base
             return
         }
         // The limit was lowered after the list was built, so move the elements one by one.
-        var chunked = ChunkedList(chunk: PackedList(room: 0), limit: limit)
+        var chunked = ChunkedList(chunk: PackedList(capacity: 0), limit: limit)
         var position = list.first
         while position < list.end {
             chunked.insert(list.element(at: position), at: chunked.count)
@@ -171,7 +171,7 @@ import Base
         if isPacked || page.level > 1 || count == 0 { return }
         let limit = ListChunkLimit(limits)
         if limit.isExceeded(bytes: (chunkedBytes + PackedList.frameBytes) * 2, count: count * 2) { return }
-        var list = PackedList(room: chunkedBytes)
+        var list = PackedList(capacity: chunkedBytes)
         let node = CountedNode(page: page)
         for index in 0..<node.count { list.append(contentsOf: PackedList(page: node.child(index))) }
         page.release()

@@ -31,7 +31,7 @@ import Base
     /// Whether both share the same root page.
     @inline(__always) package func isSame(_ other: SetContent) -> Bool { page.isSame(other.page) }
 
-    /// Whether a member is there.
+    /// Whether a member exists.
     @inline(__always)
     package func contains(_ member: PackedElement, seed: UInt64) -> Bool {
         switch encoding {

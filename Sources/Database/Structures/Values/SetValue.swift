@@ -1,6 +1,6 @@
 import Base
 
-/// A set. Small: sorted integers ("intset") where all members are integers, or a packed list in insertion order ("listpack").
+/// A set. Small: sorted integers ("intset") if all members are integers, or a packed list in insertion order ("listpack").
 /// Large: a table in the order of the members' hashes ("hashtable").
 @usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
@@ -11,11 +11,11 @@ import Base
     /// The encodings of sets.
     @usableFromInline package enum Encoding { case intset, listpack, hashtable }
 
-    /// An empty set in one of the forms, to be filled at once.
+    /// An empty set in one of the forms, which the caller must fill immediately.
     package init(_ encoding: Encoding) {
         switch encoding {
         case .intset: page = IntegerSet().page
-        case .listpack: page = PackedList(room: 0).page
+        case .listpack: page = PackedList(capacity: 0).page
         case .hashtable: page = KeyedLeaf(hasValues: false).page
         }
         super.init()
@@ -54,7 +54,7 @@ import Base
 
     override var isBarePage: Bool { encoding != .hashtable }
 
-    override func giveUpPage() -> Page {
+    override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(tableBytes == 0, "a packed set has no table bytes accounted")
         let given = page
@@ -116,7 +116,7 @@ import Base
     /// The content, for reading until the set is changed or freed.
     @inlinable @inline(__always) package var content: SetContent { SetContent(page: page) }
 
-    /// Whether a member is there.
+    /// Whether a member exists.
     @inline(__always)
     package func contains(_ member: PackedElement, seed: UInt64) -> Bool { content.contains(member, seed: seed) }
 
@@ -244,7 +244,7 @@ import Base
         return element.withBytes { addToTable($0, seed: seed) }
     }
 
-    /// Removes a member; false when it was not there.
+    /// Removes a member; false if it did not exist.
     @inline(__always)
     package func remove(_ member: PackedElement, seed: UInt64) -> Bool {
         switch encoding {
@@ -296,8 +296,8 @@ import Base
         }
     }
 
-    /// Becomes an integer set where all members are integers and they are few enough.
-    package func becomeIntegersIfPossible(limits: CollectionLimits) {
+    /// Becomes an integer set if all members are integers and they are few enough.
+    package func convertToIntegersIfPossible(limits: CollectionLimits) {
         if encoding == .intset || count > min(limits.setIntegers, 1 << 30) { return }
         var set = IntegerSet()
         var isPossible = true
@@ -315,7 +315,7 @@ import Base
     }
 
     private func convertToList() {
-        var list = PackedList(room: IntegerSet(page: page).bytes.count)
+        var list = PackedList(capacity: IntegerSet(page: page).bytes.count)
         forEach { member in
             list.append(member)
             return true

@@ -12,9 +12,9 @@ import Base
     /// Bytes of the large form's members.
     private var indexBytes = 0
 
-    /// An empty sorted set, to be filled at once.
+    /// An empty sorted set, which the caller must fill immediately.
     package override init() {
-        page = PackedList(room: 0).page
+        page = PackedList(capacity: 0).page
         super.init()
     }
 
@@ -54,7 +54,7 @@ import Base
 
     override var isBarePage: Bool { isPacked }
 
-    override func giveUpPage() -> Page {
+    override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         let given = page
         page = .none
@@ -127,7 +127,7 @@ import Base
     }
 
     @inlinable @inline(__always)
-    func packedScore(behind position: Int) -> Double {
+    func packedScore(after position: Int) -> Double {
         SortedSetValue.score(list.element(at: list.position(after: position)))
     }
 
@@ -136,15 +136,15 @@ import Base
     @inlinable @inline(__always)
     func table(seed: UInt64) -> OrderedTable { OrderedTable(order: page, index: indexPage, seed: seed) }
 
-    /// The score of a member, nil when it is not there.
+    /// The score of a member; nil if it does not exist.
     @inlinable @inline(__always)
     package func score(of member: ByteView, seed: UInt64) -> Double? {
         if !isPacked { return table(seed: seed).score(of: member) }
         guard let position = list.find(PackedElement(member), from: list.first, skipping: 1) else { return nil }
-        return packedScore(behind: position)
+        return packedScore(after: position)
     }
 
-    /// The rank and score of a member, nil when it is not there.
+    /// The rank and score of a member; nil if it does not exist.
     package func rank(of member: ByteView, seed: UInt64) -> (rank: Int, score: Double)? {
         if !isPacked {
             let table = self.table(seed: seed)
@@ -155,7 +155,7 @@ import Base
         var position = list.first
         var rank = 0
         while position < list.end {
-            if list.element(at: position).equals(wanted) { return (rank, packedScore(behind: position)) }
+            if list.element(at: position).equals(wanted) { return (rank, packedScore(after: position)) }
             position = list.position(after: list.position(after: position))
             rank += 1
         }
@@ -176,16 +176,16 @@ import Base
         var position = list.first
         var rank = 0
         while position < list.end {
-            let place = list.position(after: position)
-            let here = SortedSetValue.score(list.element(at: place))
+            let index = list.position(after: position)
+            let here = SortedSetValue.score(list.element(at: index))
             if here > score || !orEqual && here == score { break }
-            position = list.position(after: place)
+            position = list.position(after: index)
             rank += 1
         }
         return rank
     }
 
-    /// The greatest score of a packed list; nil where it is empty.
+    /// The greatest score of a packed list; nil if it is empty.
     private var packedLastScore: Double? {
         let list = self.list
         return list.count == 0 ? nil : SortedSetValue.score(list.element(at: list.position(before: list.end)))
@@ -197,9 +197,9 @@ import Base
         if !isPacked {
             let tree = KeyedTree(root: page)
             let end = OrderedTable.key(high)
-            tree.forEach(fromKey: OrderedTable.key(low)) { leaf, place in
-                let key = leaf.key(place)
-                return key < end && body(PackedElement(raw: leaf.member(place)), OrderedTable.score(key))
+            tree.forEach(fromKey: OrderedTable.key(low)) { leaf, index in
+                let key = leaf.key(index)
+                return key < end && body(PackedElement(raw: leaf.member(index)), OrderedTable.score(key))
             }
             return
         }
@@ -207,20 +207,20 @@ import Base
         let list = self.list
         var position = list.first
         while position < list.end {
-            let place = list.position(after: position)
-            let score = SortedSetValue.score(list.element(at: place))
+            let index = list.position(after: position)
+            let score = SortedSetValue.score(list.element(at: index))
             if score >= high || score >= low && !body(list.element(at: position), score) { return }
-            position = list.position(after: place)
+            position = list.position(after: index)
         }
     }
 
-    /// Number of members less than `member`, or not greater where `orEqual`, where all have the same score.
+    /// Number of members less than `member`, or not greater if `orEqual` is set. All members must have the same score.
     package func count(belowMember member: ByteView, orEqual: Bool) -> Int {
         let (rank, isEqual) = rank(amongEqual: member)
         return isEqual && orEqual ? rank + 1 : rank
     }
 
-    /// Number of members less than `member`, and whether it is there, where all have the same score.
+    /// Number of members less than `member`, and whether it exists. All members must have the same score.
     package func rank(amongEqual member: ByteView) -> (rank: Int, isEqual: Bool) {
         if count == 0 { return (0, false) }
         if !isPacked { return KeyedTree(root: page).rank(of: CountedTree.firstKey(page), member) }
@@ -241,7 +241,7 @@ import Base
         check(rank >= 0 && rank < count, "a member's rank is within bounds")
         if isPacked {
             let position = list.position(ofIndex: 2 * rank)
-            return (list.element(at: position), packedScore(behind: position))
+            return (list.element(at: position), packedScore(after: position))
         }
         let (leaf, place) = KeyedTree(root: page).entry(at: rank)
         return (PackedElement(raw: leaf.member(place)), OrderedTable.score(leaf.key(place)))
@@ -310,7 +310,7 @@ import Base
         if sizeHint > limits.sortedSetEntries || memberBytesMax > limits.sortedSetValueBytes { convert(seed: seed) }
     }
 
-    /// Gives a member a score; `old` is its score so far (`score(of:)`), nil where it is new.
+    /// Gives a member a score; `old` is its score so far (`score(of:)`), nil if it is new.
     @inline(__always)
     package func put(_ member: ByteView, score: Double, old: Double?, seed: UInt64, limits: CollectionLimits) {
         check(!score.isNaN, "a score is a number")
@@ -346,27 +346,27 @@ import Base
     private func insertPacked(_ member: ByteView, _ score: Double) {
         // Members that arrive in order are appended without a search.
         let isLast = packedLastScore.map { $0 < score } ?? true
-        insertPacked(member, score, at: isLast ? list.end : packedPlace(member, score, from: list.first))
+        insertPacked(member, score, at: isLast ? list.end : packedPosition(member, score, from: list.first))
     }
 
-    private func insertPacked(_ member: ByteView, _ score: Double, at place: Int) {
+    private func insertPacked(_ member: ByteView, _ score: Double, at position: Int) {
         var list = self.list
-        let inserted = list.insert(PackedElement(member), at: place)
+        let inserted = list.insert(PackedElement(member), at: position)
         SortedSetValue.withElement(of: score) { _ = list.insert($0, at: list.position(after: inserted)) }
         page = list.page
     }
 
     /// Where a member with a score is in a packed list, or would be.
     @inline(__always)
-    private func packedPlace(_ member: ByteView, _ score: Double, from start: Int) -> Int {
+    private func packedPosition(_ member: ByteView, _ score: Double, from start: Int) -> Int {
         let list = self.list
         var position = start
         while position < list.end {
-            let place = list.position(after: position)
-            let here = SortedSetValue.score(list.element(at: place))
+            let index = list.position(after: position)
+            let here = SortedSetValue.score(list.element(at: index))
             if here > score { break }
             if here == score, list.element(at: position).withBytes({ $0.compare(member) }) >= 0 { break }
-            position = list.position(after: place)
+            position = list.position(after: index)
         }
         return position
     }
@@ -375,13 +375,13 @@ import Base
         var list = self.list
         list.makeUnique()
         page = list.page
-        let position = packedPlace(member, old, from: list.first)
+        let position = packedPosition(member, old, from: list.first)
         check(
             position < list.end && list.element(at: position).withBytes { $0.equals(member) }, "a member is found at its score")
         let next = list.remove(at: position, count: 2)
         page = list.page
         // If the score increases, the search can start at the old position.
-        insertPacked(member, score, at: packedPlace(member, score, from: score > old ? next : list.first))
+        insertPacked(member, score, at: packedPosition(member, score, from: score > old ? next : list.first))
     }
 
     /// Removes a member. Returns false if it does not exist or, in a table with `hasFirstScore`, if its score is not the lowest.

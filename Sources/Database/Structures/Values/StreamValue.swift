@@ -8,7 +8,7 @@ import RESP
 @usableFromInline package final class StreamValue: CollectionValue {
     /// A stream's metadata besides its entries.
     package struct Position: Equatable, Sendable {
-        /// The first entry that is there; 0-0 where there is none.
+        /// The first existing entry; 0-0 if there is none.
         package var firstID = StreamID.zero
         /// The last ID that was given to an entry.
         package var lastID = StreamID.zero
@@ -25,7 +25,7 @@ import RESP
     package private(set) var position = Position()
     /// The change counter when the groups last changed, for open views. Group changes don't update the key's version. Not
     /// replicated.
-    var asideVersion: UInt64 = 0
+    var metadataVersion: UInt64 = 0
 
     /// An empty stream.
     package override init() {
@@ -82,10 +82,10 @@ import RESP
 
     /// Covers where nodes begin and what tombstones they have, as approximate trimming depends on it.
     package override func digest(seed: UInt64) -> Digest {
-        var whole = positionDigest
-        entries.forEachNode { whole.append($0, elements: Digest($0.elements, seed: seed)) }
-        groups.forEach { whole.append($0.digest(seed: seed)) }
-        return whole
+        var total = positionDigest
+        entries.forEachNode { total.append($0, elements: Digest($0.elements, seed: seed)) }
+        groups.forEach { total.append($0.digest(seed: seed)) }
+        return total
     }
 
     /// The first part of the digest, which covers the position.
@@ -116,7 +116,7 @@ import RESP
         if count == 1 { position.firstID = id }
     }
 
-    /// Removes an entry; false where it is not there.
+    /// Removes an entry; false if it does not exist.
     package func remove(_ id: StreamID) -> Bool {
         if !entries.remove(id) { return false }
         position.maxDeletedID = max(position.maxDeletedID, id)
@@ -164,7 +164,7 @@ import RESP
     /// The group of a name, to be read.
     package func group(_ name: ByteView) -> StreamGroup? { groups.find(name) }
 
-    /// Begins to change the group of a name; `finish` ends it. Nil where there is none.
+    /// Begins to change the group of a name; `finish` ends it. Nil if there is none.
     @inline(__always)
     package func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
 
@@ -180,7 +180,7 @@ import RESP
         return true
     }
 
-    /// Adds a group; false where the name is taken.
+    /// Adds a group; false if the name is taken.
     @discardableResult
     package func addGroup(_ name: ByteView, lastID: StreamID, entriesRead: Int64) -> Bool {
         if groups.find(name) != nil { return false }
@@ -188,7 +188,7 @@ import RESP
         return true
     }
 
-    /// Removes a group; returns a value to be freed, nil where there was no such group.
+    /// Removes a group; returns a value to be freed, nil if there was no such group.
     package func removeGroup(_ name: ByteView) -> StreamValue? { groups.remove(name).map { StreamValue(remains: $0) } }
 
     /// Whether XDEL removed `id` or a later entry, which makes counting from there unreliable.

@@ -52,14 +52,14 @@ enum BitLibrary {
 
     static func rol(_ call: inout Call) throws(Failure) {
         let number = try bits(call, 0)
-        let places = try bits(call, 1)
-        push(number &<< places | number &>> (0 &- places), &call)
+        let positions = try bits(call, 1)
+        push(number &<< positions | number &>> (0 &- positions), &call)
     }
 
     static func ror(_ call: inout Call) throws(Failure) {
         let number = try bits(call, 0)
-        let places = try bits(call, 1)
-        push(number &>> places | number &<< (0 &- places), &call)
+        let positions = try bits(call, 1)
+        push(number &>> positions | number &<< (0 &- positions), &call)
     }
 
     /// Hexadecimal digits: as many as asked for, capital letters for a negative number of them.
@@ -70,9 +70,9 @@ enum BitLibrary {
         let letters = UInt8(ascii: wanted < 0 ? "A" : "a") - 10
         let text = call.heap.makeString(count: count)
         let digits = (text.object + ByteString.bytesOffset).assumingMemoryBound(to: UInt8.self)
-        for place in stride(from: count - 1, through: 0, by: -1) {
+        for position in stride(from: count - 1, through: 0, by: -1) {
             let digit = UInt8(truncatingIfNeeded: rest & 15)
-            digits[place] = digit < 10 ? UInt8(ascii: "0") + digit : letters + digit
+            digits[position] = digit < 10 ? UInt8(ascii: "0") + digit : letters + digit
             rest >>= 4
         }
         call.push(Value(text))

@@ -126,7 +126,7 @@ enum MessagePackDecoding {
 
     /// Reads on until one more result is complete; false when it is time to pause before that.
     private static func readValue(_ call: inout Call, _ state: inout State) throws(Failure) -> Bool {
-        while state.values < JSONEncoding.valuesPerTurn {
+        while state.values < JSONEncoding.valuesPerPauseCheck {
             state.values += 1
             var value: Value?
             switch try state.reader.next(call.heap) {
@@ -149,7 +149,7 @@ enum MessagePackDecoding {
 
     /// Creates a table. Returns it if it is empty; otherwise keeps it on the stack until it is full.
     private static func begin(_ call: inout Call, _ depth: inout Int, _ values: Int) throws(Failure) -> Value? {
-        try call.heap.requireRoom()
+        try call.heap.requireMemory()
         try call.heap.requireInstructions()
         let table = Value(call.heap.makeTable())
         if values == 0 { return table }

@@ -104,7 +104,7 @@ enum MessagePackEncoding {
             } else {
                 try append(value, to: &text)
             }
-            if values > JSONEncoding.valuesPerTurn || heap.isTurnOver(since: left) { return false }
+            if values > JSONEncoding.valuesPerPauseCheck || heap.shouldPause(since: left) { return false }
         }
         return true
     }
@@ -120,11 +120,11 @@ enum MessagePackEncoding {
 
     /// Writes a table's header. Returns its length if it is an array (keys 1 to n and no others), otherwise -1.
     private static func begin(_ table: Table, _ heap: Heap, _ text: inout TextBuilder) throws(Failure) -> Int {
-        var place = 0
+        var position = 0
         var count = 0
         var largest = 0.0
         var isArray = true
-        while let (key, _) = table.next(&place) {
+        while let (key, _) = table.next(&position) {
             count += 1
             if let number = key.number, number > 0, number <= Double(Int32.max), number.isWhole {
                 largest = max(largest, number)
@@ -133,7 +133,7 @@ enum MessagePackEncoding {
             }
         }
         // Charge for the scan, because one table may be referenced many times.
-        heap.charge(bytes: place * 8)
+        heap.charge(bytes: position * 8)
         try heap.requireInstructions()
         if isArray && largest == Double(count) {
             try append(count: count, short: 0x90, long: 0xDC, to: &text)

@@ -1,24 +1,24 @@
 import Base
 
 extension Library {
-    /// `struct`: values as the bytes of C structures.
+    /// The `struct` library: packs values into C structures and unpacks them.
     package static let `struct` = Library(
         "struct", [("pack", StructLibrary.pack), ("size", StructLibrary.size), ("unpack", StructLibrary.unpack)])
 }
 
 enum StructLibrary {
-    /// Reads the options of a format one after the other.
+    /// Iterates over the options of a format string.
     private struct Format {
         private let text: ByteView
         private let heap: Heap
         private var place = 0
         private(set) var isBigEndian = false
-        /// Most bytes that a value is aligned to.
+        /// The maximum alignment, in bytes.
         private var alignment = 1
 
         /// The letter of the current option.
         private(set) var option: UInt8 = 0
-        /// Bytes that its value takes; 0 where the value or the data says it.
+        /// The size of the option's value in bytes; 0 if it has no value or a variable size.
         private(set) var size = 0
 
         private let isLenient: Bool
@@ -31,7 +31,7 @@ enum StructLibrary {
             self.text = text.slice(0, text.firstIndex(of: 0) ?? text.count)
             self.heap = heap
             self.isLenient = isLenient
-            // Each letter takes a few instructions.
+            // Charge a few instructions for each format character.
             heap.charge(bytes: text.count * 16)
         }
 
@@ -59,7 +59,7 @@ enum StructLibrary {
                     throw .text("alignment \(alignment) is not a power of 2", heap)
                 }
             default:
-                // `size` takes any letter or digit.
+                // `struct.size` ignores unknown letters and digits.
                 if !isLenient || !ASCIIClass.isAlphanumeric(option) { throw unknown }
                 size = 0
             }
@@ -82,7 +82,7 @@ enum StructLibrary {
             return number
         }
 
-        /// Bytes between `offset` and the value of the current option.
+        /// The padding that aligns the current option's value at `offset`.
         func padding(at offset: Int) -> Int {
             if size == 0 || option == UInt8(ascii: "c") { return 0 }
             let size = min(size, alignment)
@@ -146,8 +146,8 @@ enum StructLibrary {
             let bits =
                 number < 0x1p63 ? UInt64(bitPattern: Int64(try call.integer(argument))) : number < 0x1p64 ? UInt64(number) : 0
             for index in 0..<format.size {
-                let place = format.isBigEndian ? format.size - 1 - index : index
-                try text.append(place < 8 ? UInt8(truncatingIfNeeded: bits >> UInt64(place * 8)) : 0)
+                let position = format.isBigEndian ? format.size - 1 - index : index
+                try text.append(position < 8 ? UInt8(truncatingIfNeeded: bits >> UInt64(position * 8)) : 0)
             }
         }
     }
@@ -159,29 +159,31 @@ enum StructLibrary {
 
     // MARK: reading
 
-    /// Values that a native function may have on the stack, less two.
+    /// Lua's limit of 8000 stack values for a native function, minus two.
     private static let resultsMax = 7998
 
     static func unpack(_ call: inout Call) throws(Failure) {
         var format = try Format(call.string(0).view, call.heap)
         let data = try call.string(1).view
         // An out-of-range position is caught below.
-        var place = try call.integer(2, default: 1) &- 1
-        if place == -1 { throw .argument(2, "offset must be 1 or greater") }
+        var position = try call.integer(2, default: 1) &- 1
+        if position == -1 { throw .argument(2, "offset must be 1 or greater") }
         let first = call.top - call.base
         while try format.next() {
             if call.top - call.base > resultsMax { throw .message("stack overflow (too many results)") }
-            place &+= format.padding(at: place)
-            if place < 0 || place > data.count || format.size > data.count - place { throw .argument(1, "data string too short") }
+            position &+= format.padding(at: position)
+            if position < 0 || position > data.count || format.size > data.count - position {
+                throw .argument(1, "data string too short")
+            }
             switch format.option {
             case UInt8(ascii: " "), UInt8(ascii: "<"), UInt8(ascii: ">"), UInt8(ascii: "!"), UInt8(ascii: "x"): break
             case UInt8(ascii: "s"):
-                guard let end = data.firstIndex(of: 0, from: place) else {
-                    call.heap.charge(bytes: data.count - place)
+                guard let end = data.firstIndex(of: 0, from: position) else {
+                    call.heap.charge(bytes: data.count - position)
                     throw .message("unfinished string in data")
                 }
-                call.push(data.slice(place, end - place))
-                place = end + 1
+                call.push(data.slice(position, end - position))
+                position = end + 1
             case UInt8(ascii: "c") where format.size == 0:
                 // The previous value is the size, and is not returned as a result.
                 if call.top - call.base == first { throw .message("format 'c0' needs a previous size") }
@@ -189,22 +191,22 @@ enum StructLibrary {
                 guard let size = previous.number ?? previous.string.flatMap({ NumberText.parse($0.view, call.heap) }) else {
                     throw .message("format 'c0' needs a previous size")
                 }
-                if !(size > -1 && size <= Double(data.count - place)) { throw .argument(1, "data string too short") }
+                if !(size > -1 && size <= Double(data.count - position)) { throw .argument(1, "data string too short") }
                 call.top -= 1
-                call.push(data.slice(place, Int(size)))
-                place += Int(size)
-            case UInt8(ascii: "c"): call.push(data.slice(place, format.size))
+                call.push(data.slice(position, Int(size)))
+                position += Int(size)
+            case UInt8(ascii: "c"): call.push(data.slice(position, format.size))
             case UInt8(ascii: "f"):
-                let bits = data.integer(at: place, as: UInt32.self)
+                let bits = data.integer(at: position, as: UInt32.self)
                 call.push(Double(Float(bitPattern: format.isBigEndian ? bits.byteSwapped : bits)))
             case UInt8(ascii: "d"):
-                let bits = data.integer(at: place, as: UInt64.self)
+                let bits = data.integer(at: position, as: UInt64.self)
                 call.push(Double(bitPattern: format.isBigEndian ? bits.byteSwapped : bits))
-            default: call.push(integer(data.slice(place, format.size), format))
+            default: call.push(integer(data.slice(position, format.size), format))
             }
-            place += format.size
+            position += format.size
         }
-        call.push(place &+ 1)
+        call.push(position &+ 1)
     }
 
     private static func integer(_ bytes: ByteView, _ format: Format) -> Double {

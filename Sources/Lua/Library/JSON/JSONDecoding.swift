@@ -38,7 +38,7 @@ enum JSONDecoding {
                 }
                 value = try attach(complete, &call, &reader, &depth)
             }
-            if values > JSONEncoding.valuesPerTurn || heap.isTurnOver(since: left) {
+            if values > JSONEncoding.valuesPerPauseCheck || heap.shouldPause(since: left) {
                 // The token that was read last is read once more.
                 call.push(reader.tokenStart)
                 return call.pause(step: 1)
@@ -46,7 +46,7 @@ enum JSONDecoding {
         }
     }
 
-    /// The value that begins with the current token; nil where it is a table that isn't empty: the current token is that of its
+    /// The value that begins with the current token; nil if it is a table that isn't empty: the current token is that of its
     /// first value then.
     private static func read(_ call: inout Call, _ reader: inout JSONReader, _ depth: inout Int, depthMax: Int) throws(Failure)
         -> Value?
@@ -60,7 +60,7 @@ enum JSONDecoding {
         if depth == depthMax {
             throw .text("Found too many nested data structures (\(depth + 1)) at character \(reader.place)", call.heap)
         }
-        try call.heap.requireRoom()
+        try call.heap.requireMemory()
         let table = Value(call.heap.makeTable())
         try reader.next()
         if reader.token == (isObject ? .objectEnd : .arrayEnd) { return table }

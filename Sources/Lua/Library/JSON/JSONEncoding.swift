@@ -6,7 +6,7 @@ import Base
 /// across several pauses.
 enum JSONEncoding {
     /// Values that are written or read before the machine gets a chance to pause.
-    static let valuesPerTurn = 1 << 15
+    static let valuesPerPauseCheck = 1 << 15
 
     /// A table that is being written.
     private struct Frame {
@@ -70,7 +70,7 @@ enum JSONEncoding {
                 }
             }
             if depth == 0 { break }
-            if values > valuesPerTurn || heap.isTurnOver(since: left) { return false }
+            if values > valuesPerPauseCheck || heap.shouldPause(since: left) { return false }
             next = try advance(Frame(slots: call.top - Frame.size), writer, &text)
             if next == nil {
                 call.top -= Frame.size
@@ -83,23 +83,23 @@ enum JSONEncoding {
     /// Writes the separator and key before a table's next value, and returns that value; nil at the end of the table.
     private static func advance(_ frame: Frame, _ writer: JSONWriter, _ text: inout TextBuilder) throws(Failure) -> Value? {
         let table = frame.table
-        var place = frame.place
+        var position = frame.place
         if frame.length > 0 {
-            if place == frame.length {
+            if position == frame.length {
                 try text.append(UInt8(ascii: "]"))
                 return nil
             }
-            if place > 0 { try text.append(UInt8(ascii: ",")) }
-            frame.place = place + 1
-            return table.get(place + 1)
+            if position > 0 { try text.append(UInt8(ascii: ",")) }
+            frame.place = position + 1
+            return table.get(position + 1)
         }
-        let isFirst = place == 0
-        guard let (key, value) = table.next(&place, text.heap) else {
+        let isFirst = position == 0
+        guard let (key, value) = table.next(&position, text.heap) else {
             try text.append(UInt8(ascii: "}"))
             return nil
         }
         if !isFirst { try text.append(UInt8(ascii: ",")) }
-        frame.place = place
+        frame.place = position
         try writer.append(key: key, to: &text)
         return value
     }
@@ -121,11 +121,11 @@ struct JSONWriter {
 
     /// The largest key of a table that has positive integers as keys only and isn't too sparse; -1 for what becomes an object.
     func arrayLength(_ table: Table, _ call: Call) throws(Failure) -> Int {
-        var place = 0
+        var position = 0
         var largest = 0
         var items = 0
-        defer { call.heap.charge(bytes: place * 8) }
-        while let (key, _) = table.next(&place) {
+        defer { call.heap.charge(bytes: position * 8) }
+        while let (key, _) = table.next(&position) {
             guard let number = key.number, number >= 1, number <= Double(Int32.max), number.isWhole else {
                 try call.heap.requireInstructions()
                 return -1

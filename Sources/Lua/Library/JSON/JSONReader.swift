@@ -17,7 +17,7 @@ struct JSONReader {
     private(set) var token = Token.end
     /// Where the token begins, or where the problem is.
     private(set) var tokenStart = 0
-    /// What the token stands for.
+    /// The token's value.
     private(set) var value = Value.nil
     private var problem: StaticString = "invalid token"
 
@@ -29,7 +29,7 @@ struct JSONReader {
 
     /// The byte at a position; zero past the end.
     @inline(__always)
-    private func byte(_ place: Int) -> UInt8 { place < text.count ? text[place] : 0 }
+    private func byte(_ position: Int) -> UInt8 { position < text.count ? text[position] : 0 }
 
     /// The error that another token was expected.
     func failure(_ expected: String) -> Failure {
@@ -197,11 +197,11 @@ struct JSONReader {
     }
 
     /// The code unit of a "\u" escape at a position.
-    private func unicodeUnit(_ place: Int) -> UInt32? {
-        if byte(place) != UInt8(ascii: "\\") || byte(place + 1) != UInt8(ascii: "u") { return nil }
+    private func unicodeUnit(_ position: Int) -> UInt32? {
+        if byte(position) != UInt8(ascii: "\\") || byte(position + 1) != UInt8(ascii: "u") { return nil }
         var unit: UInt32 = 0
         for index in 2..<6 {
-            guard let digit = ASCIIClass.digitValue(byte(place + index)), digit < 16 else { return nil }
+            guard let digit = ASCIIClass.digitValue(byte(position + index)), digit < 16 else { return nil }
             unit = unit << 4 | UInt32(digit)
         }
         return unit

@@ -47,8 +47,8 @@ struct JSONSettings {
 
     // MARK: functions
 
-    private static func limitArguments(_ call: Call, _ most: Int) throws(Failure) {
-        if call.count > most { throw .argument(most, "found too many arguments") }
+    private static func limitArguments(_ call: Call, _ maximum: Int) throws(Failure) {
+        if call.count > maximum { throw .argument(maximum, "found too many arguments") }
     }
 
     /// Sets an integer option if one is given, and returns its current value.

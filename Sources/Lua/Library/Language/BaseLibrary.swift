@@ -48,7 +48,7 @@ enum BaseLibrary {
         _ = try call.any(0)
         call.request(.protected)
         // The function and its arguments are already on the stack.
-        call.requestedPlace = 0
+        call.calleeOffset = 0
     }
 
     static func xpcall(_ call: inout Call) throws(Failure) {
@@ -61,8 +61,8 @@ enum BaseLibrary {
 
     static func next(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
-        guard var place = table.place(behind: call[1], call.heap) else { throw .machine("invalid key to 'next'") }
-        if let (key, value) = table.next(&place, call.heap) {
+        guard var position = table.place(after: call[1], call.heap) else { throw .machine("invalid key to 'next'") }
+        if let (key, value) = table.next(&position, call.heap) {
             call.push(key)
             call.push(value)
         } else {
@@ -225,7 +225,7 @@ extension Call {
 }
 
 extension Machine {
-    /// What `tostring` gives without metamethods.
+    /// The result of `tostring`, ignoring metamethods.
     func text(of value: Value) -> Value {
         switch value.kind {
         case .string: return value

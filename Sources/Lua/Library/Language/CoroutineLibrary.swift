@@ -46,7 +46,7 @@ enum CoroutineLibrary {
         _ = try thread(call)
         call.request(.resuming)
         // The coroutine and its arguments are already on the stack.
-        call.requestedPlace = 0
+        call.calleeOffset = 0
     }
 
     /// Returns a function with the coroutine; that function resumes it.

@@ -52,7 +52,7 @@ extension TableLibrary {
         """
 
     static func failOrder(_ call: inout Call) throws(Failure) {
-        throw .value(call.machine.textOfProgram(Array("invalid order function for sorting".utf8)))
+        throw .value(call.machine.messageWithScriptPosition(Array("invalid order function for sorting".utf8)))
     }
 
     /// Captures the function that `sortSource` returns.
@@ -85,7 +85,7 @@ extension TableLibrary {
     /// Elements, and bytes of them, that are sorted without a pause.
     private static let plainMax = (elements: 1 << 18, bytes: 1 << 24)
 
-    /// Sorts a table of numbers only or strings only. False where there is something else, or too much.
+    /// Sorts a table of numbers only or strings only. False if there is something else, or too much.
     private static func sortPlain(_ table: Table, _ count: Int, _ call: Call) throws(Failure) -> Bool {
         guard count <= min(Int(table.fields.pointee.arrayCapacity), plainMax.elements) else { return false }
         let values = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)

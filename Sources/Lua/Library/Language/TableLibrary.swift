@@ -52,10 +52,10 @@ enum TableLibrary {
             }
             if index == last { break }
             buffer.append(separator)
-            if buffer.count > 1 << 16 { try call.heap.requireRoom(forString: buffer.count) }
+            if buffer.count > 1 << 16 { try call.heap.requireMemory(forString: buffer.count) }
             index += 1
         }
-        try call.heap.requireRoom(forString: buffer.count)
+        try call.heap.requireMemory(forString: buffer.count)
         return call.heap.makeString(buffer.view)
     }
 
@@ -69,18 +69,18 @@ enum TableLibrary {
         switch call.count {
         case 2: try table.set(end, call[1], call.heap)
         case 3:
-            let place = try call.integer(1)
-            var index = max(end, place)
-            let (distance, isHuge) = index.subtractingReportingOverflow(place)
-            if !isHuge, try isLongMove(distance, in: table, from: place, call) {
-                return try continueInsert(&call, in: table, gap: index, to: place, filling: call[2])
+            let position = try call.integer(1)
+            var index = max(end, position)
+            let (distance, isHuge) = index.subtractingReportingOverflow(position)
+            if !isHuge, try isLongMove(distance, in: table, from: position, call) {
+                return try continueInsert(&call, in: table, gap: index, to: position, filling: call[2])
             }
             try call.charge(isHuge ? .max / 2 : max(0, distance) / 2)
-            while index > place {
+            while index > position {
                 try table.set(index, table.get(index - 1), call.heap)
                 index -= 1
             }
-            try table.set(place, call[2], call.heap)
+            try table.set(position, call[2], call.heap)
         default: throw .message("wrong number of arguments to 'insert'")
         }
     }
@@ -93,17 +93,17 @@ enum TableLibrary {
             return try continueRemove(&call, in: table, gap: Int(call.kept(2).asNumber), end: Int(call.kept(1).asNumber))
         }
         let end = table.length
-        var place = try call.integer(1, default: end)
-        if place < 1 || place > end { return }
-        call.push(table.get(place))
-        if try isLongMove(end - place, in: table, from: place, call) {
+        var position = try call.integer(1, default: end)
+        if position < 1 || position > end { return }
+        call.push(table.get(position))
+        if try isLongMove(end - position, in: table, from: position, call) {
             call.push(end)
-            return try continueRemove(&call, in: table, gap: place, end: end)
+            return try continueRemove(&call, in: table, gap: position, end: end)
         }
-        try call.charge((end - place) / 2)
-        while place < end {
-            try table.set(place, table.get(place + 1), call.heap)
-            place += 1
+        try call.charge((end - position) / 2)
+        while position < end {
+            try table.set(position, table.get(position + 1), call.heap)
+            position += 1
         }
         try table.set(end, .nil, call.heap)
     }
@@ -126,19 +126,19 @@ enum TableLibrary {
     private static func move(gap: inout Int, to target: Int, in table: Table, _ heap: Heap) throws(Failure) -> Bool {
         let (left, direction) = (heap.instructionsLeft, target < gap ? -1 : 1)
         while gap != target {
-            if heap.isTurnOver(since: left) { return false }
-            heap.charge(steps: table.arrayPlace(Double(gap)) < 0 ? hashedMoveCost : 1)
+            if heap.shouldPause(since: left) { return false }
+            heap.charge(steps: table.arrayIndex(Double(gap)) < 0 ? hashedMoveCost : 1)
             try table.set(gap, table.get(gap + direction), heap)
             gap += direction
         }
         return true
     }
 
-    private static func continueInsert(_ call: inout Call, in table: Table, gap: Int, to place: Int, filling value: Value)
+    private static func continueInsert(_ call: inout Call, in table: Table, gap: Int, to position: Int, filling value: Value)
         throws(Failure)
     {
         var gap = gap
-        if try move(gap: &gap, to: place, in: table, call.heap) { return try table.set(place, value, call.heap) }
+        if try move(gap: &gap, to: position, in: table, call.heap) { return try table.set(position, value, call.heap) }
         call.push(gap)
         call.pause(step: 1)
     }
@@ -167,10 +167,10 @@ enum TableLibrary {
         let table = try call.table(0)
         let function = try call.functionValue(1)
         if !call.answer(0).isNil { return call.push(call.answer(0)) }
-        guard var place = table.place(behind: call.step == 0 ? .nil : call.kept(0), call.heap) else {
+        guard var position = table.place(after: call.step == 0 ? .nil : call.kept(0), call.heap) else {
             throw .machine("invalid key to 'next'")
         }
-        guard let (key, value) = table.next(&place, call.heap) else { return }
+        guard let (key, value) = table.next(&position, call.heap) else { return }
         call.push(key)
         call.run(function, [key, value], step: 1)
     }

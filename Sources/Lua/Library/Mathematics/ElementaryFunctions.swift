@@ -141,7 +141,7 @@ package enum ElementaryFunctions {
             if y == -1 { return 1 / x }
             return power(x, y)
         }
-        return rarePow(x, y)
+        return powSpecialCases(x, y)
     }
 
     /// For a positive, finite x that isn't 1.
@@ -154,7 +154,7 @@ package enum ElementaryFunctions {
     }
 
     @inline(never)
-    private static func rarePow(_ x: Double, _ y: Double) -> Double {
+    private static func powSpecialCases(_ x: Double, _ y: Double) -> Double {
         if x.isNaN || y.isNaN { return .nan }
         if y.isInfinite {
             if x == -1 { return 1 }
@@ -181,7 +181,7 @@ package enum ElementaryFunctions {
 
     // MARK: remainders
 
-    /// What remains of x / y with the quotient cut off to an integer; exact.
+    /// The exact remainder of x / y, with the quotient truncated to an integer.
     package static func fmod(_ x: Double, _ y: Double) -> Double {
         let (size, divisor) = (x.magnitude, y.magnitude)
         if !(size < .infinity) || divisor == 0 || y.isNaN { return .nan }
@@ -194,11 +194,11 @@ package enum ElementaryFunctions {
         let (other, otherExponent) = divisor.integerParts
         var rest = UInt128(significand) % UInt128(other)
         // The remainder is in units of the divisor's last place. Close the exponent gap up to 64 bits at a time.
-        var places = exponent - otherExponent
-        while places > 0 && rest != 0 {
-            let step = min(places, 64)
+        var positions = exponent - otherExponent
+        while positions > 0 && rest != 0 {
+            let step = min(positions, 64)
             rest = (rest << UInt128(step)) % UInt128(other)
-            places -= step
+            positions -= step
         }
         let magnitude = scaled(Double(UInt64(rest)), exponent: otherExponent)
         return x < 0 ? -magnitude : magnitude

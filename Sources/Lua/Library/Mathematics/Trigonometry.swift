@@ -146,7 +146,7 @@ extension ElementaryFunctions {
     }
 
     /// sqrt(1 - x^2), for |x| < 1.
-    private static func cathetus(_ x: Double) -> DoubleDouble {
+    private static func sqrtOneMinusSquare(_ x: Double) -> DoubleDouble {
         let square = DoubleDouble(x, times: x)
         let rest = DoubleDouble(high: 1) + -square
         let root = rest.high.squareRoot()
@@ -157,11 +157,11 @@ extension ElementaryFunctions {
     package static func asin(_ x: Double) -> Double {
         if x.magnitude < 0x1p-27 { return x }
         if !(x.magnitude < 1) { return x == 1 ? halfPi.high : x == -1 ? -halfPi.high : .nan }
-        return angle(DoubleDouble(high: x), cathetus(x))
+        return angle(DoubleDouble(high: x), sqrtOneMinusSquare(x))
     }
 
     package static func acos(_ x: Double) -> Double {
         if !(x.magnitude < 1) { return x == 1 ? 0 : x == -1 ? pi.high : .nan }
-        return angle(cathetus(x), DoubleDouble(high: x))
+        return angle(sqrtOneMinusSquare(x), DoubleDouble(high: x))
     }
 }

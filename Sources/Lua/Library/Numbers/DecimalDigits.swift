@@ -45,7 +45,7 @@ enum DecimalDigits {
         return UInt64(truncatingIfNeeded: quotient) + (rest * 2 > divisor || (rest * 2 == divisor && quotient & 1 == 1) ? 1 : 0)
     }
 
-    /// `count` significant digits (17 at most) as an integer, and the power of ten of the first one; nil where 128 bits are not
+    /// `count` significant digits (17 at most) as an integer, and the power of ten of the first one; nil if 128 bits are not
     /// enough.
     static func short(_ value: Double, significant count: Int) -> (digits: UInt64, exponent: Int)? {
         // floor(log10(2^e)): the exponent, or one less than it.
@@ -87,11 +87,11 @@ enum DecimalDigits {
     private static func withDigits<Result>(_ value: UInt64, count: Int, _ body: (ByteView) throws -> Result) rethrows -> Result {
         try withUnsafeTemporaryAllocation(byteCount: 20, alignment: 8) { space in
             var rest = value
-            var place = count
-            while place > 0 {
-                place -= 1
+            var position = count
+            while position > 0 {
+                position -= 1
                 let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
-                space[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: digit)
+                space[position] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: digit)
                 rest = quotient
             }
             return try body(ByteView(UnsafeRawBufferPointer(rebasing: space[..<count])))
@@ -130,13 +130,13 @@ enum DecimalDigits {
         let isAbove =
             digits[count] > half || (digits[count] == half && digits[(count + 1)...].contains { $0 != UInt8(ascii: "0") })
         if !isAbove && !(digits[count] == half && isOdd) { return (kept, false) }
-        var place = count - 1
-        while place >= 0, kept[place] == UInt8(ascii: "9") {
-            kept[place] = UInt8(ascii: "0")
-            place -= 1
+        var position = count - 1
+        while position >= 0, kept[position] == UInt8(ascii: "9") {
+            kept[position] = UInt8(ascii: "0")
+            position -= 1
         }
-        if place >= 0 {
-            kept[place] += 1
+        if position >= 0 {
+            kept[position] += 1
             return (kept, false)
         }
         if count > 0 { kept[0] = UInt8(ascii: "1") }

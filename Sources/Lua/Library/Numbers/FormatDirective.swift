@@ -2,7 +2,7 @@ import Base
 
 /// One directive of C's `printf`, `%-08.3f`, and what it makes of a value.
 struct FormatDirective {
-    /// Room that is enough for any number: width and precision have two digits.
+    /// Enough capacity for any number: width and precision have two digits.
     static let bytesMax = 512
 
     var isLeftAligned = false
@@ -24,7 +24,7 @@ struct FormatDirective {
         append(magnitude: value.magnitude, sign: sign(isNegative: value < 0), radix: 10, to: &writer)
     }
 
-    /// Appends an integer as `%u`, `%o`, `%x` or `%X` does, whichever the letter says.
+    /// Appends an integer as `%u`, `%o`, `%x` or `%X` does, depending on the letter.
     func append(unsigned value: UInt64, to writer: inout RawWriter) {
         switch conversion {
         case UInt8(ascii: "o"): append(magnitude: value, sign: "", radix: 8, to: &writer)
@@ -39,16 +39,16 @@ struct FormatDirective {
     private func append(magnitude: UInt64, sign: StaticString, radix: UInt64, to writer: inout RawWriter) {
         withUnsafeTemporaryAllocation(byteCount: 24, alignment: 8) { space in
             let letters = conversion == UInt8(ascii: "X") ? UInt8(ascii: "A") - 10 : UInt8(ascii: "a") - 10
-            var place = 24
+            var position = 24
             var rest = magnitude
             while rest > 0 {
-                place -= 1
+                position -= 1
                 let (quotient, remainder) = rest.quotientAndRemainder(dividingBy: radix)
                 let digit = UInt8(truncatingIfNeeded: remainder)
-                space[place] = digit < 10 ? UInt8(ascii: "0") + digit : letters + digit
+                space[position] = digit < 10 ? UInt8(ascii: "0") + digit : letters + digit
                 rest = quotient
             }
-            let digits = ByteView(UnsafeRawBufferPointer(rebasing: space[place...]))
+            let digits = ByteView(UnsafeRawBufferPointer(rebasing: space[position...]))
             var zeros = max(0, (precision ?? 1) - digits.count)
             if radix == 8 && isAlternative && zeros == 0 { zeros = 1 }
             // A precision makes the flag for zeros void.
@@ -65,23 +65,23 @@ struct FormatDirective {
 
     // MARK: numbers with a point
 
-    /// Appends a number as `%e`, `%f` or `%g` does, whichever the letter says; capital letters give capital texts.
+    /// Appends a number as `%e`, `%f` or `%g` does, depending on the letter; upper-case letters give upper-case output.
     func append(_ value: Double, to writer: inout RawWriter) {
         let isCapital = conversion < UInt8(ascii: "a")
         let start = writer.count
         // The sign of a NaN depends on the CPU; most print a minus.
         let sign = sign(isNegative: value.isNaN || value.sign == .minus)
         writer.append(sign)
-        let places = precision ?? 6
+        let positions = precision ?? 6
         if !value.isFinite {
             writer.append(ByteView(value.isNaN ? (isCapital ? "NAN" : "nan") : (isCapital ? "INF" : "inf")))
         } else {
             switch lowercased(conversion) {
-            case UInt8(ascii: "f"): appendFixed(value.magnitude, decimals: places, to: &writer)
-            case UInt8(ascii: "e"): appendScientific(value.magnitude, decimals: places, to: &writer)
+            case UInt8(ascii: "f"): appendFixed(value.magnitude, decimals: positions, to: &writer)
+            case UInt8(ascii: "e"): appendScientific(value.magnitude, decimals: positions, to: &writer)
             default:
                 writer.append(
-                    general: value.magnitude, precision: max(places, 1), keepsZeros: isAlternative,
+                    general: value.magnitude, precision: max(positions, 1), keepsZeros: isAlternative,
                     marker: isCapital ? UInt8(ascii: "E") : UInt8(ascii: "e"))
             }
         }
@@ -89,8 +89,8 @@ struct FormatDirective {
         if missing <= 0 { return }
         if isLeftAligned { return writer.append(UInt8(ascii: " "), count: missing) }
         let isFilled = hasZeros && value.isFinite
-        let place = isFilled ? start + sign.utf8CodeUnitCount : start
-        writer.insert(isFilled ? UInt8(ascii: "0") : UInt8(ascii: " "), count: missing, at: place)
+        let position = isFilled ? start + sign.utf8CodeUnitCount : start
+        writer.insert(isFilled ? UInt8(ascii: "0") : UInt8(ascii: " "), count: missing, at: position)
     }
 
     private func appendFixed(_ value: Double, decimals: Int, to writer: inout RawWriter) {

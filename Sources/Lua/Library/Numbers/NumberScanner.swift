@@ -7,16 +7,16 @@ enum NumberScanner {
 
     /// A number at the beginning of `text`, including leading spaces, and where it ends; nil when there is none.
     static func double(_ text: ByteView) -> (value: Double, end: Int)? {
-        var place = 0
-        while place < text.count, ASCIIClass.isSpace(text[place]) { place += 1 }
+        var position = 0
+        while position < text.count, ASCIIClass.isSpace(text[position]) { position += 1 }
         var isNegative = false
-        if place < text.count, text[place] == UInt8(ascii: "-") || text[place] == UInt8(ascii: "+") {
-            isNegative = text[place] == UInt8(ascii: "-")
-            place += 1
+        if position < text.count, text[position] == UInt8(ascii: "-") || text[position] == UInt8(ascii: "+") {
+            isNegative = text[position] == UInt8(ascii: "-")
+            position += 1
         }
-        let rest = text.dropFirst(place)
+        let rest = text.dropFirst(position)
         guard let (magnitude, end) = hexadecimal(rest) ?? decimal(rest) ?? word(rest) else { return nil }
-        return (isNegative ? -magnitude : magnitude, place + end)
+        return (isNegative ? -magnitude : magnitude, position + end)
     }
 
     /// "inf", "infinity", "nan" and "nan(…)", in any case of letters.
@@ -39,16 +39,16 @@ enum NumberScanner {
     /// unread.
     private static func exponent(_ text: ByteView, at start: Int, marker: UInt8) -> (value: Int, end: Int) {
         guard start < text.count, lowercased(text[start]) == marker else { return (0, start) }
-        var place = start + 1
-        let isNegative = place < text.count && text[place] == UInt8(ascii: "-")
-        if isNegative || (place < text.count && text[place] == UInt8(ascii: "+")) { place += 1 }
-        guard place < text.count, ASCIIClass.isDigit(text[place]) else { return (0, start) }
+        var position = start + 1
+        let isNegative = position < text.count && text[position] == UInt8(ascii: "-")
+        if isNegative || (position < text.count && text[position] == UInt8(ascii: "+")) { position += 1 }
+        guard position < text.count, ASCIIClass.isDigit(text[position]) else { return (0, start) }
         var value = 0
-        while place < text.count, ASCIIClass.isDigit(text[place]) {
-            value = min(value * 10 + Int(text[place] - 0x30), 1 << 40)
-            place += 1
+        while position < text.count, ASCIIClass.isDigit(text[position]) {
+            value = min(value * 10 + Int(text[position] - 0x30), 1 << 40)
+            position += 1
         }
-        return (isNegative ? -value : value, place)
+        return (isNegative ? -value : value, position)
     }
 
     // MARK: base 16
@@ -60,11 +60,11 @@ enum NumberScanner {
         var scale = 0
         var hasDigits = false
         var hasPoint = false
-        var place = 2
-        while place < text.count {
-            if text[place] == UInt8(ascii: "."), !hasPoint {
+        var position = 2
+        while position < text.count {
+            if text[position] == UInt8(ascii: "."), !hasPoint {
                 hasPoint = true
-            } else if let digit = ASCIIClass.digitValue(text[place]), digit < 16 {
+            } else if let digit = ASCIIClass.digitValue(text[position]), digit < 16 {
                 hasDigits = true
                 if bits >> 120 == 0 {
                     bits = bits << 4 | UInt128(digit)
@@ -76,11 +76,11 @@ enum NumberScanner {
             } else {
                 break
             }
-            place += 1
+            position += 1
         }
         // "0x" alone is a zero followed by a letter.
         if !hasDigits { return nil }
-        let (written, end) = exponent(text, at: place, marker: UInt8(ascii: "p"))
+        let (written, end) = exponent(text, at: position, marker: UInt8(ascii: "p"))
         let power = scale + written
         if bits == 0 || power < -2000 { return (0, end) }
         return (power > 2000 ? .infinity : Double(rounding: bits, exponent: power, isInexact: isInexact), end)
@@ -98,31 +98,31 @@ enum NumberScanner {
         var scale = 0
         var hasDigits = false
         var hasPoint = false
-        var place = 0
-        while place < text.count {
-            let digit = text[place] &- 0x30
+        var position = 0
+        while position < text.count {
+            let digit = text[position] &- 0x30
             if digit <= 9 {
                 hasDigits = true
                 if hasPoint { scale -= 1 }
                 if digit != 0 || significant > 0 {
-                    if significant == 0 { first = place }
+                    if significant == 0 { first = position }
                     significant += 1
                     // Wraps when there are more than nineteen, and is not used then.
                     significand = significand &* 10 &+ UInt64(digit)
                 }
-            } else if text[place] == UInt8(ascii: "."), !hasPoint {
+            } else if text[position] == UInt8(ascii: "."), !hasPoint {
                 hasPoint = true
             } else {
                 break
             }
-            place += 1
+            position += 1
         }
         if !hasDigits { return nil }
-        let (written, end) = exponent(text, at: place, marker: UInt8(ascii: "e"))
+        let (written, end) = exponent(text, at: position, marker: UInt8(ascii: "e"))
         if significant == 0 { return (0, end) }
         let power = written + scale
         if significant <= 19, let value = short(significand, power: power) { return (value, end) }
-        return (long(text.slice(first, place - first), significant, power), end)
+        return (long(text.slice(first, position - first), significant, power), end)
     }
 
     /// `significand * 10^power`, where 128 bits are enough to round it.
@@ -149,16 +149,16 @@ enum NumberScanner {
         if count + power < -330 { return 0 }
         var integer = LargeInteger(0)
         var read = 0
-        var place = 0
+        var position = 0
         while read < min(count, digitsMax) {
-            if text[place] != UInt8(ascii: ".") {
-                integer.multiply(by: 10, adding: UInt32(text[place] - 0x30))
+            if text[position] != UInt8(ascii: ".") {
+                integer.multiply(by: 10, adding: UInt32(text[position] - 0x30))
                 read += 1
             }
-            place += 1
+            position += 1
         }
         var rest = power + count - read
-        for index in place..<text.count where text[index] != UInt8(ascii: ".") && text[index] != UInt8(ascii: "0") {
+        for index in position..<text.count where text[index] != UInt8(ascii: ".") && text[index] != UInt8(ascii: "0") {
             integer.multiply(by: 10, adding: 1)
             rest -= 1
             break
@@ -182,30 +182,30 @@ enum NumberScanner {
     /// An unsigned integer at the beginning of `text` as `strtoul` reads it: spaces and a sign before it, "0x" before base 16;
     /// overflow saturates, and a negative number wraps modulo 2^64.
     static func unsigned(_ text: ByteView, radix: Int) -> (value: UInt64, end: Int)? {
-        var place = 0
-        while place < text.count, ASCIIClass.isSpace(text[place]) { place += 1 }
+        var position = 0
+        while position < text.count, ASCIIClass.isSpace(text[position]) { position += 1 }
         var isNegative = false
-        if place < text.count, text[place] == UInt8(ascii: "-") || text[place] == UInt8(ascii: "+") {
-            isNegative = text[place] == UInt8(ascii: "-")
-            place += 1
+        if position < text.count, text[position] == UInt8(ascii: "-") || text[position] == UInt8(ascii: "+") {
+            isNegative = text[position] == UInt8(ascii: "-")
+            position += 1
         }
-        if radix == 16, text.count - place > 2, text[place] == UInt8(ascii: "0"),
-            lowercased(text[place + 1]) == UInt8(ascii: "x"),
-            let digit = ASCIIClass.digitValue(text[place + 2]), digit < 16
+        if radix == 16, text.count - position > 2, text[position] == UInt8(ascii: "0"),
+            lowercased(text[position + 1]) == UInt8(ascii: "x"),
+            let digit = ASCIIClass.digitValue(text[position + 2]), digit < 16
         {
-            place += 2
+            position += 2
         }
-        let start = place
+        let start = position
         var value: UInt64 = 0
         var isTooLarge = false
-        while place < text.count, let digit = ASCIIClass.digitValue(text[place]), Int(digit) < radix {
+        while position < text.count, let digit = ASCIIClass.digitValue(text[position]), Int(digit) < radix {
             let (product, overflow) = value.multipliedReportingOverflow(by: UInt64(radix))
             let (sum, carry) = product.addingReportingOverflow(UInt64(digit))
             isTooLarge = isTooLarge || overflow || carry
             value = sum
-            place += 1
+            position += 1
         }
-        if place == start { return nil }
-        return (isTooLarge ? .max : isNegative ? 0 &- value : value, place)
+        if position == start { return nil }
+        return (isTooLarge ? .max : isNegative ? 0 &- value : value, position)
     }
 }

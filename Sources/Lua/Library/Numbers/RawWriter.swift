@@ -28,11 +28,11 @@ struct RawWriter {
         for index in 0..<sign.utf8CodeUnitCount { append(sign.utf8Start[index]) }
     }
 
-    /// Inserts `times` copies of a byte at `place`.
-    mutating func insert(_ byte: UInt8, count times: Int, at place: Int) {
-        check(place <= count && times <= space.count - count, "the text fits the buffer")
-        let start = space.baseAddress.unsafelyUnwrapped + place
-        (start + times).copyMemory(from: start, byteCount: count - place)
+    /// Inserts `times` copies of a byte at `position`.
+    mutating func insert(_ byte: UInt8, count times: Int, at position: Int) {
+        check(position <= count && times <= space.count - count, "the text fits the buffer")
+        let start = space.baseAddress.unsafelyUnwrapped + position
+        (start + times).copyMemory(from: start, byteCount: count - position)
         start.initializeMemory(as: UInt8.self, repeating: byte, count: times)
         count += times
     }
@@ -41,9 +41,9 @@ struct RawWriter {
         let digits = decimalDigitCount(value)
         check(count + digits <= space.count, "the text fits the buffer")
         var rest = value
-        for place in stride(from: count + digits - 1, through: count, by: -1) {
+        for position in stride(from: count + digits - 1, through: count, by: -1) {
             let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
-            space.storeBytes(of: 0x30 + UInt8(truncatingIfNeeded: digit), toByteOffset: place, as: UInt8.self)
+            space.storeBytes(of: 0x30 + UInt8(truncatingIfNeeded: digit), toByteOffset: position, as: UInt8.self)
             rest = quotient
         }
         count += digits

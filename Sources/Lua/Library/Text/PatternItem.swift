@@ -44,16 +44,16 @@ struct PatternItem {
 
     @inline(never)
     private init(set pattern: ByteView, at start: Int) throws(Failure) {
-        var place = start + 1
-        let isInverted = place < pattern.count && pattern[place] == UInt8(ascii: "^")
-        if isInverted { place += 1 }
-        let first = place
+        var position = start + 1
+        let isInverted = position < pattern.count && pattern[position] == UInt8(ascii: "^")
+        if isInverted { position += 1 }
+        let first = position
         // A bracket that comes first belongs to the set.
         repeat {
-            if place >= pattern.count { throw .message("malformed pattern (missing ']')") }
-            place += pattern[place] == UInt8(ascii: "%") ? 2 : 1
-        } while place >= pattern.count || pattern[place] != UInt8(ascii: "]")
-        self.init(.set, isInverted: isInverted, set: pattern.slice(first, place - first), end: place + 1)
+            if position >= pattern.count { throw .message("malformed pattern (missing ']')") }
+            position += pattern[position] == UInt8(ascii: "%") ? 2 : 1
+        } while position >= pattern.count || pattern[position] != UInt8(ascii: "]")
+        self.init(.set, isInverted: isInverted, set: pattern.slice(first, position - first), end: position + 1)
     }
 
     @inline(__always)
@@ -97,19 +97,21 @@ struct PatternItem {
     }
 
     private func isInSet(_ candidate: UInt8) -> Bool {
-        var place = 0
-        while place < set.count {
-            let first = set[place]
+        var position = 0
+        while position < set.count {
+            let first = set[position]
             if first == UInt8(ascii: "%") {
                 // A trailing "%" (after a range) escapes the set's closing bracket.
-                if PatternItem.isIn(candidate, class: place + 1 < set.count ? set[place + 1] : UInt8(ascii: "]")) { return true }
-                place += 2
-            } else if place + 2 < set.count, set[place + 1] == UInt8(ascii: "-") {
-                if first <= candidate && candidate <= set[place + 2] { return true }
-                place += 3
+                if PatternItem.isIn(candidate, class: position + 1 < set.count ? set[position + 1] : UInt8(ascii: "]")) {
+                    return true
+                }
+                position += 2
+            } else if position + 2 < set.count, set[position + 1] == UInt8(ascii: "-") {
+                if first <= candidate && candidate <= set[position + 2] { return true }
+                position += 3
             } else {
                 if first == candidate { return true }
-                place += 1
+                position += 1
             }
         }
         return false

@@ -55,9 +55,9 @@ struct PatternMatcher {
     /// Otherwise, if known, a bitmap of the bytes that a match can begin with.
     private var firstBytes: InlineArray<4, UInt64>?
     /// The number of start positions tried without `firstBytes`.
-    private var guesses = 0
+    private var blindAttempts = 0
     /// After this many, computing `firstBytes` pays off.
-    private static let guessesMax = 32
+    private static let blindAttemptsMax = 32
     /// The total steps of all matches by this matcher.
     private(set) var stepsTotal = 0
     private var steps = 0
@@ -74,7 +74,7 @@ struct PatternMatcher {
         self.machine = machine
         let pauses: Bool = machine.heap.state.pointee.limits.pausesMatches
         stepsMax = pauses ? .max : PatternMatcher.stepsMax
-        stepsPerPause = pauses ? StringLibrary.stepsPerTurn : .max
+        stepsPerPause = pauses ? StringLibrary.stepsPerPauseCheck : .max
         self.subject = subject
         self.pattern = pattern.slice(0, pattern.firstIndex(of: 0) ?? pattern.count)
         firstByte = PatternMatcher.firstByte(self.pattern)
@@ -114,18 +114,18 @@ struct PatternMatcher {
         return Int(pattern[0])
     }
 
-    /// The next place, at or after `start`, where a match can begin; nil where there is none.
+    /// The next place, at or after `start`, where a match can begin; nil if there is none.
     @inline(__always)
     mutating func nextStart(_ start: Int) -> Int? {
         if start > subject.count { return nil }
         if firstByte < 0 {
-            guesses += 1
-            if guesses == PatternMatcher.guessesMax { firstBytes = PatternMatcher.firstBytes(pattern, machine.heap) }
+            blindAttempts += 1
+            if blindAttempts == PatternMatcher.blindAttemptsMax { firstBytes = PatternMatcher.firstBytes(pattern, machine.heap) }
             guard let firstBytes else { return start }
-            var place = start
-            while place < subject.count, !PatternItem.contains(firstBytes, subject[place]) { place += 1 }
-            machine.heap.charge(bytes: (place - start) * 4)
-            return place < subject.count ? place : nil
+            var position = start
+            while position < subject.count, !PatternItem.contains(firstBytes, subject[position]) { position += 1 }
+            machine.heap.charge(bytes: (position - start) * 4)
+            return position < subject.count ? position : nil
         }
         let found = subject.firstIndex(of: UInt8(truncatingIfNeeded: firstByte), from: start)
         machine.heap.charge(bytes: (found ?? subject.count) - start)
@@ -147,10 +147,10 @@ struct PatternMatcher {
             machine.heap.state.pointee.allocator.budget -= steps
             stepsTotal += steps
         }
-        var place = start
+        var position = start
         var item = 0
         if let resumption {
-            (place, item) = resumption
+            (position, item) = resumption
             self.resumption = nil
         } else {
             captureCount = 0
@@ -161,28 +161,28 @@ struct PatternMatcher {
             let fits: Bool
             try spend(1)
             switch byte {
-            case UInt8(ascii: "("): fits = try openCapture(place, &item)
-            case UInt8(ascii: ")"): fits = try closeCapture(place, &item)
+            case UInt8(ascii: "("): fits = try openCapture(position, &item)
+            case UInt8(ascii: ")"): fits = try closeCapture(position, &item)
             case UInt8(ascii: "$") where item + 1 == pattern.count:
                 item += 1
-                fits = place == subject.count
+                fits = position == subject.count
             case UInt8(ascii: "%") where item + 1 < pattern.count:
                 switch pattern[item + 1] {
-                case UInt8(ascii: "b"): fits = try matchBalanced(&place, &item)
-                case UInt8(ascii: "f"): fits = try matchFrontier(place, &item)
-                case UInt8(ascii: "0")...UInt8(ascii: "9"): fits = try matchCapture(&place, &item)
-                default: fits = try matchSingle(&place, &item)
+                case UInt8(ascii: "b"): fits = try matchBalanced(&position, &item)
+                case UInt8(ascii: "f"): fits = try matchFrontier(position, &item)
+                case UInt8(ascii: "0")...UInt8(ascii: "9"): fits = try matchCapture(&position, &item)
+                default: fits = try matchSingle(&position, &item)
                 }
-            default: fits = try matchSingle(&place, &item)
+            default: fits = try matchSingle(&position, &item)
             }
             if fits { continue }
-            if !(try backtrack(&place, &item)) { return -1 }
+            if !(try backtrack(&position, &item)) { return -1 }
             if steps > stepsPerPause {
-                resumption = (place, item)
+                resumption = (position, item)
                 return PatternMatcher.paused
             }
         }
-        return place
+        return position
     }
 
     /// The state of a paused match as a string, which can stay on the Lua stack.
@@ -190,7 +190,7 @@ struct PatternMatcher {
     func savedMatch() throws(Failure) -> Value {
         guard let resumption else { unreachable("only a paused match is saved") }
         let byteCount: Int = 4 * (3 + 2 * captureCount + 4 * alternativeCount)
-        try machine.heap.requireRoom(forString: byteCount)
+        try machine.heap.requireMemory(forString: byteCount)
         let bytes = ByteBuffer(capacity: byteCount)
         for number in [resumption.place, resumption.item, captureCount] { bytes.append(integer: Int32(number)) }
         for index in 0..<captureCount {
@@ -244,7 +244,7 @@ struct PatternMatcher {
     private mutating func growAlternatives() throws(Failure) {
         let stride = MemoryLayout<Alternative>.stride
         let larger = max(32, alternativeCapacity * 2)
-        if larger > 4096 { try machine.heap.requireRoom(forString: larger * stride) }
+        if larger > 4096 { try machine.heap.requireMemory(forString: larger * stride) }
         let fresh = machine.heap.state.pointee.allocator.allocate(larger * stride).bindMemory(
             to: Alternative.self, capacity: larger)
         if let alternatives { fresh.update(from: alternatives, count: alternativeCount) }
@@ -255,21 +255,21 @@ struct PatternMatcher {
 
     // MARK: captures
 
-    private mutating func openCapture(_ place: Int, _ item: inout Int) throws(Failure) -> Bool {
-        let isPlace = item + 1 < pattern.count && pattern[item + 1] == UInt8(ascii: ")")
+    private mutating func openCapture(_ position: Int, _ item: inout Int) throws(Failure) -> Bool {
+        let isPositionCapture = item + 1 < pattern.count && pattern[item + 1] == UInt8(ascii: ")")
         if captureCount == PatternMatcher.capturesMax { throw .message("too many captures") }
-        captures[captureCount] = Capture(start: Int32(place), count: isPlace ? Capture.place : Capture.open)
+        captures[captureCount] = Capture(start: Int32(position), count: isPositionCapture ? Capture.place : Capture.open)
         captureCount += 1
         try push(Alternative(kind: .unopen))
-        item += isPlace ? 2 : 1
+        item += isPositionCapture ? 2 : 1
         return true
     }
 
-    private mutating func closeCapture(_ place: Int, _ item: inout Int) throws(Failure) -> Bool {
+    private mutating func closeCapture(_ position: Int, _ item: inout Int) throws(Failure) -> Bool {
         var last = captureCount - 1
         while last >= 0, captures[last].count != Capture.open { last -= 1 }
         if last < 0 { throw .message("invalid pattern capture") }
-        captures[last].count = Int32(place) - captures[last].start
+        captures[last].count = Int32(position) - captures[last].start
         try push(Alternative(subject: Int32(last), kind: .unclose))
         item += 1
         return true
@@ -279,63 +279,63 @@ struct PatternMatcher {
 
     /// A single-byte item with its optional quantifier: `*`, `+`, `-` or `?`.
     @inline(__always)
-    private mutating func matchSingle(_ place: inout Int, _ start: inout Int) throws(Failure) -> Bool {
+    private mutating func matchSingle(_ position: inout Int, _ start: inout Int) throws(Failure) -> Bool {
         let item = try PatternItem(pattern, at: start)
         if item.setCost > 0 { try spend(item.setCost) }
         switch item.end < pattern.count ? pattern[item.end] : 0 {
-        case UInt8(ascii: "*"): return try matchMost(item, least: 0, &place, &start)
-        case UInt8(ascii: "+"): return try matchMost(item, least: 1, &place, &start)
+        case UInt8(ascii: "*"): return try matchMost(item, least: 0, &position, &start)
+        case UInt8(ascii: "+"): return try matchMost(item, least: 1, &position, &start)
         case UInt8(ascii: "-"):
-            try push(Alternative(subject: Int32(place), item: Int32(start), kind: .more))
+            try push(Alternative(subject: Int32(position), item: Int32(start), kind: .more))
             start = item.end + 1
             return true
         case UInt8(ascii: "?"):
             start = item.end + 1
-            if place < subject.count, item.matches(subject[place]) {
-                try push(Alternative(subject: Int32(place), item: Int32(start), kind: .skip))
-                place += 1
+            if position < subject.count, item.matches(subject[position]) {
+                try push(Alternative(subject: Int32(position), item: Int32(start), kind: .skip))
+                position += 1
             }
             return true
         default:
-            if place == subject.count || !item.matches(subject[place]) { return false }
-            place += 1
+            if position == subject.count || !item.matches(subject[position]) { return false }
+            position += 1
             start = item.end
             return true
         }
     }
 
     private mutating func matchMost(
-        _ item: PatternItem, least: Int, _ place: inout Int, _ start: inout Int
+        _ item: PatternItem, least: Int, _ position: inout Int, _ start: inout Int
     ) throws(Failure) -> Bool {
-        let end = item.end(of: subject, from: place)
-        try spend((end - place) >> 3 + min(end - place, PatternItem.testsMax) * item.setCost)
-        if end - place < least { return false }
+        let end = item.end(of: subject, from: position)
+        try spend((end - position) >> 3 + min(end - position, PatternItem.testsMax) * item.setCost)
+        if end - position < least { return false }
         start = item.end + 1
-        if end - place > least && start < pattern.count {
+        if end - position > least && start < pattern.count {
             try push(
                 Alternative(
-                    subject: Int32(place + least), count: Int32(end - place - least), item: Int32(start), kind: .fewer))
+                    subject: Int32(position + least), count: Int32(end - position - least), item: Int32(start), kind: .fewer))
         }
-        place = end
+        position = end
         return true
     }
 
     /// Goes back to the last place where something else can be tried; false when there is none.
-    private mutating func backtrack(_ place: inout Int, _ item: inout Int) throws(Failure) -> Bool {
+    private mutating func backtrack(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         while alternativeCount > 0 {
             alternativeCount -= 1
             let last = alternatives.unsafelyUnwrapped + alternativeCount
-            let subjectPlace = Int(last.pointee.subject)
+            let subjectOffset = Int(last.pointee.subject)
             switch last.pointee.kind {
             case .unopen: captureCount -= 1
-            case .unclose: captures[subjectPlace].count = Capture.open
+            case .unclose: captures[subjectOffset].count = Capture.open
             case .skip:
-                (place, item) = (subjectPlace, Int(last.pointee.item))
+                (position, item) = (subjectOffset, Int(last.pointee.item))
                 return true
             case .fewer:
                 try spend(1)
                 let count = Int(last.pointee.count) - 1
-                (place, item) = (subjectPlace + count, Int(last.pointee.item))
+                (position, item) = (subjectOffset + count, Int(last.pointee.item))
                 if count > 0 {
                     last.pointee.count = Int32(count)
                     alternativeCount += 1
@@ -345,10 +345,10 @@ struct PatternMatcher {
                 try spend(1)
                 let single = try PatternItem(pattern, at: Int(last.pointee.item))
                 if single.setCost > 0 { try spend(single.setCost) }
-                if subjectPlace == subject.count || !single.matches(subject[subjectPlace]) { continue }
+                if subjectOffset == subject.count || !single.matches(subject[subjectOffset]) { continue }
                 last.pointee.subject += 1
                 alternativeCount += 1
-                (place, item) = (subjectPlace + 1, single.end + 1)
+                (position, item) = (subjectOffset + 1, single.end + 1)
                 return true
             }
         }
@@ -356,12 +356,12 @@ struct PatternMatcher {
     }
 
     /// `%bxy`: from an x to the y that closes it.
-    private mutating func matchBalanced(_ place: inout Int, _ item: inout Int) throws(Failure) -> Bool {
+    private mutating func matchBalanced(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         if item + 3 >= pattern.count { throw .message("unbalanced pattern") }
         let (open, close) = (pattern[item + 2], pattern[item + 3])
-        if place == subject.count || subject[place] != open { return false }
+        if position == subject.count || subject[position] != open { return false }
         var depth = 1
-        var end = place + 1
+        var end = position + 1
         while end < subject.count {
             let byte = subject[end]
             end += 1
@@ -372,36 +372,37 @@ struct PatternMatcher {
                 depth += 1
             }
         }
-        try spend((end - place) >> 2)
+        try spend((end - position) >> 2)
         if depth > 0 { return false }
-        place = end
+        position = end
         item += 4
         return true
     }
 
     /// `%f[set]`: between a byte outside of the set and one inside. Both ends of the subject count as a zero byte.
-    private mutating func matchFrontier(_ place: Int, _ item: inout Int) throws(Failure) -> Bool {
+    private mutating func matchFrontier(_ position: Int, _ item: inout Int) throws(Failure) -> Bool {
         if item + 2 >= pattern.count || pattern[item + 2] != UInt8(ascii: "[") {
             throw .message("missing '[' after '%f' in pattern")
         }
         let set = try PatternItem(pattern, at: item + 2)
         try spend(2 * set.setCost)
         item = set.end
-        return !set.matches(place == 0 ? 0 : subject[place - 1]) && set.matches(place < subject.count ? subject[place] : 0)
+        return !set.matches(position == 0 ? 0 : subject[position - 1])
+            && set.matches(position < subject.count ? subject[position] : 0)
     }
 
     /// `%1`: what a capture holds, once more.
-    private mutating func matchCapture(_ place: inout Int, _ item: inout Int) throws(Failure) -> Bool {
+    private mutating func matchCapture(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         let index = Int(pattern[item + 1]) - 0x31
         if index < 0 || index >= captureCount || captures[index].count == Capture.open {
             throw .message("invalid capture index")
         }
         let (start, count) = (Int(captures[index].start), Int(captures[index].count))
         // A position capture has no bytes to match.
-        if count < 0 || subject.count - place < count { return false }
+        if count < 0 || subject.count - position < count { return false }
         try spend(count >> 4)
-        if !subject.slice(start, count).equals(subject.slice(place, count)) { return false }
-        place += count
+        if !subject.slice(start, count).equals(subject.slice(position, count)) { return false }
+        position += count
         item += 2
         return true
     }

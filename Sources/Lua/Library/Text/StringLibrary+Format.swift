@@ -14,30 +14,30 @@ extension StringLibrary {
     }
 
     private static func appendAll(_ format: ByteView, _ call: Call, _ text: inout TextBuilder) throws(Failure) {
-        var place = 0
+        var position = 0
         var argument = 0
-        while let percent = format.firstIndex(of: UInt8(ascii: "%"), from: place) {
-            try text.append(format.slice(place, percent - place))
-            place = percent + 1
-            if place < format.count, format[place] == UInt8(ascii: "%") {
+        while let percent = format.firstIndex(of: UInt8(ascii: "%"), from: position) {
+            try text.append(format.slice(position, percent - position))
+            position = percent + 1
+            if position < format.count, format[position] == UInt8(ascii: "%") {
                 try text.append(UInt8(ascii: "%"))
-                place += 1
+                position += 1
                 continue
             }
             argument += 1
             if argument >= call.count { throw .argument(argument, "no value") }
-            let directive = try readDirective(format, &place)
+            let directive = try readDirective(format, &position)
             try append(directive, call, argument, &text)
         }
-        try text.append(format.dropFirst(place))
+        try text.append(format.dropFirst(position))
     }
 
     /// Parses the directive after a "%".
-    private static func readDirective(_ format: ByteView, _ place: inout Int) throws(Failure) -> FormatDirective {
+    private static func readDirective(_ format: ByteView, _ position: inout Int) throws(Failure) -> FormatDirective {
         var directive = FormatDirective()
-        let start = place
-        flags: while place < min(format.count, start + 6) {
-            switch format[place] {
+        let start = position
+        flags: while position < min(format.count, start + 6) {
+            switch format[position] {
             case UInt8(ascii: "-"): directive.isLeftAligned = true
             case UInt8(ascii: "+"): directive.hasPlus = true
             case UInt8(ascii: " "): directive.hasBlank = true
@@ -45,28 +45,28 @@ extension StringLibrary {
             case UInt8(ascii: "0"): directive.hasZeros = true
             default: break flags
             }
-            place += 1
+            position += 1
         }
-        if place - start >= 6 { throw .message("invalid format (repeated flags)") }
-        directive.width = readNumber(format, &place)
-        if place < format.count, format[place] == UInt8(ascii: ".") {
-            place += 1
-            directive.precision = readNumber(format, &place)
+        if position - start >= 6 { throw .message("invalid format (repeated flags)") }
+        directive.width = readNumber(format, &position)
+        if position < format.count, format[position] == UInt8(ascii: ".") {
+            position += 1
+            directive.precision = readNumber(format, &position)
         }
-        if place < format.count, ASCIIClass.isDigit(format[place]) {
+        if position < format.count, ASCIIClass.isDigit(format[position]) {
             throw .message("invalid format (width or precision too long)")
         }
-        directive.conversion = place < format.count ? format[place] : 0
-        place += 1
+        directive.conversion = position < format.count ? format[position] : 0
+        position += 1
         return directive
     }
 
     /// Two digits at most.
-    private static func readNumber(_ format: ByteView, _ place: inout Int) -> Int {
+    private static func readNumber(_ format: ByteView, _ position: inout Int) -> Int {
         var number = 0
-        for _ in 0..<2 where place < format.count && ASCIIClass.isDigit(format[place]) {
-            number = number * 10 + Int(format[place] & 15)
-            place += 1
+        for _ in 0..<2 where position < format.count && ASCIIClass.isDigit(format[position]) {
+            number = number * 10 + Int(format[position] & 15)
+            position += 1
         }
         return number
     }

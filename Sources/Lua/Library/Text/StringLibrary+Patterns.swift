@@ -5,7 +5,7 @@ import Base
 /// A long search is split into steps, between which the machine may pause.
 extension StringLibrary {
     /// Steps of matching after which the machine gets a chance to pause.
-    static let stepsPerTurn = 1 << 20
+    static let stepsPerPauseCheck = 1 << 20
     /// The value of `call.step` with which a search resumes inside a match. Step 1 resumes between two matches.
     private static let insideMatch: Int = 2
 
@@ -47,7 +47,7 @@ extension StringLibrary {
             }
             start = place + 1
             if isAnchored || start > subject.count { break }
-            if matcher.stepsTotal > stepsPerTurn {
+            if matcher.stepsTotal > stepsPerPauseCheck {
                 call.push(start)
                 return call.pause(step: 1)
             }
@@ -84,19 +84,19 @@ extension StringLibrary {
         var matcher = PatternMatcher(call.machine, subject: subject, pattern: pattern)
         defer { matcher.free() }
         if call.step == insideMatch { try matcher.resume(call.kept(0)) }
-        while let place = matcher.nextStart(start) {
-            let end = try matcher.match(at: place)
+        while let position = matcher.nextStart(start) {
+            let end = try matcher.match(at: position)
             if end == PatternMatcher.paused {
-                call[captured: 2] = Value(place)
+                call[captured: 2] = Value(position)
                 call.push(try matcher.savedMatch())
                 return call.pause(step: insideMatch)
             }
             if end >= 0 {
-                call[captured: 2] = Value(end == place ? end + 1 : end)
-                return try matcher.pushCaptures(&call, from: place, to: end, wholeIfNone: true)
+                call[captured: 2] = Value(end == position ? end + 1 : end)
+                return try matcher.pushCaptures(&call, from: position, to: end, wholeIfNone: true)
             }
-            start = place + 1
-            if matcher.stepsTotal > stepsPerTurn {
+            start = position + 1
+            if matcher.stepsTotal > stepsPerPauseCheck {
                 call[captured: 2] = Value(start)
                 return call.pause(step: 1)
             }
@@ -126,7 +126,7 @@ extension PatternMatcher {
 
     /// A part of the subject as a string: there may be many of them, and each as long as the subject.
     private func part(_ start: Int, _ count: Int, _ heap: Heap) throws(Failure) -> Value {
-        if count > 4096 { try heap.requireRoom(forString: count) }
+        if count > 4096 { try heap.requireMemory(forString: count) }
         let string = heap.makeString(subject.slice(start, count))
         try heap.requireInstructions()
         return Value(string)

@@ -13,7 +13,7 @@ extension StringLibrary {
         let subject = try call.string(0).view
         let pattern = try call.string(1).view
         let kind = call[2].kind
-        let most = call[3].isNil ? subject.count + 1 : Int(Int32(truncatingIfNeeded: try call.integer(3)))
+        let maximum = call[3].isNil ? subject.count + 1 : Int(Int32(truncatingIfNeeded: try call.integer(3)))
         if kind != .string && kind != .number && kind != .table && kind != .function {
             throw .argument(2, "string/function/table expected")
         }
@@ -23,7 +23,7 @@ extension StringLibrary {
             ? try TextBuilder(call.heap, isKept: kind == .function)
             : TextBuilder(call.heap, kept: call.kept(0), count: Int(call.kept(1).asNumber))
         var state = Substitution(
-            replacement: kind == .number ? Value(try call.string(2)) : call[2], isAnchored: isAnchored, most: most,
+            replacement: kind == .number ? Value(try call.string(2)) : call[2], isAnchored: isAnchored, most: maximum,
             matcher: PatternMatcher(call.machine, subject: subject, pattern: isAnchored ? pattern.dropFirst(1) : pattern),
             text: text)
         defer { state.matcher.free() }
@@ -72,7 +72,7 @@ extension StringLibrary {
                 break
             }
             if state.isAnchored || state.place > subject.count { break }
-            if call.heap.isTurnOver(since: left) {
+            if call.heap.shouldPause(since: left) {
                 state.keep(&call)
                 return call.pause(step: Step.afterPause)
             }

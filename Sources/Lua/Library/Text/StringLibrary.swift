@@ -53,7 +53,7 @@ enum StringLibrary {
         _ call: inout Call, _ body: (UnsafePointer<UInt8>, UnsafeMutablePointer<UInt8>, Int) -> Void
     ) throws(Failure) {
         let text = try call.string(0)
-        if text.count > 4096 { try call.heap.requireRoom(forString: text.count) }
+        if text.count > 4096 { try call.heap.requireMemory(forString: text.count) }
         call.heap.charge(bytes: text.count)
         let result = call.heap.makeString(count: text.count)
         body(
@@ -67,7 +67,7 @@ enum StringLibrary {
         let times = try call.integer(1)
         if times <= 0 || text.count == 0 { return call.push(ByteView.empty) }
         let (bytes, isTooLong) = text.count.multipliedReportingOverflow(by: times)
-        try call.heap.requireRoom(forString: isTooLong ? .max : bytes)
+        try call.heap.requireMemory(forString: isTooLong ? .max : bytes)
         call.heap.charge(bytes: bytes)
         let result = call.heap.makeString(count: bytes)
         let start = result.object + ByteString.bytesOffset
@@ -82,7 +82,7 @@ enum StringLibrary {
         call.push(Value(result))
     }
 
-    /// Most values that a native function has on the stack.
+    /// The maximum number of stack values of a native function.
     private static let valuesMax = 8000
 
     static func byte(_ call: inout Call) throws(Failure) {

@@ -12,8 +12,8 @@ enum TextSearch {
         var compared = 0
         var start = from
         while text.count - start >= needle.count {
-            let places = text.slice(start, text.count - start - tail.count)
-            guard let offset = places.firstIndex(of: head[0], followedBy: head.dropFirst(1)) else { return nil }
+            let positions = text.slice(start, text.count - start - tail.count)
+            guard let offset = positions.firstIndex(of: head[0], followedBy: head.dropFirst(1)) else { return nil }
             let found = start + offset
             if tail.isEmpty || text.slice(found + head.count, tail.count).equals(tail) { return found }
             start = found + 1
@@ -28,7 +28,7 @@ enum TextSearch {
         of needle: ByteView, in text: ByteView, from: Int, _ heap: Heap
     ) throws(Failure) -> Int? {
         let bytes = needle.count * 4
-        try heap.requireRoom(forString: bytes)
+        try heap.requireMemory(forString: bytes)
         // For each prefix of the needle, the length of its longest proper suffix that is also a prefix.
         let borders = heap.state.pointee.allocator.allocate(bytes).bindMemory(to: Int32.self, capacity: needle.count)
         defer { heap.state.pointee.allocator.deallocate(borders, bytes) }

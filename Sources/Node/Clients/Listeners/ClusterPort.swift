@@ -61,7 +61,7 @@ struct ClusterPort {
         connection.awaitedProposal = nil
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
         connection.beginReply()
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteBypassedLog()
         let start: Int = connection.output.count
         answer(query, arguments, connection.writer)

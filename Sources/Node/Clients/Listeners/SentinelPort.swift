@@ -3,7 +3,7 @@ import Database
 import RESP
 
 /// The commands of the Sentinel port: those that a Sentinel client needs, and none on data. Its connections are always guarded
-/// (`Login.isGuarded`), so each of their commands comes here.
+/// (`Login.needsAccessCheck`), so each of their commands comes here.
 struct SentinelPort {
     private enum SubscriptionCommand: String {
         case subscribe, psubscribe, unsubscribe, punsubscribe
@@ -33,7 +33,7 @@ struct SentinelPort {
                 "ERR a client of the Sentinel port may have \(SentinelSubscriptions.countMax) subscriptions, with names of at most "
                     + "\(SentinelSubscriptions.nameBytesMax) bytes")
         }
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         connection.maySubscribe = true
         if names.isEmpty { names = connection.sentinelSubscriptions.names(change.kind) }
         if names.isEmpty { confirm(change, nil, connection) }

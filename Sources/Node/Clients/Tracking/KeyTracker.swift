@@ -20,7 +20,7 @@ final class KeyTracker: NodeComponent {
     /// The term whose leader was told that this node has tracking clients.
     private var reportedTerm: Term?
     /// Keys that others have displaced from the table. They are invalidated at the end of the turn.
-    private var displaced: [TrackingTable.Forgotten] = []
+    private var displaced: [TrackingTable.EvictedKey] = []
     /// Keys that the current transaction or script has read, each with the number of deliveries before the read.
     private var pendingReads: [(position: Int, key: [UInt8], client: UInt64)] = []
     /// Everything has been invalidated because there is no leader.
@@ -76,7 +76,7 @@ final class KeyTracker: NodeComponent {
         if isTracking == (reportedTerm != nil) && (!isTracking || reportedTerm == replica.raft.term) { return }
         guard replica.raft.leader != nil else { return }
         reportedTerm = isTracking ? replica.raft.term : nil
-        proposer.propose(.keepsCopies, isTracking ? 1 : 0)
+        proposer.propose(.hasTrackingClients, isTracking ? 1 : 0)
     }
 
     var leak: String? { clientCount == clients.all.count { $0.tracking != nil } ? nil : "a wrong count of tracking clients" }
@@ -153,7 +153,7 @@ final class KeyTracker: NodeComponent {
         if !prefixes.all.isEmpty { prefixes.changed(key, by: writer) }
         // A NOLOOP client keeps its copy after its own write, so it must hear of the next change.
         let keepsCopy: Bool = writer != 0 && clients[writer]?.tracking?.options.contains(.noLoop) == true
-        for number in keys.changed(key, keeper: keepsCopy ? writer : nil) { invalidate(key, number) }
+        for number in keys.changed(key, exceptClient: keepsCopy ? writer : nil) { invalidate(key, number) }
     }
 
     private func invalidate(_ key: ByteView, _ number: UInt64) {
@@ -166,7 +166,7 @@ final class KeyTracker: NodeComponent {
         }
     }
 
-    private func invalidate(_ forgotten: TrackingTable.Forgotten) {
+    private func invalidate(_ forgotten: TrackingTable.EvictedKey) {
         forgotten.key.withView { key in for client in forgotten.clients { invalidate(key, client) } }
     }
 
@@ -176,7 +176,8 @@ final class KeyTracker: NodeComponent {
         prefixes.takeChanges { prefix in
             for number in prefix.clients {
                 guard let connection = clients[number], let tracking = connection.tracking else { continue }
-                let changes = tracking.options.contains(.noLoop) ? prefix.changes.filter { $0.changer != number } : prefix.changes
+                let changes =
+                    tracking.options.contains(.noLoop) ? prefix.changes.filter { $0.changedBy != number } : prefix.changes
                 if changes.isEmpty { continue }
                 sendInvalidation(connection, tracking) { writer in
                     writer.array(changes.count)

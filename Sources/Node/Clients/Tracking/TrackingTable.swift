@@ -7,7 +7,7 @@ import Database
 /// Keys are identified by a seeded 64-bit hash. On a collision, the older key is invalidated as if it had changed.
 struct TrackingTable {
     /// A key that was removed from the table, and the clients that must get an invalidation for it.
-    struct Forgotten {
+    struct EvictedKey {
         var key: [UInt8]
         var clients: [UInt64]
     }
@@ -33,9 +33,9 @@ struct TrackingTable {
     var keyCount: Int { items.count }
 
     /// Notes that a client has read a key. Returns the key that it displaced in a hash collision, if any.
-    mutating func add(_ key: ByteView, _ client: UInt64) -> Forgotten? {
+    mutating func add(_ key: ByteView, _ client: UInt64) -> EvictedKey? {
         let hash = hash(key, seed: seed)
-        var displaced: Forgotten?
+        var displaced: EvictedKey?
         // The item is not bound to a variable, because the insertion would then copy its set of clients.
         if let known = items[hash]?.key {
             if known.withView({ $0.equals(key) }) {
@@ -49,7 +49,7 @@ struct TrackingTable {
         order.append((hash, lastNumber))
         pairCount += 1
         keyBytes += key.count
-        if order.count > 2 * items.count + 1024 { dropGone() }
+        if order.count > 2 * items.count + 1024 { dropStaleEntries() }
         return displaced
     }
 
@@ -57,21 +57,21 @@ struct TrackingTable {
         if items[hash]?.clients.insert(client) == true { pairCount += 1 }
     }
 
-    /// Removes a changed key and returns the clients to invalidate, ascending. `keeper` is not returned and stays tracked.
-    mutating func changed(_ key: ByteView, keeper: UInt64?) -> [UInt64] {
+    /// Removes a changed key and returns the clients to invalidate, ascending. `exceptClient` is not returned and stays tracked.
+    mutating func changed(_ key: ByteView, exceptClient: UInt64?) -> [UInt64] {
         if items.isEmpty { return [] }
         let hash = hash(key, seed: seed)
         guard let item = items[hash], item.key.withView({ $0.equals(key) }) else { return [] }
-        if let keeper, item.clients.contains(keeper) {
-            items[hash]?.clients = OrderedSet(keeper)
+        if let exceptClient, item.clients.contains(exceptClient) {
+            items[hash]?.clients = OrderedSet(exceptClient)
             pairCount -= item.clients.count - 1
-            return item.clients.filter { $0 != keeper }
+            return item.clients.filter { $0 != exceptClient }
         }
         return remove(hash)?.clients ?? []
     }
 
     /// Removes the oldest key; nil if the table is empty.
-    mutating func removeOldest() -> Forgotten? {
+    mutating func removeOldest() -> EvictedKey? {
         while let (hash, number) = order.popFirst() {
             if items[hash]?.number == number { return remove(hash) }
         }
@@ -84,14 +84,14 @@ struct TrackingTable {
         (pairCount, keyBytes) = (0, 0)
     }
 
-    private mutating func remove(_ hash: UInt64) -> Forgotten? {
+    private mutating func remove(_ hash: UInt64) -> EvictedKey? {
         guard let item = items.removeValue(forKey: hash) else { return nil }
         pairCount -= item.clients.count
         keyBytes -= item.key.count
-        return Forgotten(key: item.key, clients: Array(item.clients))
+        return EvictedKey(key: item.key, clients: Array(item.clients))
     }
 
-    private mutating func dropGone() {
+    private mutating func dropStaleEntries() {
         var left = RingBuffer<(hash: UInt64, number: UInt64)>()
         while let place = order.popFirst() { if items[place.hash]?.number == place.number { left.append(place) } }
         order = left
@@ -103,7 +103,7 @@ struct TrackedPrefixes {
     struct Change {
         var key: [UInt8]
         /// The client that changed the key; 0 for none.
-        var changer: UInt64
+        var changedBy: UInt64
     }
 
     struct Prefix {
@@ -141,9 +141,9 @@ struct TrackedPrefixes {
     /// Whether a client has registered a prefix.
     func has(_ bytes: [UInt8], _ client: UInt64) -> Bool { positions[bytes].map { all[$0].clients.contains(client) } ?? false }
 
-    mutating func changed(_ key: ByteView, by changer: UInt64) {
+    mutating func changed(_ key: ByteView, by changedBy: UInt64) {
         for index in all.indices where all[index].bytes.withView({ begins(key, with: $0) }) {
-            all[index].changes.append(Change(key: key.array, changer: changer))
+            all[index].changes.append(Change(key: key.array, changedBy: changedBy))
             hasChanges = true
         }
     }

@@ -4,10 +4,10 @@ import RESP
 
 /// The commands that a client has sent since MULTI, stored in the layout of a log item (`TransactionItem`).
 final class QueuedTransaction {
-    /// The bytes of all arguments. `close` appends the item's table.
+    /// The bytes of all arguments. `close` appends the `TransactionItem` table (flags and argument counts).
     let bytes = ByteBuffer(capacity: 1000)
     /// The position of each argument in `bytes`.
-    let words = Arguments()
+    let commandArguments = Arguments()
     /// The number of arguments of each command.
     private let counts = ByteBuffer(capacity: 16)
     private(set) var commands = 0
@@ -25,7 +25,7 @@ final class QueuedTransaction {
     /// One of the commands may change the meaning of the connection's later commands (SELECT, HELLO, CLIENT).
     private(set) var changesConnection = false
     /// One of the commands is node-local, not counting SELECT.
-    var hasLocal = false
+    var hasLocalCommand = false
     /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
     private(set) var expectedBytes: Int?
 
@@ -35,7 +35,7 @@ final class QueuedTransaction {
     func append(_ arguments: Arguments, _ command: Command, changesNoData: Bool = false) {
         check(!isFailed, "a failed transaction queues no commands")
         for index in 0..<arguments.count {
-            words.append(offset: bytes.count, count: arguments[index].count)
+            commandArguments.append(offset: bytes.count, count: arguments[index].count)
             bytes.append(arguments[index])
         }
         counts.append(variable: UInt64(arguments.count))
@@ -53,11 +53,11 @@ final class QueuedTransaction {
     func fail() {
         isFailed = true
         bytes.removeAll(keeping: 256)
-        words.removeAll(over: .empty)
+        commandArguments.removeAll(over: .empty)
         counts.removeAll(keeping: 256)
     }
 
-    /// Completes the transaction. Afterwards `words` holds the arguments of the log item.
+    /// Completes the transaction. Afterwards `commandArguments` holds the arguments of the log item.
     func close(watches: Bool, once id: ByteView?) {
         check(!isFailed, "a failed transaction is never executed")
         let start = bytes.count
@@ -65,7 +65,7 @@ final class QueuedTransaction {
         TransactionItem.beginTable(flags: flags, commands: commands, to: bytes)
         bytes.append(counts.view)
         if let id { bytes.append(id) }
-        words.append(offset: start, count: bytes.count - start)
-        words.rebase(bytes.view)
+        commandArguments.append(offset: start, count: bytes.count - start)
+        commandArguments.rebase(bytes.view)
     }
 }

@@ -54,9 +54,9 @@ final class RunningTransaction: TransactionHost {
     /// The reply so far has moved in the output while a script was suspended.
     func moveReply(by offset: Int) { state?.replyStart += offset }
 
-    func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
+    func answer(_ command: Command, _ commandArguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }
-        arguments.take(words.views, from: 0, count: words.count)
+        arguments.take(commandArguments.views, from: 0, count: commandArguments.count)
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
         } else if context.traits.local(command) == .debugSleep && ClientPause.sleepDuration(arguments) != nil {
@@ -68,29 +68,29 @@ final class RunningTransaction: TransactionHost {
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
         connection.tracking?.applyCaching(at: connection.answeredCount, answered: connection.answeredCount)
         connection.tracking?.noteCommand()
-        check(!connection.owesLocalReply, "within a transaction a node answers at once")
+        check(!connection.hasDeferredReply, "within a transaction a node answers at once")
         return connection.writer
     }
 
-    func didExecute(_ command: Command, _ words: Arguments) {
+    func didExecute(_ command: Command, _ commandArguments: Arguments) {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
         let database: Int = replica.machine.execution.database
         // Only a transaction with SELECT holds back the commands that follow it, which may select a database themselves.
         if command.kind == .select { connection.database = database }
         state?.database = database
-        recorder.noteExecutedInTransaction(command, words, connection, database: database)
+        recorder.noteExecutedInTransaction(command, commandArguments, connection, database: database)
         if connection.tracking != nil {
-            tracker.noteRead(command, words, by: connection, inTransaction: true)
-            tracker.noteFinished(command, words, by: connection, from: current.deliveryStart)
+            tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
+            tracker.noteFinished(command, commandArguments, by: connection, from: current.deliveryStart)
         }
         if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
         if var taken = current.taken {
             // DEBUG SLEEP has waited before EXEC was taken.
             if context.traits.local(command) == .debugSleep {
-                taken.nanoseconds -= min(taken.nanoseconds, ClientPause.sleepDuration(words)?.rawValue ?? 0)
+                taken.nanoseconds -= min(taken.nanoseconds, ClientPause.sleepDuration(commandArguments)?.rawValue ?? 0)
             }
-            recorder.noteAnswered(command.index, words, connection, taken: taken)
+            recorder.noteAnswered(command.index, commandArguments, connection, taken: taken)
         }
         state?.replyStart = connection.output.count
         state?.deliveryStart = replica.machine.execution.deliveries.list.count

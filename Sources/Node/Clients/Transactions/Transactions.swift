@@ -40,7 +40,7 @@ final class Transactions: NodeComponent {
     /// MULTI outside of a transaction.
     func begin(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
         connection.beginReply()
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         connection.transaction = QueuedTransaction()
         clients.replyInOrder(connection) { $0.ok() }
         return .taken
@@ -63,7 +63,7 @@ final class Transactions: NodeComponent {
             replyError(connection, "ERR MULTI calls can not be nested")
         case .discard:
             connection.beginReply()
-            recorder.noteTaken(command, arguments, from: connection)
+            recorder.noteDispatched(command, arguments, from: connection)
             drop(connection)
             unwatch(connection)
             clients.replyInOrder(connection) { $0.ok() }
@@ -128,7 +128,7 @@ final class Transactions: NodeComponent {
 
     private func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, error: String) -> Dispatch {
         connection.beginReply()
-        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteFailed(command.index)
         drop(connection)
         unwatch(connection)
@@ -167,7 +167,7 @@ final class Transactions: NodeComponent {
                 transaction.expect(bytes: writes.expectedReplyBytes(arguments, database: connection.database))
             }
             transaction.append(arguments, command, changesNoData: replica.machine.changesNoData(command, arguments))
-            if command.scope == .local && context.traits.local(command) != .select { transaction.hasLocal = true }
+            if command.scope == .local && context.traits.local(command) != .select { transaction.hasLocalCommand = true }
             if space.mayGrow(command, arguments) { transaction.mayGrow = true }
             if context.traits.local(command) == .debugSleep { pause.queueSleep(arguments, in: transaction) }
             subscribers.noteCommand(command, of: connection)
@@ -200,7 +200,7 @@ final class Transactions: NodeComponent {
 
     private func limitExceeded(by arguments: Arguments, in transaction: QueuedTransaction) -> String? {
         let (bytes, commandBytesMax) = (arguments.byteCount, context.options.limits.commandBytesMax)
-        if transaction.words.count + arguments.count >= CommandBatch.argumentsMax {
+        if transaction.commandArguments.count + arguments.count >= CommandBatch.argumentsMax {
             return "ERR a transaction has at most \(CommandBatch.argumentsMax - 1) arguments; none of it was executed"
         }
         if transaction.bytes.count + bytes > commandBytesMax {
@@ -218,22 +218,22 @@ final class Transactions: NodeComponent {
     /// node. An invalid one is left alone, and fails when it is executed.
     private func rewriteClusterParameters(_ arguments: Arguments) -> Bool {
         let configuration: ServerConfiguration = context.configuration
-        var words: [[UInt8]] = [Array("KV.SET-PARAMETER".utf8)]
+        var commandArguments: [[UInt8]] = [Array("KV.SET-PARAMETER".utf8)]
         var hasLocalParameter: Bool = false
         for index in stride(from: 2, to: arguments.count - 1, by: 2) {
             var value: String = ""
             guard let position = configuration.position(arguments[index].text),
-                configuration.objection(to: arguments[index + 1], at: position, normalized: &value) == nil
+                configuration.rejectionReason(to: arguments[index + 1], at: position, normalized: &value) == nil
             else { return true }
             if configuration.parameters[position].isReplicated {
-                words += [Array(configuration.parameters[position].nameInLog.utf8), Array(value.utf8)]
+                commandArguments += [Array(configuration.parameters[position].nameInLog.utf8), Array(value.utf8)]
             } else {
                 hasLocalParameter = true
             }
         }
-        if words.count == 1 || arguments.count % 2 != 0 { return true }
+        if commandArguments.count == 1 || arguments.count % 2 != 0 { return true }
         if hasLocalParameter { return false }
-        arguments.replace(with: words)
+        arguments.replace(with: commandArguments)
         return true
     }
 
@@ -242,10 +242,10 @@ final class Transactions: NodeComponent {
     private func execOnce(
         _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
     ) -> Dispatch {
-        if let error = Execution.objection(toID: arguments[1]) {
+        if let error = Execution.rejectionReason(toID: arguments[1]) {
             return abort(command, arguments, connection, because: "\(error)")
         }
-        if transaction.hasLocal {
+        if transaction.hasLocalCommand {
             return abort(
                 command, arguments, connection,
                 because: "ERR it contains a node-local command, which KV.ONCE can't repeat")
@@ -267,7 +267,7 @@ final class Transactions: NodeComponent {
         }
         if transaction.commands == 0 && !connection.isWatching && id == nil {
             connection.beginReply()
-            recorder.noteTaken(command, arguments, from: connection)
+            recorder.noteDispatched(command, arguments, from: connection)
             drop(connection)
             clients.replyInOrder(connection) { $0.array(0) }
             return .taken
@@ -284,24 +284,27 @@ final class Transactions: NodeComponent {
         if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
         if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
         // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
-        recorder.noteTakenWithoutShowing(command, from: connection)
+        recorder.noteDispatchedWithoutMonitoring(command, from: connection)
         drop(connection)
         transaction.close(watches: connection.isWatching, once: id)
         connection.isWatching = false
         connection.awaitsOutcome = transaction.changesConnection
-        if isLarge { return writes.beginLarge(.transaction, transaction.words, in: transaction.bytes, for: connection) }
-        writes.propose(.transaction, transaction.words, for: connection, database: connection.database)
+        if isLarge {
+            return writes.beginLarge(.transaction, transaction.commandArguments, in: transaction.bytes, for: connection)
+        }
+        writes.propose(.transaction, transaction.commandArguments, for: connection, database: connection.database)
         if connection.skipsNextReply { writes.skipLastReply(connection) }
         return .taken
     }
 
     private func takeAsRead(_ exec: Command, _ transaction: QueuedTransaction, _ connection: ClientConnection) -> Dispatch {
         if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
-        recorder.noteTakenWithoutShowing(exec, from: connection)
+        recorder.noteDispatchedWithoutMonitoring(exec, from: connection)
         recorder.noteBypassedLog()
         drop(connection)
         transaction.close(watches: false, once: nil)
-        reads.open().append(transaction.words, connection: connection.id, database: connection.database, isTransaction: true)
+        reads.open().append(
+            transaction.commandArguments, connection: connection.id, database: connection.database, isTransaction: true)
         connection.readsInFlight += 1
         return .taken
     }

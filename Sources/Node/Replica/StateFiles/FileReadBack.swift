@@ -10,10 +10,10 @@ import Storage
 final class FileReadBack {
     enum Progress {
         /// More bytes must be read from the disk.
-        case waits
-        case goesOn
+        case needsInput
+        case inProgress
         /// The whole file was read, and every checksum matches.
-        case whole
+        case complete
     }
 
     let name: FileName
@@ -23,9 +23,9 @@ final class FileReadBack {
     /// The error of a failed disk read.
     private var refusal: String?
     /// Bytes requested so far.
-    private(set) var asked = 0
+    private(set) var requestedBytes = 0
     /// The disk returned what was written, but that content can't be loaded.
-    var isContentWrong: Bool { loader.isContentWrong }
+    var isContentInvalid: Bool { loader.isContentInvalid }
     private var loader: StateFileLoader
     /// Bytes that were read and are not yet verified.
     private let arrived = ByteBuffer()
@@ -43,13 +43,13 @@ final class FileReadBack {
     }
 
     /// The next range to read; nil if a read is in flight, bytes are waiting to be verified, or the whole file was requested.
-    func nextPiece(max: Int) -> (offset: Int, count: Int)? {
-        if isReading || !arrived.isEmpty || asked == byteCount { return nil }
-        return (asked, min(max, byteCount - asked))
+    func nextChunk(max: Int) -> (offset: Int, count: Int)? {
+        if isReading || !arrived.isEmpty || requestedBytes == byteCount { return nil }
+        return (requestedBytes, min(max, byteCount - requestedBytes))
     }
 
     func asks(for count: Int) {
-        asked += count
+        requestedBytes += count
         isReading = true
     }
 
@@ -66,7 +66,7 @@ final class FileReadBack {
     }
 
     /// Whether `advance` has bytes to decode or a result to report.
-    var canAdvance: Bool { loader.isInChunk || !arrived.isEmpty || refusal != nil || (asked == byteCount && !isReading) }
+    var canAdvance: Bool { loader.isInChunk || !arrived.isEmpty || refusal != nil || (requestedBytes == byteCount && !isReading) }
 
     /// Decodes about `budgetBytes` more.
     ///
@@ -77,14 +77,14 @@ final class FileReadBack {
         while left > 0 {
             if try loader.advance(&left) { continue }
             if arrived.isEmpty {
-                if asked < byteCount || isReading { return .waits }
+                if requestedBytes < byteCount || isReading { return .needsInput }
                 try loader.end()
-                return .whole
+                return .complete
             }
             loader.append(arrived.view)
             arrived.removeAll()
         }
-        return .goesOn
+        return .inProgress
     }
 
     /// The bytes of a section that is not the database.
@@ -93,5 +93,5 @@ final class FileReadBack {
     /// The file's contents, once it is completely read (`StateFileLoader.finish`).
     func finish() throws(StorageError) -> (header: StateFileHeader, machine: StateMachine, digest: Digest) { try loader.finish() }
 
-    func wrong(_ reason: String) -> StorageError { loader.wrong(reason) }
+    func invalidContent(_ reason: String) -> StorageError { loader.invalidContent(reason) }
 }

@@ -20,7 +20,7 @@ final class IncomingStateFile {
     var link: PeerLinkID?
     private(set) var writer: StateFileWriter?
     /// Disk operations in flight.
-    var underWay: [UInt64] = []
+    var operationsInFlight: [UInt64] = []
     var publication: UInt64?
     /// Set once the local file is published: reads it back to load it.
     var readBack: FileReadBack?
@@ -35,7 +35,7 @@ final class IncomingStateFile {
     }
 
     /// Whether the whole file has arrived.
-    var isWhole: Bool { reader.isComplete }
+    var isComplete: Bool { reader.isComplete }
     /// The last entry that the file covers; nil until its first chunk has arrived.
     var coveredIndex: LogIndex? { writer?.header.index }
 
@@ -43,11 +43,11 @@ final class IncomingStateFile {
     ///
     /// - Parameter begin: makes the writer for the file's header, or throws the reason why the file is not wanted.
     func take(
-        _ piece: StateFilePiece, _ bytes: ByteView,
+        _ chunkHeader: StateFileChunk, _ bytes: ByteView,
         begin: (StateFileHeader) throws(StorageError) -> StateFileWriter
     ) throws(StorageError) {
-        check(piece.offset == received && !isWhole, "chunks are accepted in order")
-        if fileID == 0 { (fileID, byteCount) = (piece.fileID, piece.byteCount) }
+        check(chunkHeader.offset == received && !isComplete, "chunks are accepted in order")
+        if fileID == 0 { (fileID, byteCount) = (chunkHeader.fileID, chunkHeader.byteCount) }
         received += bytes.count
         reader.append(bytes)
         while let item = try reader.next() {

@@ -45,7 +45,7 @@ final class LogCompactor: NodeComponent {
         through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))
         // A peer that is fetching a file needs the entries after it next.
-        if let sent = sender.recentlySentIndex, disk.log.bytes(behind: sent, of: replica.id) < 4 * store.logBytesMax {
+        if let sent = sender.recentlySentIndex, disk.log.bytes(after: sent, of: replica.id) < 4 * store.logBytesMax {
             through = min(through, sent)
         }
         guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }
@@ -57,17 +57,19 @@ final class LogCompactor: NodeComponent {
 
     /// Whether a state file begun now would cover the abandoned segments, and none does yet.
     var needsFileForRepair: Bool {
-        guard store.logDamage != nil, let last = disk.log.lastLeft(of: replica.id) else { return false }
+        guard store.logDamage != nil, let last = disk.log.lastAbandonedIndex(of: replica.id) else { return false }
         return last > store.newestIndex && last <= replica.machine.appliedIndex
     }
 
     /// Drops the abandoned segments once a state file covers them.
     private func repairLog() {
-        guard !verifier.isRunning, let last = disk.log.lastLeft(of: replica.id), last <= store.newestIndex else { return }
+        guard !verifier.isRunning, let last = disk.log.lastAbandonedIndex(of: replica.id), last <= store.newestIndex else {
+            return
+        }
         if last > replica.raft.log.baseIndex, let term = replica.raft.term(at: last) {
             replica.compact(through: last, term: term)
         }
         // Until they are removed, a restart would fail on them.
-        if disk.log.trimLeft() { store.noteLogRepaired() }
+        if disk.log.trimAbandoned() { store.noteLogRepaired() }
     }
 }

@@ -73,7 +73,7 @@ final class ReloadVerifier: NodeComponent {
 
     private func load(_ file: FileReadBack, for reload: SelfCheck) {
         do throws(StorageError) {
-            if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .whole {
+            if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .complete {
                 reload.begin(try file.finish().machine)
             }
             disk.readMore(file)

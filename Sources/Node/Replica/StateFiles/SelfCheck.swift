@@ -26,7 +26,7 @@ final class SelfCheck {
     private var entries: [Entry] = []
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
-    private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+    private let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
     private let scriptQuota: Int
 
     /// Bytes read at a time.
@@ -39,7 +39,7 @@ final class SelfCheck {
         expected = machine.digest()
         self.machine = file == nil ? StateMachine(seed: machine.seed, table: options.commands, version: .first) : nil
         scriptQuota = options.scriptQuota
-        self.machine?.awaitOrders(afterEach: scriptQuota)
+        self.machine?.requireScriptDecisions(afterEach: scriptQuota)
         if let file {
             readBack = FileReadBack(file.name, byteCount: file.byteCount, keeps: true, options: options)
         }
@@ -50,7 +50,7 @@ final class SelfCheck {
 
     /// Continues with the state that was loaded from the file.
     func begin(_ machine: StateMachine) {
-        machine.awaitOrders(afterEach: scriptQuota)
+        machine.requireScriptDecisions(afterEach: scriptQuota)
         self.machine = machine
         readBack = nil
     }
@@ -68,12 +68,12 @@ final class SelfCheck {
         var count = 0
         for entry in entries {
             if entry.index > target { break }
-            machine.hearOrders(among: entries)
-            if !machine.apply(entry, replies: nobody) { break }
+            machine.scanForScriptDecisions(among: entries)
+            if !machine.apply(entry, replies: discardingWriter) { break }
             count += 1
         }
         entries.removeFirst(count)
         // A script that waits for an order can't continue until more entries are read.
-        return !machine.isSuspended || machine.awaitsOrder && machine.ordersHeardThrough >= lastRead
+        return !machine.isSuspended || machine.awaitsScriptDecision && machine.decisionsScannedThrough >= lastRead
     }
 }

@@ -53,7 +53,7 @@ final class StateFileFetcher: NodeComponent {
     }
 
     private func canComplete(_ fetching: IncomingStateFile, leader: NodeID) -> Bool {
-        fetching.isWhole || fetching.from == leader || transport.openLink(to: fetching.from) != nil
+        fetching.isComplete || fetching.from == leader || transport.openLink(to: fetching.from) != nil
     }
 
     private func begin(from peer: NodeID, index: LogIndex) {
@@ -93,27 +93,28 @@ final class StateFileFetcher: NodeComponent {
         let isOvertaken: Bool =
             fetching.coveredIndex ?? fetching.index <= replica.raft.commitIndex || replica.raft.role == .leader
         if isOvertaken, replica.resync == nil, !isBeingPublished {
-            meets("fetchOvertaken")
+            markCoverage("fetchOvertaken")
             context.log(.info, "the state file is no longer needed")
             return store.cancelFetching()
         }
         if let file = fetching.readBack { return load(file, of: fetching) }
-        if fetching.isWhole { return publish(fetching) }
+        if fetching.isComplete { return publish(fetching) }
         if fetching.fileID == 0 && store.isDiscardPending(from: fetching.index) { return }
         guard let link = transport.openLink(to: fetching.from) else { return }
         if fetching.link != link.id {
-            if fetching.received > 0 { meets("fetchResumed") }
+            if fetching.received > 0 { markCoverage("fetchResumed") }
             fetching.link = link.id
             fetching.requested = fetching.received
         }
         let options: StateFileOptions = context.options.stateFiles
         // The first chunk tells which file it is, and its size.
-        let limit: Int = fetching.fileID == 0 ? options.pieceBytes : fetching.byteCount
-        while fetching.requested < limit, fetching.requested - fetching.received < options.pieceBytes * options.piecesMax,
-            fetching.underWay.count <= options.operationsMax
+        let limit: Int = fetching.fileID == 0 ? options.fetchChunkBytes : fetching.byteCount
+        while fetching.requested < limit,
+            fetching.requested - fetching.received < options.fetchChunkBytes * options.fetchRequestsMax,
+            fetching.operationsInFlight.count <= options.operationsMax
         {
-            request(fetching, offset: fetching.requested, count: options.pieceBytes, on: link)
-            fetching.requested += options.pieceBytes
+            request(fetching, offset: fetching.requested, count: options.fetchChunkBytes, on: link)
+            fetching.requested += options.fetchChunkBytes
         }
     }
 
@@ -127,22 +128,26 @@ final class StateFileFetcher: NodeComponent {
         request(fetching, offset: 0, count: 0, on: link)
     }
 
-    func takeChunk(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+    func receiveChunk(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
-        guard let piece = StateFilePiece(&reader), piece.offset + reader.remaining <= piece.byteCount || piece.fileID == 0 else {
+        guard let chunkHeader = StateFileChunk(&reader),
+            chunkHeader.offset + reader.remaining <= chunkHeader.byteCount || chunkHeader.fileID == 0
+        else {
             return transport.close(link, because: "a state file chunk is malformed")
         }
-        guard let fetching = store.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isWhole else { return }
+        guard let fetching = store.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isComplete else { return }
         context.isTurnWanted = true
-        if piece.fileID == 0 {
-            meets("fetchedFileGone")
+        if chunkHeader.fileID == 0 {
+            markCoverage("fetchedFileGone")
             return fail("node \(peer) no longer has it", retriesAtOnce: true)
         }
         // Otherwise it answers a request of an earlier attempt.
-        guard piece.fileID == fetching.fileID || fetching.fileID == 0, piece.offset == fetching.received else { return }
+        guard chunkHeader.fileID == fetching.fileID || fetching.fileID == 0, chunkHeader.offset == fetching.received else {
+            return
+        }
         var hasNewerTerm: Bool = false
         do throws(StorageError) {
-            try fetching.take(piece, payload.dropFirst(reader.offset)) { header throws(StorageError) in
+            try fetching.take(chunkHeader, payload.dropFirst(reader.offset)) { header throws(StorageError) in
                 hasNewerTerm = header.term > replica.raft.term
                 return try writer(for: header, of: fetching)
             }
@@ -152,7 +157,7 @@ final class StateFileFetcher: NodeComponent {
             reportDamage(fetching, on: link)
             return fail("\(error)", retriesAtOnce: false)
         }
-        fetching.underWay += disk.emit(fetching.takeOperations())
+        fetching.operationsInFlight += disk.emit(fetching.takeOperations())
     }
 
     private func writer(for header: StateFileHeader, of fetching: IncomingStateFile) throws(StorageError) -> StateFileWriter {
@@ -180,12 +185,14 @@ final class StateFileFetcher: NodeComponent {
         saver.cancelForInstall()
         let operation: UInt64 = disk.emit(writer.publish)
         fetching.publication = operation
-        fetching.underWay.append(operation)
+        fetching.operationsInFlight.append(operation)
     }
 
     func diskCompleted(_ operation: UInt64) -> Bool {
-        guard let fetching = store.fetching, let position = fetching.underWay.firstIndex(of: operation) else { return false }
-        fetching.underWay.remove(at: position)
+        guard let fetching = store.fetching, let position = fetching.operationsInFlight.firstIndex(of: operation) else {
+            return false
+        }
+        fetching.operationsInFlight.remove(at: position)
         if fetching.publication == operation, let writer = fetching.writer {
             fetching.readBack = disk.readBack(writer, keeps: true)
         }
@@ -194,7 +201,7 @@ final class StateFileFetcher: NodeComponent {
     }
 
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
-        guard store.fetching?.underWay.contains(operation) == true else { return false }
+        guard store.fetching?.operationsInFlight.contains(operation) == true else { return false }
         fail(reason, retriesAtOnce: false)
         return true
     }
@@ -204,13 +211,13 @@ final class StateFileFetcher: NodeComponent {
     private func load(_ file: FileReadBack, of fetching: IncomingStateFile) {
         guard installer.freeCurrentState(), installer.canInstall(through: fetching.coveredIndex ?? fetching.index) else { return }
         do throws(StorageError) {
-            if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .whole {
+            if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .complete {
                 return installer.install(fetching, try file.finish().machine)
             }
             disk.readMore(file)
             if file.canAdvance { context.isTurnWanted = true }
         } catch {
-            if file.isContentWrong, let link = transport.openLink(to: fetching.from) { reportDamage(fetching, on: link) }
+            if file.isContentInvalid, let link = transport.openLink(to: fetching.from) { reportDamage(fetching, on: link) }
             fail(disk.noteFailure(of: file, error), retriesAtOnce: false)
         }
     }

@@ -40,7 +40,7 @@ package struct StateFileRequest: Equatable {
 }
 
 /// The header of a `stateFilePiece` frame's payload. The chunk's bytes follow it.
-package struct StateFilePiece: Equatable {
+package struct StateFileChunk: Equatable {
     /// 0 if the file does not exist, or no longer does.
     var fileID: UInt64
     /// The size of the whole file.
@@ -69,11 +69,11 @@ package struct StateFilePiece: Equatable {
 }
 
 /// A chunk that is being read from disk for a peer.
-struct OutgoingPiece {
+struct OutgoingChunk {
     var operation: UInt64
     var link: PeerLinkID
     var file: FileName
-    var piece: StateFilePiece
+    var chunkHeader: StateFileChunk
     /// Set once the chunk is read. It waits here until all earlier chunks are sent.
     var bytes: [UInt8]?
 }

@@ -6,7 +6,7 @@ import Storage
 /// it), and keeps the other sections as bytes. All code that loads such a file uses this type.
 package struct StateFileLoader {
     /// The file's checksums match, but its content can't be loaded.
-    private(set) var isContentWrong = false
+    private(set) var isContentInvalid = false
     private var reader: StateFileReader
     private let database: StateLoader
     /// The sections that the file may contain besides the database.
@@ -54,17 +54,17 @@ package struct StateFileLoader {
     mutating func advance(_ budgetBytes: inout Int) throws(StorageError) -> Bool {
         while budgetBytes > 0 {
             if !chunk.isEmpty {
-                let piece = chunk.slice(0, min(budgetBytes, chunk.count))
-                do throws(StateFormatError) { try database.load(piece) } catch { throw wrong(error) }
-                chunk = chunk.dropFirst(piece.count)
-                budgetBytes -= piece.count
+                let part = chunk.slice(0, min(budgetBytes, chunk.count))
+                do throws(StateFormatError) { try database.load(part) } catch { throw invalidContent(error) }
+                chunk = chunk.dropFirst(part.count)
+                budgetBytes -= part.count
                 continue
             }
             switch try reader.next() {
             case .header, .end: break
             case .chunk(.database, let content): chunk = content
             case .chunk(let section, let content):
-                if !others.contains(section) { throw wrong("it contains an unexpected section \(section)") }
+                if !others.contains(section) { throw invalidContent("it contains an unexpected section \(section)") }
                 let bytes = sections[section] ?? ByteBuffer()
                 sections[section] = bytes
                 bytes.append(content)
@@ -86,24 +86,24 @@ package struct StateFileLoader {
     /// The file's header, its state (without keys unless `keeps` was set), and the digest of the whole state.
     package mutating func finish() throws(StorageError) -> (header: StateFileHeader, machine: StateMachine, digest: Digest) {
         try end()
-        guard let header = reader.header else { throw wrong("it has no header") }
+        guard let header = reader.header else { throw invalidContent("it has no header") }
         let machine: StateMachine
-        do throws(StateFormatError) { machine = try database.finish() } catch { throw wrong(error) }
+        do throws(StateFormatError) { machine = try database.finish() } catch { throw invalidContent(error) }
         guard let digest = database.digest, machine.appliedIndex == header.index, machine.appliedTerm == header.term else {
-            throw wrong("its state is at entry \(machine.appliedIndex), but its header says \(header.index)")
+            throw invalidContent("its state is at entry \(machine.appliedIndex), but its header says \(header.index)")
         }
         return (header, machine, digest)
     }
 
     /// A file from a newer release is reported as unsupported, not as damaged.
-    private mutating func wrong(_ error: StateFormatError) -> StorageError {
+    private mutating func invalidContent(_ error: StateFormatError) -> StorageError {
         if case .unknownVersion(let version) = error.reason { return .unsupportedVersion(file: file, version: version) }
-        return wrong(error.text)
+        return invalidContent(error.text)
     }
 
     /// Notes that the file's content is invalid, and returns the error to throw.
-    mutating func wrong(_ reason: String) -> StorageError {
-        isContentWrong = true
+    mutating func invalidContent(_ reason: String) -> StorageError {
+        isContentInvalid = true
         return .damaged(file: reader.file, offset: reader.offset, reason: reason)
     }
 }

@@ -90,7 +90,7 @@ final class StateFileSaver: NodeComponent {
     /// A file of the current state is useless to a node that is about to install another state.
     func cancelForInstall() {
         if store.writing == nil { return }
-        meets("installUnderOwnFile")
+        markCoverage("installUnderOwnFile")
         store.cancelWriting()
     }
 
@@ -103,7 +103,7 @@ final class StateFileSaver: NodeComponent {
     // MARK: writing
 
     private var isDue: Bool {
-        if (context.lifecycle.isStopping && !store.isStateOnlyInMemory) || store.fetching?.isWhole == true
+        if (context.lifecycle.isStopping && !store.isStateOnlyInMemory) || store.fetching?.isComplete == true
             || store.isPaused
         {
             return false
@@ -136,7 +136,7 @@ final class StateFileSaver: NodeComponent {
     }
 
     private func canEncode(_ job: StateFileJob) -> Bool {
-        !job.isEncoded && job.underWay.count < context.options.stateFiles.operationsMax
+        !job.isEncoded && job.operationsInFlight.count < context.options.stateFiles.operationsMax
     }
 
     private func encode(_ job: StateFileJob) {
@@ -145,19 +145,19 @@ final class StateFileSaver: NodeComponent {
             job.isEncoded = job.record.encode(into: job.scratch, budgetBytes: budget.slice)
             job.writer.append(job.scratch.view, to: .database)
             if job.isEncoded { job.writer.finish() }
-            job.underWay += disk.emit(job.writer.takeOperations())
+            job.operationsInFlight += disk.emit(job.writer.takeOperations())
         }
         // The file's entries must be durable in this node's log first, so that the log and the state files never contradict each other.
         if job.isEncoded, job.publication == nil, replica.raft.durableIndex >= job.record.appliedIndex {
             let operation: UInt64 = disk.emit(job.writer.publish)
             job.publication = operation
-            job.underWay.append(operation)
+            job.operationsInFlight.append(operation)
         }
     }
 
     func diskCompleted(_ operation: UInt64) -> Bool {
-        guard let job = store.writing, let position = job.underWay.firstIndex(of: operation) else { return false }
-        job.underWay.remove(at: position)
+        guard let job = store.writing, let position = job.operationsInFlight.firstIndex(of: operation) else { return false }
+        job.operationsInFlight.remove(at: position)
         if job.publication == operation {
             check(job.record.isComplete && job.writer.isFinished, "a durable state file is complete")
             job.readBack = disk.readBack(job.writer)
@@ -167,17 +167,17 @@ final class StateFileSaver: NodeComponent {
     }
 
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
-        guard store.writing?.underWay.contains(operation) == true else { return false }
+        guard store.writing?.operationsInFlight.contains(operation) == true else { return false }
         fail(reason, isCorrupt: false)
         return true
     }
 
     private func verify(_ file: FileReadBack, of job: StateFileJob) {
         do throws(StorageError) {
-            if budget.slice > 0, try file.advance(budgetBytes: budget.slice) == .whole {
+            if budget.slice > 0, try file.advance(budgetBytes: budget.slice) == .complete {
                 let found = try file.finish()
                 guard found.header == job.writer.header, found.digest == job.record.digest else {
-                    throw file.wrong("its contents differ from the recorded state")
+                    throw file.invalidContent("its contents differ from the recorded state")
                 }
                 return succeed(job)
             }
@@ -232,7 +232,7 @@ final class StateFileSaver: NodeComponent {
     var leak: String? {
         if store.writing != nil || store.fetching != nil || !store.toDiscard.isEmpty { return "work on state files" }
         if store.isStateOnlyInMemory { return "a state that a restart would not recover" }
-        let logBytes: Int = disk.log.bytes(behind: store.newestIndex, of: replica.id)
+        let logBytes: Int = disk.log.bytes(after: store.newestIndex, of: replica.id)
         return logBytes > 2 * store.logBytesMax + context.options.log.segmentBytes ? "a long log without a state file" : nil
     }
 }

@@ -14,7 +14,7 @@ final class StateFileSender: NodeComponent {
     private let entries: EntryBuilder
     private let store: StateFileStore
     /// Chunks that are being read, in the order of their requests.
-    private(set) var chunks: [OutgoingPiece] = []
+    private(set) var chunks: [OutgoingChunk] = []
     private var lastSent: (index: LogIndex, until: Instant)?
 
     init(
@@ -34,22 +34,22 @@ final class StateFileSender: NodeComponent {
 
     func isReading(_ name: FileName) -> Bool { chunks.contains { $0.file == name } }
 
-    func takeRequest(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+    func receiveRequest(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         guard let request = StateFileRequest(payload), chunks.count(where: { $0.link == link.id }) < StateFileSender.requestsMax
         else { return transport.close(link, because: "a state file request is malformed or over the limit") }
-        if request.count == 0 { return takeDamageReport(request.fileID, from: peer) }
+        if request.count == 0 { return receiveDamageReport(request.fileID, from: peer) }
         let found: StateFile? = store.files.last { request.fileID == 0 ? $0.index >= request.index : $0.fileID == request.fileID }
         if found == nil && request.fileID == 0 { prepareFile(through: request.index) }
         guard let file = found, request.offset < file.byteCount, !replica.isDiverged else {
-            return send(StateFilePiece(fileID: 0, byteCount: 0, offset: 0), .empty, to: peer, on: link)
+            return send(StateFileChunk(fileID: 0, byteCount: 0, offset: 0), .empty, to: peer, on: link)
         }
         let count: Int = min(request.count, file.byteCount - request.offset)
         lastSent = (file.index, context.now.instant + context.options.stateFiles.retryDelay)
         chunks.append(
-            OutgoingPiece(
+            OutgoingChunk(
                 operation: disk.emit(.read(name: file.name, offset: request.offset, count: count)), link: link.id,
                 file: file.name,
-                piece: StateFilePiece(fileID: file.fileID, byteCount: file.byteCount, offset: request.offset)))
+                chunkHeader: StateFileChunk(fileID: file.fileID, byteCount: file.byteCount, offset: request.offset)))
     }
 
     /// A resyncing node needs a newer file than any here, and will ask again soon.
@@ -63,7 +63,7 @@ final class StateFileSender: NodeComponent {
         context.isTurnWanted = true
     }
 
-    private func takeDamageReport(_ fileID: UInt64, from peer: NodeID) {
+    private func receiveDamageReport(_ fileID: UInt64, from peer: NodeID) {
         guard let file = store.files.first(where: { $0.fileID == fileID }) else { return }
         context.log(.error, "node \(peer) says that \(file.name) is damaged")
         store.noteDamage(to: file)
@@ -84,7 +84,7 @@ final class StateFileSender: NodeComponent {
             context.log(.error, "\(file.name) can't be read: \(reason)")
             store.noteDamage(to: file)
         }
-        chunks[position].piece = StateFilePiece(fileID: 0, byteCount: 0, offset: 0)
+        chunks[position].chunkHeader = StateFileChunk(fileID: 0, byteCount: 0, offset: 0)
         chunks[position].bytes = []
         sendReadyChunks()
         return true
@@ -95,13 +95,13 @@ final class StateFileSender: NodeComponent {
         while let first = chunks.first, let content = first.bytes {
             chunks.removeFirst()
             guard let link = transport.links[first.link.rawValue], link.isOpen, let peer = link.peer else { continue }
-            content.withView { send(first.piece, $0, to: peer, on: link) }
+            content.withView { send(first.chunkHeader, $0, to: peer, on: link) }
         }
     }
 
-    private func send(_ piece: StateFilePiece, _ bytes: ByteView, to peer: NodeID, on link: PeerLink) {
+    private func send(_ chunkHeader: StateFileChunk, _ bytes: ByteView, to peer: NodeID, on link: PeerLink) {
         transport.sendCounted(.stateFilePiece, to: peer, on: link) { output in
-            piece.encode(into: output)
+            chunkHeader.encode(into: output)
             output.append(bytes)
         }
     }

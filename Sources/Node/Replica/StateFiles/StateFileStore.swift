@@ -44,13 +44,13 @@ final class StateFileStore {
         changesAtSave = recovery.changes
         for (name, error) in recovery.unusable {
             context.log(.error, "\(error); skipped it and recovered from an older state file and the log")
-            meets("stateFilePassedOver")
+            markCoverage("stateFilePassedOver")
             unusable.append(name)
         }
         while files.count > 2 { discardOldest() }
         for name in recovery.unfinished { disk.emit(.remove(name: name)) }
         if let newest { context.log(.notice, "state file through entry \(newest.index), \(newest.byteCount >> 10) KiB") }
-        logMark = -disk.log.bytes(behind: newestIndex, of: replica.id)
+        logMark = -disk.log.bytes(after: newestIndex, of: replica.id)
     }
 
     // MARK: status
@@ -180,12 +180,12 @@ final class StateFileStore {
 
     /// A new file replaces the damaged one as soon as there is a new entry.
     func noteDamage(to file: StateFile) {
-        meets("stateFileGivenUp")
+        markCoverage("stateFileGivenUp")
         files.removeAll { $0 == file }
         unusable.append(file.name)
         isWanted = true
         // Any entry gives the next file another name.
-        if wouldReplaceOnlyFile { proposer.propose(.nodeBack) }
+        if wouldReplaceOnlyFile { proposer.propose(.nodeReturned) }
         context.isTurnWanted = true
     }
 
@@ -199,7 +199,7 @@ final class StateFileStore {
             .error,
             "\(reason). The node continues from its in-memory state and writes a state file to replace this part of the log; don't "
                 + "stop it until 'kvctl status' shows no warning")
-        disk.log.leaveSegments()
+        disk.log.abandonSegments()
         disk.noteAppend()
         context.isTurnWanted = true
     }

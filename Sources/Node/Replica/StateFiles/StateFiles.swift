@@ -19,8 +19,8 @@ package struct StateFileOptions: Sendable {
     /// The number of disk operations in flight for one file.
     package var operationsMax = 4
     /// When fetching a state file: the bytes per request (a multiple of 4096), and the number of outstanding requests.
-    package var pieceBytes = 256 << 10
-    package var piecesMax = 4
+    package var fetchChunkBytes = 256 << 10
+    package var fetchRequestsMax = 4
     /// How long to wait after a failure.
     package var retryDelay = Nanoseconds.milliseconds(10_000)
     package init() {}
@@ -28,9 +28,10 @@ package struct StateFileOptions: Sendable {
     func checkInvariants() {
         check(logBytesMin > 0 && tailBytes >= 0, "the log size limits are valid")
         check(
-            busyTurnBytes > 0 && idleTurnBytes > 0 && busyBytesPerSecond > 0 && operationsMax > 0 && piecesMax > 0,
+            busyTurnBytes > 0 && idleTurnBytes > 0 && busyBytesPerSecond > 0 && operationsMax > 0 && fetchRequestsMax > 0,
             "state file rates and limits are positive")
-        check(pieceBytes > 0 && pieceBytes % LogOptions.blockBytes == 0, "the chunk size is a multiple of the block size")
+        check(
+            fetchChunkBytes > 0 && fetchChunkBytes % LogOptions.blockBytes == 0, "the chunk size is a multiple of the block size")
     }
 }
 
@@ -58,7 +59,7 @@ final class StateFileJob {
     let record: StateView
     var writer: StateFileWriter
     /// Disk operations in flight.
-    var underWay: [UInt64] = []
+    var operationsInFlight: [UInt64] = []
     /// Everything is encoded.
     var isEncoded = false
     /// The disk operation that gives the file its final name.

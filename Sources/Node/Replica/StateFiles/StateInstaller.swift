@@ -48,7 +48,7 @@ final class StateInstaller: NodeComponent {
         machine.loadLibraries()
         scripts.meterScripts(of: machine)
         // Recovery has set this already if it stopped inside a script.
-        if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptQuota) }
+        if !machine.isSuspended { machine.requireScriptDecisions(afterEach: context.options.scriptQuota) }
         absentNodes.trackRemovedNodes()
         replica.configureNewMachine()
     }
@@ -122,9 +122,9 @@ final class StateInstaller: NodeComponent {
         // A snapshot part that is being written would keep the keys alive anyway.
         if machine.openViews > 0 { return false }
         replica.freeKeysForResync()
-        machine.freeDropped()
-        if machine.hasDropped { context.isTurnWanted = true }
-        return !machine.hasDropped
+        machine.freePending()
+        if machine.hasPendingFrees { context.isTurnWanted = true }
+        return !machine.hasPendingFrees
     }
 
     /// Whether Raft can move its applied index to `index` now. A resyncing node keeps replicating, so its log may have passed the file.
@@ -170,8 +170,8 @@ final class StateInstaller: NodeComponent {
 
     func freeRetiredState() {
         guard let machine = retired.first else { return }
-        if machine.hasDropped {
-            machine.freeDropped()
+        if machine.hasPendingFrees {
+            machine.freePending()
             context.isTurnWanted = true
         } else {
             retired.removeFirst()

@@ -1,0 +1,48 @@
+import Base
+
+/// A key of a point-in-time view whose value is large enough to be encoded incrementally.
+final class ViewValue {
+    enum Content {
+        /// A long string that is still in its keyspace. A command that changes it first turns it into `pinned`.
+        case reading(StoredKey)
+        /// A long string that has left its keyspace.
+        case pinned(PinnedString)
+        /// A collection's pages.
+        case collection(CollectionValue)
+    }
+
+    /// The key's database at the time of the view.
+    let database: Int
+    /// The encoded header that precedes the value.
+    let head: ByteBuffer
+    /// The digest of the header.
+    var digest: Digest
+    var content: Content
+    /// Memory that is held only for this value.
+    var bytes: Int
+    var isBegun = false
+    var encoder: ValueEncoder
+
+    init(database: Int, head: ByteBuffer, digest: Digest, content: Content, bytes: Int, encoder: ValueEncoder) {
+        self.database = database
+        self.head = head
+        self.digest = digest
+        self.content = content
+        self.bytes = bytes
+        self.encoder = encoder
+    }
+
+    /// Continues encoding until the value is complete (returns true) or `output` has `limit` bytes.
+    func run(into output: ByteBuffer, limit: Int) -> Bool {
+        switch content {
+        case .reading(let entry): encoder.run(entry.bytes, into: output, limit: limit)
+        case .pinned(let string): encoder.run(string.entry.bytes, into: output, limit: limit)
+        case .collection(let value): encoder.run(value, into: output, limit: limit)
+        }
+    }
+
+    /// Moves a collection to the lazy-free queue, since this may be the last reference to its pages.
+    func enqueueForFreeing(in lazyFreeQueue: LazyFreeQueue) {
+        if case .collection(let value) = content { lazyFreeQueue.enqueueForFreeing(value) }
+    }
+}

@@ -1,0 +1,169 @@
+import Base
+import RESP
+
+/// An internal command: a log item that a node proposes on its own, with no client waiting for it. Raw values are part of the log
+/// format. The item's first argument is this byte; each case describes the other arguments.
+package enum InternalCommand: UInt8, Sendable {
+    /// A connection of the sender's current incarnation was closed or reset. Arguments: its id (UInt64) and, if it was closed,
+    /// the sequence number up to which it has received all pub/sub messages.
+    case clientDisconnected = 1
+    /// Confirms pending deliveries whose replies were sent. Arguments: their ids (UInt64 each).
+    case deliveriesConfirmed = 16
+    /// Asks whether a pending delivery is still valid, when the sender can't be sure. Arguments: its id and the connection.
+    case claimDelivery = 17
+    /// A node is unreachable. Arguments: its id, its incarnation, its last applied item, and the last entry that it may have
+    /// applied.
+    case nodeAbsent = 18
+    /// The sender is reachable again.
+    case nodeReturned = 19
+    /// The sender is shutting down, and all its connections are closed.
+    case incarnationEnds = 20
+    /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64).
+    case unwatched = 32
+    /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
+    case keysMissed = 48
+    /// Whether the sender has clients with client-side caching (1 or 0), and so needs every commit at once.
+    case hasTrackingClients = 49
+    /// Names a connection that is about to subscribe. Arguments: its id (UInt64) and the name.
+    case subscriberNamed = 64
+    /// The sender lost contact with a node. Arguments: the node's id, its incarnation, and the sequence number up to which its
+    /// clients have received all pub/sub messages.
+    case contactLost = 65
+    /// The named clients of the sender's current incarnation have received all pub/sub messages up to this sequence number.
+    case subscribersCaughtUp = 66
+    /// Caches for EVALSHA the source of a script that the sender is about to run as a read. Since cluster version 3.
+    case cacheScript = 79
+    /// Extends a script's instruction quota (`ScriptQuota`). Arguments: its entry's index, its number within the entry, and the
+    /// total number of quotas. Since cluster version 3, like the next case.
+    case extendScriptQuota = 80
+    /// Kills a script that has not written. Arguments: its entry's index and its number within the entry.
+    case killScript = 81
+    /// The sender is about to run a cached script as a read, which postpones its eviction. Argument: its hash in hexadecimal. Since
+    /// cluster version 5.
+    case scriptUsed = 82
+    /// Raises the cluster version, once all members support it. Since version 3, a second argument of 1 means that the cluster is
+    /// new and starts in protected mode.
+    case clusterVersion = 96
+    /// A node was removed from the cluster long enough ago that its clients are certainly gone.
+    case nodeRemoved = 97
+    /// The users that the sender was started with (`Users.text`). Ignored if users were ever set. Since version 3, like the next
+    /// case.
+    case firstUsers = 112
+    /// ACL LOAD: replaces all users. The only internal command that a client waits for.
+    case usersLoaded = 113
+    /// The leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`. Since version 4, like the next
+    /// case.
+    case memoryBudget = 128
+    /// The leader's term (UInt64), and the keys to evict (`EvictedKey` each).
+    case evict = 129
+    /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
+    case readTime = 184
+    /// Every replica computes the digest of its state after this entry. Arguments: the voters' ids. Since version 4, like the
+    /// next case.
+    case digestRequested = 168
+    /// The sender's digest: the index of the entry that requested it, the high half, the low half.
+    case digestComputed = 169
+
+    /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
+    var listedName: String {
+        switch self {
+        case .clientDisconnected: "clientGone"
+        case .deliveriesConfirmed: "handedOver"
+        case .claimDelivery: "claim"
+        case .nodeReturned: "nodeBack"
+        case .incarnationEnds: "runEnds"
+        case .hasTrackingClients: "keepsCopies"
+        case .subscriberNamed: "listenerNamed"
+        case .contactLost: "nodeUnheard"
+        case .subscribersCaughtUp: "listenersReached"
+        case .cacheScript: "scriptOffered"
+        case .extendScriptQuota: "scriptGoesOn"
+        case .killScript: "scriptEnds"
+        default: "\(self)"
+        }
+    }
+}
+
+extension StateMachine {
+    /// Executes the internal command that `nextItem` found. Every node ignores one that is malformed or unknown to this release.
+    func executeInternalCommand(_ reply: ReplyWriter) {
+        let item = execution.item
+        guard arguments[0].count == 1, let internalCommand = InternalCommand(rawValue: arguments[0][0]) else { return }
+        if internalCommand == .cacheScript { return applyCacheScript() }
+        if internalCommand == .scriptUsed { return takeScriptUse() }
+        if internalCommand == .evict { return applyEvictions() }
+        if internalCommand == .keysMissed { return applyMissedKeys() }
+        if internalCommand == .subscriberNamed { return applySubscriberName() }
+        if internalCommand == .firstUsers || internalCommand == .usersLoaded {
+            return applyUsers(areInitial: internalCommand == .firstUsers, reply)
+        }
+        var numbers: [UInt64] = []
+        for index in 1..<arguments.count {
+            if arguments[index].count != 8 { return }
+            numbers.append(arguments[index].integer(at: 0, as: UInt64.self))
+        }
+        let client: (UInt64) -> ClientReference = {
+            ClientReference(owner: item.owner, incarnation: item.incarnation, connection: $0)
+        }
+        switch internalCommand {
+        case .clientDisconnected where numbers.count == 1: clientDisconnected(client(numbers[0]), after: nil)
+        case .clientDisconnected where numbers.count == 2:
+            clientDisconnected(client(numbers[0]), after: min(numbers[1], execution.changes))
+        case .contactLost where numbers.count == 3:
+            contactLost(NodeID(UInt32(truncatingIfNeeded: numbers[0])), Incarnation(numbers[1]), after: numbers[2])
+        case .subscribersCaughtUp where numbers.count == 1:
+            execution.indexes.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
+        case .deliveriesConfirmed: for number in numbers { execution.confirmDelivery(number, by: item.owner, item.incarnation) }
+        case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
+        case .claimDelivery where numbers.count == 2:
+            execution.deliveries.claimed(by: client(numbers[1]), execution.isPendingDelivery(numbers[0], to: client(numbers[1])))
+        case .nodeAbsent where numbers.count == 4:
+            nodeAbsent(
+                NodeID(UInt32(truncatingIfNeeded: numbers[0])), Incarnation(numbers[1]), lastItem: numbers[2],
+                through: LogIndex(numbers[3]))
+        case .hasTrackingClients where numbers.count == 1:
+            execution.deliveries.note(item.owner, hasTrackingClients: numbers[0] != 0)
+        case .nodeReturned:
+            execution.setAbsent(item.owner, false)
+            execution.indexes.namedSubscribers.nodeReachable(item.owner, execution)
+        case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
+            incarnationsEnded(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
+        case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
+        case .clusterVersion where numbers.count == 2 && clusterVersion < .third:
+            raiseVersion(to: numbers[0])
+            execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
+        case .memoryBudget: applyMemoryBudget(numbers)
+        case .incarnationEnds: incarnationsEnded(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
+        case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
+        // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
+        case .extendScriptQuota, .killScript: return
+        // The node compares digests, outside of the state that they describe.
+        case .digestRequested, .digestComputed: return
+        case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,
+            .contactLost,
+            .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict:
+            return
+        }
+    }
+
+    private func applyMissedKeys() {
+        guard arguments.count > 2, arguments[1].count == 1, arguments[1][0] < UInt8(Execution.databases) else { return }
+        execution.select(Int(arguments[1][0]))
+        for index in 2..<arguments.count { execution.notify(.missed, "keymiss", arguments[index]) }
+        execution.endCommand()
+    }
+
+    private func applySubscriberName() {
+        guard arguments.count == 3, arguments[1].count == 8 else { return }
+        let connection = arguments[1].integer(at: 0, as: UInt64.self)
+        let (owner, incarnation) = (execution.item.owner, execution.item.incarnation)
+        execution.indexes.namedSubscribers.setName(
+            arguments[2], of: ClientReference(owner: owner, incarnation: incarnation, connection: connection), execution)
+    }
+
+    private func contactLost(_ node: NodeID, _ incarnation: Incarnation, after sequence: UInt64) {
+        if sessions[node]?.incarnation == incarnation {
+            execution.indexes.namedSubscribers.nodeUnreachable(node, incarnation, after: sequence, execution)
+        }
+    }
+}

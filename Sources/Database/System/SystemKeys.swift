@@ -1,0 +1,80 @@
+import Base
+
+/// The kinds of system keys. Raw values are part of the state file format.
+package enum SystemKeyKind: UInt8, CaseIterable {
+    /// A blocked command.
+    case waiter = 1
+    /// A pending delivery: a popped element that its client has not confirmed.
+    case pendingDelivery = 2
+    /// A key that a client watches.
+    case watch = 3
+    /// A client's subscription to a channel or pattern.
+    case subscription = 4
+    /// A message in a channel's history.
+    case history = 5
+    /// A KV.ONCE reply stored before cluster version 4.
+    case onceReply = 6
+    /// A script, or a library of functions.
+    case script = 7
+    /// An unreachable node, whose blocked clients are skipped.
+    case absentNode = 8
+    /// The name of a subscriber.
+    case subscriberName = 9
+    /// The position of a disconnected named subscriber in a channel or pattern.
+    case departure = 10
+    /// How far a node's named subscribers have received all messages, and whether a peer has lost contact with the node.
+    case deliveryProgress = 11
+    /// The patterns of volatile channels, whose messages bypass the log.
+    case volatileChannels = 12
+    /// The master names under which Sentinel clients find the cluster.
+    case sentinelNames = 13
+    /// A user with its rules.
+    case user = 14
+    /// A KV.ONCE reply, keyed by user and id. Since cluster version 4.
+    case userOnceReply = 17
+}
+
+/// System keys: replicated state other than user data, such as blocked commands and subscriptions.
+///
+/// They live in an extra keyspace, after the numbered databases, that no command can reach. So they are part of every serialized
+/// state, and have digests and expiry times like other keys. In-memory indexes give fast lookups and are rebuilt when a state is
+/// loaded. Each kind of system key has a `SystemTable`.
+extension Execution {
+    /// Sets or overwrites a system key.
+    ///
+    /// - Parameter expiryTime: its expiry time, in milliseconds since 1970 (`systemKeyExpired`).
+    package func setSystemKey(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteView, expiryTime: Int64? = nil) {
+        let stamp = stamp()
+        system.setString(
+            systemKeys.key(kind, key), value, form: .plain, expiryTime: expiryTime.map { .at($0) } ?? .none, stamp: stamp)
+    }
+
+    /// The value of a system key, valid until the next change; nil if it does not exist.
+    package func systemValue(_ kind: SystemKeyKind, _ key: ByteView) -> ByteView? { systemEntry(kind, key)?.bytes }
+
+    /// A system key with its expiry time, even if that has passed.
+    func systemEntry(_ kind: SystemKeyKind, _ key: ByteView) -> StoredKey? { system.find(systemKeys.key(kind, key)) }
+
+    /// Removes a system key; false if it does not exist.
+    @discardableResult
+    package func removeSystemKey(_ kind: SystemKeyKind, _ key: ByteView) -> Bool {
+        let key = systemKeys.key(kind, key)
+        if system.find(key) == nil { return false }
+        _ = stamp()
+        return system.remove(key)
+    }
+
+    /// Calls `body` with the key, value and expiry time of every system key of a kind, in no particular order.
+    package func forEachSystemKey(_ kind: SystemKeyKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
+        if system.count == 0 { return }
+        system.forEachSubtable { subtable in
+            for index in 0..<Subtable.slots {
+                guard let entry = subtable.entry(at: index), entry.key[0] == kind.rawValue else { continue }
+                body(entry.key.dropFirst(1), entry.bytes, entry.expiryTime)
+            }
+        }
+    }
+
+    /// Encodes a number as the name of a system key.
+    func sequenceKey(_ number: UInt64) -> ByteView { systemKeys.number(number) }
+}
