@@ -207,7 +207,7 @@ final class ScriptEngine {
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead, isTentative: execution.isRead && !isReadOnly)
-        if !execution.isRead { execution.scripting.orders.scriptBegins(execution.clusterVersion) }
+        if !execution.isRead { execution.scripting.quota.scriptBegins(execution.clusterVersion) }
         execution.origin.scriptBegins()
     }
 
@@ -251,11 +251,11 @@ final class ScriptEngine {
         while true {
             let before = engine.instructionsUsed
             // Long arguments may have used more than the first instruction quota.
-            if !isRead && before > execution.scripting.orders.allowed && !engine.isCollecting {
-                execution.scripting.orders.awaitsDecision = true
+            if !isRead && before > execution.scripting.quota.allowed && !engine.isCollecting {
+                execution.scripting.quota.awaitsDecision = true
             }
-            if !isRead && execution.scripting.orders.awaitsDecision {
-                switch execution.scripting.orders.follow(
+            if !isRead && execution.scripting.quota.awaitsDecision {
+                switch execution.scripting.quota.follow(
                     used: before, hasWritten: host.hasWritten, entry: execution.origin.entryIndex)
                 {
                 case .continues: break
@@ -265,7 +265,7 @@ final class ScriptEngine {
                     return
                 }
             }
-            let allowed = isRead ? .max : execution.scripting.orders.allowed
+            let allowed = isRead ? .max : execution.scripting.quota.allowed
             let progress = engine.resume(budget: min(max(1, execution.scripting.slice), allowed - before))
             execution.scripting.slice -= max(engine.instructionsUsed - before, 0)
             if case .paused = progress {

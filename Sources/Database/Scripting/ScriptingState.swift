@@ -8,7 +8,7 @@ import Base
     /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
     package var slice: Int = .max
     @usableFromInline package var meter: ScriptMeter = ScriptMeter()
-    package var orders: ScriptQuota = ScriptQuota()
+    package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
     var suspension: Suspension = Suspension()
 

@@ -115,7 +115,7 @@ package final class StateMachine {
         }
         time = max(time, header.time)
         execution.origin.beginEntry(index, format: payload[0], time: time)
-        execution.scripting.orders.entryBegins(index)
+        execution.scripting.quota.entryBegins(index)
         execution.random = RandomGenerator(seed: header.seed)
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes

@@ -50,6 +50,6 @@ final class LeaderAnnouncer: NodeComponent {
     }
 
     private func address(of node: NodeID, for connection: ClientConnection) -> ClientAddress? {
-        AddressBook(context: context, transport: transport).address(of: node, on: .ordinary, for: connection)
+        AddressBook(context: context, transport: ReadOnly(transport)).address(of: node, on: .ordinary, for: connection)
     }
 }

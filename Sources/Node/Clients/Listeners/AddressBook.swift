@@ -3,7 +3,7 @@ import Base
 /// The addresses that a node gives to a client, for itself and for its peers.
 struct AddressBook {
     let context: NodeContext
-    let transport: PeerTransport
+    let transport: ReadOnly<PeerTransport>
 
     /// Nil if the node has no such listener, or the client can't reach it.
     func address(of node: NodeID, on listener: ClientListener, for connection: ClientConnection) -> ClientAddress? {
