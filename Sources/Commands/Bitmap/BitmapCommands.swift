@@ -12,7 +12,7 @@ enum BitmapCommands {
             arity: -4, [.write, .denyOOM], [.bitmap],
             keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], group: .bitmap, since: "2.6.0",
             complexity: "O(N) for N bytes of all sources",
-            summary: "Combines strings with bitwise AND, OR, XOR or NOT and stores the result.",
+            summary: "Combines strings with a bitwise operation and stores the result.",
             body: .write(bitop, reply: .short, work: .allKeys)),
         CommandDefinition(
             "getbit", "key:k offset:i",
