@@ -248,15 +248,19 @@ struct NameMap: Sendable {
 
     private let slots: [Slot?]
     private let mask: Int
+    /// The few names that don't fit into `Packed`.
+    private let longNames: [(name: [UInt8], value: Int)]
 
     init(_ commands: [Command], at version: ClusterVersion = ClusterVersion(rawValue: .max)) {
         var size = 16
         while size < commands.count * 4 { size *= 2 }
         mask = size - 1
         var slots = [Slot?](repeating: nil, count: size)
+        var longNames: [(name: [UInt8], value: Int)] = []
         for (value, command) in commands.enumerated() where command.definition.version <= version {
             guard let key = Array(command.name.utf8).withView({ Packed($0) }) else {
-                unreachable("a command's name has 1 to 24 bytes")
+                longNames.append((Array(command.name.utf8), value))
+                continue
             }
             var index = Int(truncatingIfNeeded: key.hash) & mask
             while let taken = slots[index] {
@@ -266,11 +270,17 @@ struct NameMap: Sendable {
             slots[index] = Slot(key: key, value: value)
         }
         self.slots = slots
+        self.longNames = longNames
+    }
+
+    @inline(never)
+    private func findLong(_ name: ByteView) -> Int? {
+        longNames.first { $0.name.count == name.count && $0.name == name.array.map(lowercased) }?.value
     }
 
     @inline(__always)
     func find(_ name: ByteView) -> Int? {
-        guard let key = Packed(name) else { return nil }
+        guard let key = Packed(name) else { return findLong(name) }
         var index = Int(truncatingIfNeeded: key.hash) & mask
         while let slot = slots[index] {
             if slot.key == key { return slot.value }
