@@ -47,7 +47,8 @@ extension Server {
     ) {
         if let listener = purpose.clientListener {
             lastClient += 1
-            let connection = ConnectionID(number: lastClient, on: options.node)
+            let connection: ConnectionID =
+                options.node.map { ConnectionID(number: lastClient, on: $0) } ?? ConnectionID(lastClient)
             setOwner(of: socket, .client(connection, isClosing: false))
             clients[connection.rawValue] = socket
             // The client's end of a Unix socket has no name.

@@ -305,8 +305,8 @@ package enum ServerEnd: Error, Equatable {
 
 /// Limits and addresses of a server.
 package struct ServerOptions: Sendable {
-    /// This node's id, which is part of its client ids.
-    package var node: NodeID = NodeID(0)
+    /// The node whose id becomes part of the client ids. Without one, they are 1, 2, 3 and so on.
+    package var node: NodeID?
     /// Maximum number of client connections.
     package var clientsMax = 10_000
     /// A limit on the resident size that replaces the system's limits.

@@ -35,7 +35,8 @@ import Testing
         }
         #expect(
             text("set")
-                == "key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]"
+                == "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] "
+                + "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]"
         )
         #expect(text("mset") == "key value [key value ...]")
         #expect(text("lmpop") == "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]")

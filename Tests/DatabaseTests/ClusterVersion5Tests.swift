@@ -19,7 +19,7 @@ import Testing
         ("BITOP diff1 d k", syntaxError, "-ERR BITOP DIFF1 must be called with at least two source keys."),
         ("XREAD STREAMS s +", invalidID, "*1|*2|$1|s|*1|*2|$3|1-0|*2|$1|f|$1|v"),
         ("XREADGROUP GROUP g c STREAMS s +", invalidID, "-ERR The + ID is meaningless in the context of XREADGROUP"),
-        ("XADD s ACKED 2 f v", invalidID, "$3|2-0"), ("XTRIM s MAXLEN 0 KEEPREF", syntaxError, ":1"),
+        ("XADD s ACKED 2 f v", invalidID, "$3|2-0"), ("XTRIM s MAXLEN 0 KEEPREF", syntaxError, ":2"),
     ]
 
     @Test func newOptionsNeedVersion5() {

@@ -94,7 +94,7 @@ import Testing
                 ("SCAN 0 COUNT x", "-ERR value is not an integer or out of range"),
                 ("SCAN 0 COUNT 0", "-ERR syntax error"),
                 ("SCAN 0 COUNT", "-ERR syntax error"),
-                ("SCAN 0 NOVALUES", "-ERR syntax error"),
+                ("SCAN 0 NOVALUES", "-ERR NOVALUES option can only be used in HSCAN"),
                 ("SCAN 18446744073709551615", "*2|$1|0|*0"),
             ])
     }

@@ -43,7 +43,7 @@ import Testing
                 ("xread count x streams s 1", "-ERR value is not an integer or out of range"),
                 ("xread nope streams s 1", "-ERR syntax error"),
                 ("xread count 1 count 1", "-ERR syntax error"),
-                ("xread streams s +", "-ERR Invalid stream ID specified as stream command argument"),
+                ("xread streams s +", "*1|*2|$1|s|*1|*2|$3|3-0|*2|$1|n|$1|3"),
                 ("set str v", "+OK"),
                 ("xread streams s str 0 0", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
             ])

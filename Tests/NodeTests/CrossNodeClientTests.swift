@@ -54,7 +54,7 @@ import Testing
         cluster.send("PING\r\n", client, follower)
         cluster.run(milliseconds: 20)
         #expect(cluster.take(client, follower) == "+PONG\r\n")
-        cluster.severed = [((leader + 1) % 3, leader), ((leader + 1) % 3, (leader + 2) % 3)]
+        cluster.severed = [(0, 1), (0, 2), (1, 2)].filter { [$0.0, $0.1].contains((leader + 1) % 3) }
         for (one, other) in cluster.severed { cluster.disconnect(one, other) }
         #expect(cluster.ask("CONFIG SET hash-max-listpack-entries 7", cluster.machines[leader]) == "+OK\r\n")
         cluster.send("CONFIG GET timeout\r\nCONFIG GET hash-max-listpack-entries\r\n", client, follower)
