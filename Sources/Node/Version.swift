@@ -31,8 +31,8 @@ package struct Release: Equatable, Sendable {
 package enum Version {
     /// The release number. This is its only definition: packages and archives take it from `kvd --version`.
     package static let coracle: String = "0.4.0"
-    /// The Redis version that clients see.
-    package static let redis: String = RedisVersion.text
+    /// The Redis version that clients see. redis-py and Jedis refuse client-side caching below 7.4. Scripts see `RedisVersion`.
+    package static let redis: String = "7.4.0"
 
     /// What `program --version` prints. Scripts read the release number from the second word.
     package static func line(program: String) -> String {

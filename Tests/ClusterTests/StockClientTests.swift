@@ -21,7 +21,7 @@ extension ClusterTests {
                     #expect(try cli("-3", "PING") == "PONG\n")
                     #expect(try cli("-n", "3", "SET", "elsewhere", "x") == "OK\n")
                     #expect(try cli("EXISTS", "elsewhere") == "0\n")
-                    #expect(try cli("INFO", "server").contains("redis_version:7.2.4"))
+                    #expect(try cli("INFO", "server").contains("redis_version:7.4.0"))
                     #expect(try cli("--no-raw", "GET", "missing") == "(nil)\n")
                     #expect(try cli("NO-SUCH").hasPrefix("ERR unknown command 'NO-SUCH'"))
                     #expect(try cli("--scan", "--pattern", "greet*") == "greeting\n")

@@ -360,7 +360,7 @@ import Testing
                 "\(answer)")
         }
         #expect(call("LOLWUT", cluster, machine, client).contains("A coracle floats"))
-        #expect(call("LOLWUT VERSION 5 1 2", cluster, machine, client).hasSuffix("Redis ver. 7.2.4\n\r\n"))
+        #expect(call("LOLWUT VERSION 5 1 2", cluster, machine, client).hasSuffix("Redis ver. 7.4.0\n\r\n"))
         #expect(call("LOLWUT x", cluster, machine, client) == "-ERR value is not an integer or out of range\r\n")
     }
 }

@@ -213,7 +213,7 @@ async def server():
     await expect(True, "client_pause", 1)
     await satisfies(bool, "client_unpause")
     await satisfies(lambda names: "set" in names, "command_list")
-    await satisfies(lambda text: "Redis ver. 7.2.4" in text, "lolwut")
+    await satisfies(lambda text: "Redis ver. 7.4.0" in text, "lolwut")
     await refused("Raft", "replicaof", "127.0.0.1", "1")
 
 

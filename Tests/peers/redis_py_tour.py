@@ -178,7 +178,7 @@ def connections(r):
     expect(r.execute_command("CLIENT SETINFO", "LIB-NAME", "tour") in (True, "OK"), True, "CLIENT SETINFO")
     info = r.client_info()
     expect(info["lib-name"] in ("tour", "redis-py"), True, "CLIENT INFO shows the library")
-    expect(r.info("server")["redis_version"], "7.2.4", "INFO")
+    expect(r.info("server")["redis_version"], "7.4.0", "INFO")
     expect(r.config_get("maxmemory"), {"maxmemory": "0"}, "CONFIG GET")
     expect(r.command_count() > 100, True, "COMMAND COUNT")
     expect(r.command_getkeys("SET", "a", "b"), ["a"], "COMMAND GETKEYS")
