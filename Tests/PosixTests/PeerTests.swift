@@ -8,12 +8,17 @@ import Testing
 @testable import Server
 
 /// Dialling and accepting peers.
-@Suite struct PeerTests {
+@Suite final class PeerTests {
     func options(_ address: String) throws -> ServerOptions {
         var options = ServerOptions()
         options.peers = [NodeID(2): try HostAndPort(address)]
         return options
     }
+
+    /// A port that refuses connections. One that was just closed could be reused, or still be open while io_uring cancels its accept.
+    private let refusing: BoundSocket
+
+    init() throws { refusing = try BoundSocket(SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)) }
 
     func dial(_ harness: Harness) { harness.wish { $0.dial.append(NodeID(2)) } }
 
@@ -49,9 +54,7 @@ import Testing
     }
 
     @Test func aRefusedDialReportsTheReason() throws {
-        // A port that has just been closed.
-        let port = try Harness().peerPort
-        let here = try Harness(options: options("127.0.0.1:\(port)"))
+        let here = try Harness(options: options(refusing.address.text))
         dial(here)
         try here.turn(until: "it fails") { here.handler.events == ["dial failed 2: Connection refused"] }
         // The dial can be retried.
@@ -79,7 +82,7 @@ import Testing
 
     @Test func allAddressesOfANameAreTried() throws {
         let there = try Harness()
-        let closed = "127.0.0.1:\(try Harness().peerPort)"
+        let closed = refusing.address.text
         let here = try node(closed, "127.0.0.1:\(there.peerPort)")
         defer { here.server.dialler.resolver?.stop() }
         dial(here)
@@ -97,7 +100,7 @@ import Testing
 
     @Test func aNameIsLookedUpAgainForEachDial() throws {
         let there = try Harness()
-        let old = try SocketAddress.resolve(HostAndPort("127.0.0.1:\(Harness().peerPort)"), numericOnly: true)
+        let old = refusing.address
         let new = try SocketAddress.resolve(HostAndPort("127.0.0.1:\(there.peerPort)"), numericOnly: true)
         let asked = Mutex(0)
         var options = try options("peer.test:1")

@@ -56,6 +56,16 @@ import Testing
         #expect(try receiveForwarded(on: link) == [[1, 1]])
     }
 
+    @Test func theSameLeaderGetsTheUnappliedCommandsAgainInANewTerm() throws {
+        let link = bench.link(to: 1)
+        bench.follow()
+        send("SET a 1")
+        link.output.removeAll()
+        bench.follow()
+        bench.proposer.sendToLeader()
+        #expect(try receiveForwarded(on: link) == [[2, 1]])
+    }
+
     @Test func aNewLeaderGetsOnlyWhatIsNotApplied() throws {
         bench.link(to: 1)
         let link = bench.link(to: 3)

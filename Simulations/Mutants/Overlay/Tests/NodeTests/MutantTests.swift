@@ -10,3 +10,24 @@ extension FileReadBackTests {
         }
     }
 }
+
+/// The simulator needs hundreds of seeds for these mutants, or doesn't find them. A test of the node finds each one at once.
+@Suite struct RareMutantTests {
+    private func expectFailure(with mutant: String, _ test: () throws -> Void) {
+        MutantSwitch.with([mutant]) { withKnownIssue { try test() } }
+    }
+
+    @Test func mutantWithoutResendingIsFound() {
+        expectFailure(with: "sameLeaderNoResend") { try ProposerTests().theSameLeaderGetsTheUnappliedCommandsAgainInANewTerm() }
+    }
+
+    @Test func mutantThatIgnoresARefusedClaimIsFound() {
+        expectFailure(with: "refusedClaimCounts") { try BlockedClientsTests().aClientWhoseElementWasRequeuedIsClosedWithoutIt() }
+    }
+
+    @Test func mutantThatKeepsPartitionedSubscribersIsFound() {
+        expectFailure(with: "partitionedSubscribersStay") {
+            try ResumableSubscriptionTests().aPartitionedNodeDisconnectsItsSubscribers(0)
+        }
+    }
+}
