@@ -36,6 +36,20 @@ import Testing
         #expect(cluster.take(patient, machine) == ":2\r\n+PONG\r\n")
     }
 
+    @Test func aClientThatClosesDuringWaitFreesItsConnection() {
+        let client = cluster.connect(follower)
+        cluster.send("WAIT 9 86400000\r\n", client, follower)
+        cluster.run(milliseconds: 20)
+        cluster.send(String(repeating: "PING\r\n", count: 200_000), client, follower)
+        cluster.run(milliseconds: 1)
+        #expect(!cluster.unread.contains(client.rawValue), "a close would go unnoticed")
+        let other = cluster.connect(follower)
+        cluster.send("WAIT 9 86400000\r\n", other, follower)
+        follower.node?.handle(.clientInputEnded(other), now: cluster.now, into: &follower.effects)
+        cluster.run(milliseconds: 20)
+        #expect(follower.closed.contains(other.rawValue))
+    }
+
     @Test func waitDoesNotBlockInATransaction() {
         #expect(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower) == "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
     }

@@ -83,6 +83,25 @@ import Testing
         #expect(cluster.take(client, follower) == tracked.map { ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\n\($0)\r\n" }.joined())
     }
 
+    @Test(arguments: [["LLEN a"], ["CLIENT REPLY SKIP", "GET a"]])
+    func aCommandThatIsNotExecutedUsesUpCachingNo(commands: [String]) {
+        let client = cluster.connect(follower)
+        _ = call(["ACL SETUSER default -llen"], client)
+        _ = call(["HELLO 3", "CLIENT TRACKING ON OPTOUT", "CLIENT CACHING NO"] + commands + ["GET b"], client)
+        cluster.run(milliseconds: 200)
+        _ = cluster.take(client, follower)
+        _ = cluster.ask("SET b 1", leader, milliseconds: 200)
+        #expect(cluster.take(client, follower) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n")
+    }
+
+    /// In the log they would be answered however large their replies are.
+    @Test func manyReadOnlyTransactionsBeforeAWriteStayOutOfTheLog() {
+        let client = cluster.connect(follower)
+        let reads = follower.node!.context.statistics.reads
+        _ = call((0..<20).flatMap { _ in ["MULTI", "GET a", "GET b", "EXEC"] } + ["SET c 1"], client)
+        #expect(follower.node!.context.statistics.reads == reads + 40)
+    }
+
     @Test func queuedRepliesKeepTheirPlaceAmongRefusedReads() {
         let client = cluster.connect(follower)
         for index in 0..<3 where cluster.machines[index] !== follower { cluster.crash(index) }

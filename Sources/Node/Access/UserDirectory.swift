@@ -7,7 +7,8 @@ final class UserDirectory: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
-    private var hasProposedFirstUsers: Bool = false
+    /// The cluster version at which the first users were proposed. Their rules may name commands of a later one.
+    private var proposedAt: ClusterVersion?
     /// Whether this incarnation has had the cluster's users.
     private var isLoaded: Bool = false
     private var hasWarned: Bool = false
@@ -68,9 +69,9 @@ final class UserDirectory: NodeComponent {
             }
             return usersChanged()
         }
-        guard awaitsFirstUsers, !hasProposedFirstUsers, replica.machine.clusterVersion >= .third, replica.leader != nil, let first
-        else { return }
-        hasProposedFirstUsers = true
+        let version: ClusterVersion = replica.machine.clusterVersion
+        guard awaitsFirstUsers, proposedAt != version, version >= .third, replica.leader != nil, let first else { return }
+        proposedAt = version
         let bytes = ByteBuffer()
         bytes.append([InternalCommand.firstUsers.rawValue] + first.text)
         proposer.propose(bytes, argumentEnds: [1, bytes.count])

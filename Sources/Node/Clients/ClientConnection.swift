@@ -176,6 +176,13 @@ final class ClientConnection {
         return true
     }
 
+    /// A refused or skipped command uses up CLIENT CACHING NO. After CACHING YES, tracking one key too many does no harm.
+    func noteUnexecutedCommand() {
+        if let tracking, tracking.options.contains(.optOut), transaction == nil {
+            tracking.endCaching(nextPosition: nextPosition)
+        }
+    }
+
     /// Call before writing a reply that CLIENT REPLY SKIP may apply to.
     func beginReply() {
         if !skipsNextReply { return }

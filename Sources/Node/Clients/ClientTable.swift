@@ -102,6 +102,7 @@ final class ClientTable: NodeComponent {
     func refuseInOrder(_ connection: ClientConnection, _ text: @autoclosure () -> String) -> Dispatch {
         if !connection.isIdle { return .mustWait }
         connection.beginReply()
+        connection.noteUnexecutedCommand()
         replyError(connection, text())
         return .taken
     }
@@ -225,7 +226,8 @@ final class ClientTable: NodeComponent {
     func regulateReading(_ connection: ClientConnection) {
         let limit: Int = context.options.limits.clientWaitingBytesMax
         if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
-        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !connection.isBlocked || isDispatchSuspended
+        let mayNeverEnd: Bool = connection.isBlocked || connection.waiting == .replicas
+        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !mayNeverEnd || isDispatchSuspended
         let isPaused: Bool = endsByItself && connection.input.count > limit
         if isPaused != connection.isReadingPaused {
             connection.isReadingPaused = isPaused

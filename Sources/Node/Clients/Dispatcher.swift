@@ -271,10 +271,7 @@ final class Dispatcher {
             recorder.noteRejected(command)
             if context.traits.local(command) == .exec { transactions.unwatch(connection) }
         }
-        // A refused command uses up CLIENT CACHING NO. After CACHING YES, tracking one key too many does no harm.
-        if let tracking = connection.tracking, tracking.options.contains(.optOut) {
-            tracking.endCaching(nextPosition: connection.nextPosition)
-        }
+        connection.noteUnexecutedCommand()
         let start: Int = connection.output.count
         replica.table.replyError(resolution, arguments, connection.writer)
         clients.countIfError(connection, from: start)
@@ -301,6 +298,7 @@ final class Dispatcher {
         if local == .ping || local == .quit || local == .reset { return nil }
         connection.lastCommandAt = context.now.instant
         recorder.noteRejected(command)
+        connection.noteUnexecutedCommand()
         if local == .exec { transactions.unwatch(connection) }
         let prefix: String = local == .exec ? "EXECABORT Transaction discarded because of:" : "ERR"
         clients.replyError(

@@ -74,6 +74,7 @@ final class ReadServer: NodeComponent {
         if connection.skipsNextReply {
             if !connection.isIdle { return .mustWait }
             connection.skipsNextReply = false
+            connection.noteUnexecutedCommand()
             return .taken
         }
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }

@@ -80,8 +80,8 @@ final class ReplicaWaits: NodeComponent {
     }
 
     private func isOver(_ wait: Wait, _ connection: ClientConnection) -> Bool {
-        // A client that has closed its sending side may be gone, and nothing else would end an unlimited wait.
-        wait.until <= context.now.instant || wait.until == .never && connection.hasInputEnded || context.lifecycle.isStopping
+        // A client that has closed its sending side may be gone, and would hold its connection for the whole timeout.
+        wait.until <= context.now.instant || connection.hasInputEnded || context.lifecycle.isStopping
             || replicaCount(through: wait.index) >= wait.replicas
     }
 
@@ -151,6 +151,9 @@ final class ReplicaWaits: NodeComponent {
             peers[place].asked = probe
         }
     }
+
+    /// The peer may come back without its disk, so its confirmation no longer counts.
+    func linkEnded(to peer: NodeID) { peers.removeAll { $0.id == peer } }
 
     private func send(_ probe: LogProbe, to peer: NodeID) {
         guard let link = transport.openLink(to: peer) else { return }

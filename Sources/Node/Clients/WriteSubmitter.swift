@@ -161,6 +161,8 @@ final class WriteSubmitter: NodeComponent {
         let fits: Bool =
             isUnchecked(own.count, connection)
             || own.allSatisfy { read in
+                // The estimate covers only one key.
+                if read.isTransaction { return false }
                 batch.decode(read, into: scratch)
                 return expect(expectedReplyBytes(scratch, database: read.database), from: connection)
             }

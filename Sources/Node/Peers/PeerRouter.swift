@@ -75,6 +75,7 @@ final class PeerRouter: PeerTransportDelegate {
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
         if isMember { rejoin.persistKnownState(of: peer) }
         snapshots.channelClosed(to: peer.id)
+        replicaWaits.linkEnded(to: peer.id)
         subscribers.noteLinkLost(to: peer.id, heardAt: min(link.heardAt, context.now.instant))
         if !isMember { return }
         replica.linkChanged(to: peer.id, isConnected: false)

@@ -15,7 +15,7 @@ final class QueuedTransaction {
     private(set) var isFailed = false
     /// One of the commands is a write, or is treated as one by CLIENT PAUSE.
     private(set) var hasWrites = false
-    /// All commands are plain reads. A script may turn out to write, or outlast a turn.
+    /// All commands are plain reads. A script may turn out to write, or outlast a turn; PUBSUB must follow earlier subscriptions.
     private(set) var onlyReads: Bool = true
     /// One of the commands may grow the data set.
     var mayGrow = false
@@ -42,7 +42,7 @@ final class QueuedTransaction {
         commands += 1
         let mayWrite = command.flags.contains(.write) || command.flags.contains(.mayReplicate)
         if mayWrite && !changesNoData && !command.categories.contains(.transaction) { hasWrites = true }
-        if command.scope(of: arguments) != .read || command.runsScript { onlyReads = false }
+        if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) { onlyReads = false }
         if command.scope == .local { changesConnection = true }
     }
 
