@@ -7,11 +7,21 @@ package struct ConnectionID: Hashable, Comparable, Sendable {
     package let rawValue: UInt64
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The id of a node's `number`th connection. Its last three digits are those of the node id, so that a client id names one connection in the
-    /// whole cluster.
-    package init(number: UInt64, on node: NodeID) { rawValue = number * 1000 + UInt64(node.rawValue % 1000) }
+    /// The id of a node's `number`th connection. Nodes take ids from alternating blocks, so that an id names one connection in the whole
+    /// cluster and stays short in log entries: node 2 starts at 200,001.
+    package init(number: UInt64, on node: NodeID) {
+        let block: UInt64 =
+            number / ConnectionID.blockSize * ConnectionID.nodeCount + UInt64(node.rawValue) % ConnectionID.nodeCount
+        rawValue = block * ConnectionID.blockSize + number % ConnectionID.blockSize
+    }
 
-    func wasAssigned(by node: NodeID) -> Bool { rawValue >= 1000 && rawValue % 1000 == UInt64(node.rawValue % 1000) }
+    private static let blockSize: UInt64 = 100_000
+    /// Node ids that are equal modulo this number share their blocks.
+    private static let nodeCount: UInt64 = 1000
+
+    func wasAssigned(by node: NodeID) -> Bool {
+        rawValue / ConnectionID.blockSize % ConnectionID.nodeCount == UInt64(node.rawValue) % ConnectionID.nodeCount
+    }
 
     package static func < (a: ConnectionID, b: ConnectionID) -> Bool { a.rawValue < b.rawValue }
 }

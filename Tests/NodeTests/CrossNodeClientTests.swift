@@ -84,8 +84,13 @@ import Testing
     @Test(arguments: ["CLIENT KILL ID", "CLIENT UNBLOCK", "CLIENT TRACKING ON REDIRECT"])
     func anotherNodesClientIsRefusedWithThatNodesID(command: String) {
         let id = ConnectionID(number: 7, on: NodeID(2)).rawValue
-        #expect(cluster.ask("\(command) \(id)", cluster.machines[0]).hasPrefix("-ERR client 7002 is a connection of node 2,"))
+        #expect(cluster.ask("\(command) \(id)", cluster.machines[0]).hasPrefix("-ERR client 200007 is a connection of node 2,"))
         #expect(!cluster.ask("\(command) \(id)", cluster.machines[1]).contains("node 2"))
+    }
+
+    @Test func clientIDsIncreaseAndNameTheirNode() {
+        let ids = [1, 99_999, 100_000, 5_000_000_000].map { ConnectionID(number: $0, on: NodeID(2)) }
+        #expect(ids == ids.sorted() && ids.allSatisfy { $0.wasAssigned(by: NodeID(2)) && !$0.wasAssigned(by: NodeID(3)) })
     }
 
     @Test func killByAgeSparesYoungerConnections() {
