@@ -62,7 +62,7 @@ package struct FormBoundaries: Sendable {
         sample.withView { body($0.slice(0, count)) }
     }
 
-    /// How many bytes are written.
+    /// The number of bytes that `body` writes.
     private static func written(_ body: (ByteBuffer) -> Void) -> Int {
         let buffer = ByteBuffer(capacity: 64)
         body(buffer)
@@ -83,7 +83,7 @@ package struct FormBoundaries: Sendable {
         },
         { ($0 + Digest.chunkBytes - 1) / Digest.chunkBytes },
     ]
-    /// In a packed list: the entry's overhead, and the list's length prefix in a state file.
+    /// Encodings in a packed list: the entry's overhead, and the list's length prefix in a state file.
     private static let packed: [Form] = [
         { size in withSample(size) { entryBytes($0) } - size },
         { size in written { $0.append(variable: UInt64(withSample(size) { entryBytes($0) })) } },

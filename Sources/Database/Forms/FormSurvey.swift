@@ -116,7 +116,7 @@ package struct FormSurvey {
         }
     }
 
-    /// By the first byte of an entry (`PackedEntry`).
+    /// The encoding that an entry's first byte selects (`PackedEntry`).
     private static func form(ofEntry lead: UInt8) -> StoredForm {
         switch lead {
         case 0..<0x80: .integerOf7Bits

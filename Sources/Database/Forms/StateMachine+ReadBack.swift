@@ -10,7 +10,7 @@ extension StateMachine {
 
     /// Why the loaded state differs from the original.
     package struct ReadBackError: Error {
-        /// One line.
+        /// A one-line description.
         package var text: String
     }
 

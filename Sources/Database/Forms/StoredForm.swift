@@ -44,7 +44,7 @@ package struct StoredForms: Equatable, Sendable {
 
     package init() { check(StoredForm.allCases.count <= 64, "every encoding has a bit in the set") }
 
-    /// Parses `text`.
+    /// Parses the hexadecimal form that the `text` property produces.
     package init?(text: some StringProtocol) {
         guard let bits = UInt64(text, radix: 16) else { return nil }
         self.bits = bits

@@ -2,10 +2,10 @@ import Base
 
 /// A value that is not a string: list, set, sorted set, hash, stream. The keyspace holds one reference to it.
 ///
-/// A class hierarchy rather than a protocol: the dispatch is one indirect call, and a reference fits the entry's word. A subclass
-/// is `final`, changes itself in place and never knows its key, its TTL or its database. A collection without elements does not
-/// exist in the keyspace: the command that takes the last one deletes the key (`Execution.changed(_:at:)` does it). Only streams
-/// may be empty (`staysEmpty`).
+/// It is a class hierarchy rather than a protocol: dispatch is one indirect call, and a reference fits in one word of the
+/// `StoredKey`. Subclasses are `final`, change in place, and don't use their key, TTL or database. The keyspace holds no empty
+/// collections: the command that removes the last element deletes the key (in `Execution.changed(_:at:)`). Only streams may be
+/// empty (`staysEmpty`).
 @usableFromInline package class CollectionValue {
     /// The size that the keyspace has accounted for this value. Only `Keyspace` sets it.
     final var accountedBytes = 0
@@ -29,14 +29,13 @@ import Base
         unreachable("a collection subclass overrides its element count")
     }
 
-    /// Whether the key stays when the last element goes.
+    /// Whether the key remains after the last element is removed.
     package var staysEmpty: Bool { false }
 
     /// The cost of freeing the value, in elements. It decides whether the value is freed lazily.
     package var elementsToFree: Int { count }
 
-    /// Bytes of memory that the value takes, its own object included, in constant time. An estimate that goes up and
-    /// down with what is really allocated.
+    /// A constant-time estimate of the value's memory in bytes, including the object itself. It tracks the real allocations.
     package var memoryBytes: Int {
         unreachable("a collection subclass overrides its memory size")
     }

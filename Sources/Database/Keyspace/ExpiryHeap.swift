@@ -20,7 +20,7 @@ final class ExpiryHeap {
     /// The sum of all expiry times, for the average TTL. It may wrap: only its difference from `count` * now matters.
     private(set) var expiryTimeSum: Int64 = 0
 
-    /// Elements of a page. Small, because the first key with a TTL allocates one and it counts towards `maxmemory`.
+    /// Elements per page. Small, because the first key with a TTL allocates a page and that counts towards `maxmemory`.
     private static let pageElements = 128
 
     deinit { for page in pages { page.deallocate() } }
@@ -31,7 +31,7 @@ final class ExpiryHeap {
     /// The key at a heap position below `count`.
     func entry(at index: Int) -> StoredKey { self[index].entry }
 
-    /// Bytes of memory.
+    /// The memory used, in bytes.
     var memoryBytes: Int { pages.count * ExpiryHeap.pageElements * MemoryLayout<Element>.stride }
 
     @inline(__always)
@@ -162,7 +162,7 @@ final class ExpiryHeap {
         element.entry.heapIndex = index
     }
 
-    /// Checks the heap's order and every entry's place; for tests.
+    /// Checks the heap order and every key's stored heap index; for tests.
     func checkInvariants() {
         for index in 0..<count {
             let element = self[index]

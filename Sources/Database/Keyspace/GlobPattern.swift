@@ -1,12 +1,12 @@
 import Base
 
-/// Whether `text` matches `pattern` as Redis's KEYS understands it: `*`, `?`, `[a-z]`, `[^a-z]`, and `\` that takes the next
-/// byte as it is. Bytes, not characters.
+/// Whether `text` matches `pattern` by the rules of Redis's KEYS: `*`, `?`, `[a-z]`, `[^a-z]`, and `\` to escape the next byte.
+/// It matches bytes, not characters.
 ///
-/// When what follows a star can't be found anywhere in the rest, no earlier star can help either: the search ends, so
-/// that `a*a*a*b` takes no exponential time.
+/// If the pattern after a star matches nowhere in the remaining text, backtracking to an earlier star can't help. The search ends
+/// there, so that a pattern like `a*a*a*b` does not take exponential time.
 package func globMatch(_ pattern: ByteView, _ text: ByteView, ignoringCase: Bool = false) -> Bool {
-    // Most patterns begin with plain bytes, and most texts differ there.
+    // Most patterns begin with literal bytes, and most texts already differ in those.
     var same = 0
     while !ignoringCase, same < pattern.count, same + 1 < text.count, GlobMatcher.isPlain(pattern[same]) {
         if pattern[same] != text[same] { return false }
@@ -26,14 +26,14 @@ private struct GlobMatcher {
     /// The maximum number of stars in a pattern; a pattern with more matches nothing.
     static let depthMax = 1000
 
-    /// Whether a byte of a pattern stands for itself.
+    /// Whether a pattern byte is a literal.
     static func isPlain(_ byte: UInt8) -> Bool {
         byte != UInt8(ascii: "*") && byte != UInt8(ascii: "?") && byte != UInt8(ascii: "[") && byte != UInt8(ascii: "\\")
     }
 
     private func fold(_ byte: UInt8) -> UInt8 { ignoringCase ? lowercased(byte) : byte }
 
-    /// Whether the pattern from `p` matches the text from `t`.
+    /// Whether the pattern from `patternStart` matches the text from `textStart`.
     mutating func matches(_ patternStart: Int, _ textStart: Int, depth: Int) -> Bool {
         if depth > GlobMatcher.depthMax { return false }
         var p = patternStart
@@ -74,7 +74,7 @@ private struct GlobMatcher {
         return false
     }
 
-    /// Whether the set that opens at `p` holds `byte`; moves `p` to its last byte.
+    /// Whether the character class that starts at `p` contains `byte`. Moves `p` to the last byte of the class.
     private func set(_ p: inout Int, _ byte: UInt8) -> Bool {
         p += 1
         let inverted = p < pattern.count && pattern[p] == UInt8(ascii: "^")
@@ -83,7 +83,7 @@ private struct GlobMatcher {
         while true {
             if p + 1 < pattern.count, pattern[p] == UInt8(ascii: "\\") {
                 p += 1
-                // Redis compares an escaped byte without regard to folding.
+                // Redis does not fold the case of an escaped byte.
                 if pattern[p] == byte { found = true }
             } else if p >= pattern.count {
                 p -= 1

@@ -4,8 +4,8 @@ import Base
 ///
 /// A lookup in a large table has two cache misses: one for the slot and one for the entry. Commands run one after another, so the
 /// misses add up; they took a third of a node's time under a pipelined load of random keys. Independent loads overlap, so the
-/// warmer first touches the slots for a window of commands, then their entries, and only then do the commands execute. It affects
-/// speed only.
+/// prefetcher first touches the slots for a window of commands, then their entries, and only then do the commands execute. It
+/// affects speed only.
 struct KeyPrefetcher {
     /// The number of commands prefetched together.
     static let window = 16

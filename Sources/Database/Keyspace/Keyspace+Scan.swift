@@ -4,7 +4,7 @@ import Base
 // and independent of the table's layout, so that a cursor stays valid on every node and while the table grows or shrinks. Keys
 // with equal positions are always returned together.
 extension Keyspace {
-    /// Positions are below this.
+    /// The exclusive upper bound of positions.
     static let positionEnd: UInt64 = 1 << 48
 
     static func position(_ hash: UInt64) -> UInt64 { hash >> 16 }

@@ -10,7 +10,7 @@ extension Keyspace {
         if entry.hasExpiry { heap.insert(entry, hash: hash) }
     }
 
-    /// Takes the entry in `slot` out of table and heap; the caller owns it then.
+    /// Removes the entry in `slot` from the table and the expiry heap. The caller then owns it.
     func detach(_ location: Location, slot: Int, hash: UInt64) -> StoredKey {
         guard let entry = location.subtable.entry(at: slot) else {
             unreachable("only a filled slot is emptied")

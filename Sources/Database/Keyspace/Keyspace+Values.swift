@@ -3,11 +3,11 @@ import RESP
 
 /// How a string is stored, as OBJECT ENCODING shows it.
 package enum StringForm: Sendable {
-    /// As an integer when the bytes are the text of one, else as they are (SET, MSET, GETSET …).
+    /// Stored as an integer if the bytes are an integer's text, otherwise as bytes (SET, MSET, GETSET …).
     case encoded
-    /// As they are (results of INCRBYFLOAT).
+    /// Always stored as bytes (results of INCRBYFLOAT).
     case plain
-    /// As they are, and called "raw" (results of APPEND, SETRANGE …).
+    /// Stored as bytes and reported as "raw" (results of APPEND, SETRANGE …).
     case raw
 }
 
@@ -249,7 +249,7 @@ extension Keyspace {
         stampEntry(moved, stamp)
     }
 
-    /// Notes that an announced collection was changed in place.
+    /// Updates the version, memory accounting and open views after an in-place change. `announce` must precede the change.
     @inline(__always)
     func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
         if entry.version <= viewVersion { openViews.changed(entry, in: self) }

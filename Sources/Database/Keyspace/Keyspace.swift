@@ -2,9 +2,9 @@ import Base
 
 /// One of the numbered databases: keys, values and expiry times.
 ///
-/// Extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, of references to subtables. A
-/// full subtable splits alone; the directory doubles by copying references. So the table grows and shrinks by steps, and no step
-/// touches more than one subtable's entries.
+/// It uses extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, refers to subtables.
+/// A full subtable splits on its own, and the directory doubles by copying references. So the table grows and shrinks
+/// incrementally, and no step touches more than one subtable's entries.
 ///
 /// Everything that commands can observe depends on the content and the seed alone, never on the layout: nodes with different
 /// histories (one of them restored from a state file) give the same answers.
@@ -19,9 +19,9 @@ package final class Keyspace {
     var entryBytes = 0
     /// The keys with a TTL, earliest expiry first.
     var heap = ExpiryHeap()
-    /// The hashes with field TTLs, by earliest field expiry; nil until there is one.
+    /// The hashes with field TTLs, by earliest field expiry; nil until the first one is added.
     var fieldExpiries: SortedSetValue?
-    /// `1 << directoryDepth` words: a subtable's address, its depth in the upper 16 bits.
+    /// `1 << directoryDepth` words. Each has a subtable's address, with the subtable's depth in the upper 16 bits.
     var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.
     var directoryDepth = 0
@@ -40,7 +40,7 @@ package final class Keyspace {
     /// An open view may still need keys with this version or older; 0 if no view is open.
     var viewVersion: UInt64 = 0
 
-    /// Deepest directory that is allowed: 2^40 subtables are more than any memory holds.
+    /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40
 
     /// An empty database.

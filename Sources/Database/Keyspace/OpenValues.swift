@@ -16,7 +16,7 @@ final class OpenValues {
         var keyspace: Unmanaged<Keyspace>
     }
 
-    /// The value that was opened first, and the others: most commands open one.
+    /// The open values. The first is stored outside the array, because most commands open only one.
     private var first: Open?
     private var others: [Open] = []
     /// One retained spare wrapper for each type, if available.
@@ -27,7 +27,7 @@ final class OpenValues {
         for position in idle.indices { idle[position]?.release() }
     }
 
-    /// An object without a page.
+    /// A wrapper object that has no page yet.
     static func emptyObject(_ type: ValueType) -> CollectionValue {
         switch type {
         case .list: return ListValue(page: .none)

@@ -52,7 +52,7 @@ import Base
     @inlinable @inline(__always)
     package var isString: Bool { word & 0xF == 0 }
 
-    /// Whether the value is of a type.
+    /// Whether the value has the given type.
     @inline(__always)
     package func holds(_ type: ValueType) -> Bool { word & 0xF == UInt32(type.rawValue) }
 
@@ -141,7 +141,7 @@ import Base
         nonmutating set { pointer.storeBytes(of: UInt32(newValue), toByteOffset: 20, as: UInt32.self) }
     }
 
-    /// Where the bytes of a string that is not an integer begin.
+    /// The address of a string's bytes. Not for integer-encoded strings.
     @inline(__always)
     var bytesStart: UnsafeMutableRawPointer { pointer + keyOffset + keyCount }
 
@@ -211,7 +211,7 @@ import Base
         return holds(.hash) || holds(.sortedSet) ? page.count / 2 : page.count
     }
 
-    /// Bytes that the keyspace has counted for the collection.
+    /// The size that the keyspace has accounted for the collection.
     var collectionBytes: Int {
         if let page = barePage { return StoredKey.allocatedBytes(page.capacity) }
         return Unmanaged<CollectionValue>.fromOpaque(collectionField).takeUnretainedValue().accountedBytes
@@ -234,7 +234,7 @@ import Base
 
     // MARK: making and freeing
 
-    /// Allocates an entry without a value; the caller fills the word at 16.
+    /// Allocates an entry without a value; the caller fills the word at offset 16.
     static func allocate(
         key: ByteView, type: ValueType, flags: Flags, capacity: Int, usage: UInt32
     ) -> StoredKey {

@@ -7,7 +7,7 @@ import Base
 /// probing in order of tag, never past the end. So the slots are sorted, a search for an absent key stops early, a removal closes
 /// its gap without looking at entries, and SCAN walks in order of the hash.
 ///
-/// Raw memory instead of a class: one dependent memory access less on every lookup. All writes of slots are in this file.
+/// It is raw memory instead of a class, which saves one dependent memory access per lookup. All slot writes are in this file.
 struct Subtable {
     /// 512 home slots, plus overflow slots at the end.
     static let slots = 576
@@ -28,13 +28,13 @@ struct Subtable {
         return subtable
     }
 
-    /// Entries in the subtable.
+    /// The number of entries.
     var count: Int {
         get { Int(pointer.load(as: UInt32.self)) }
         nonmutating set { pointer.storeBytes(of: UInt32(newValue), as: UInt32.self) }
     }
 
-    /// Bits of the hash that all entries share.
+    /// The number of leading hash bits that all entries share.
     var depth: Int {
         get { Int(pointer.load(fromByteOffset: 4, as: UInt32.self)) }
         nonmutating set { pointer.storeBytes(of: UInt32(newValue), toByteOffset: 4, as: UInt32.self) }
@@ -61,7 +61,7 @@ struct Subtable {
         return StoredKey(pointer: pointer)
     }
 
-    /// Calls `body` with every entry, in the order of the slots. Empty ones are passed over four at a time.
+    /// Calls `body` with every entry in slot order. Empty slots are skipped four at a time.
     @inline(__always)
     func forEachEntry(_ body: (StoredKey) -> Void) {
         var (first, left) = (0, count)

@@ -1,6 +1,6 @@
 import Base
 
-/// The type of a value, as TYPE names it. Raw values are part of the state's formats and never change.
+/// The type of a value, as reported by TYPE. Raw values are part of the state file format and never change.
 @usableFromInline package enum ValueType: UInt8, Sendable, CaseIterable {
     case string = 0
     case list = 1

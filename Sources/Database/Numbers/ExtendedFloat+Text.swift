@@ -1,7 +1,7 @@
 import Base
 
 extension ExtendedFloat {
-    /// Longest text that is looked at, in bytes.
+    /// The maximum length of a number's text, in bytes.
     private static let textBytesMax = 5119
 
     /// Parses the whole text as C's `strtold` does. Nil for leading spaces, "nan", overflow, or underflow to zero.
@@ -30,8 +30,8 @@ extension ExtendedFloat {
         self = ExtendedFloat.rounded(0, exponent: 0, inexact: false, isNegative: isNegative)
     }
 
-    /// Appends the text that Redis gives: 17 decimals as `%.17Lf` rounds them, without zeros at the end, never "-0". The number must
-    /// be finite.
+    /// Appends the number as Redis formats it: rounded to 17 decimals like `%.17Lf`, without trailing zeros, and never "-0". The
+    /// number must be finite.
     package func appendText(to buffer: ByteBuffer) {
         check(isFinite, "only a finite number has digits")
         if exponent >= 0 {
@@ -78,7 +78,7 @@ extension ExtendedFloat {
 }
 
 extension LargeInteger {
-    /// The number nearest to this times `2^exponent`.
+    /// The `ExtendedFloat` nearest to `self * 2^exponent`.
     fileprivate func rounded(exponent: Int, inexact: Bool, _ isNegative: Bool) -> ExtendedFloat {
         let top = self.top
         return ExtendedFloat.rounded(
@@ -88,13 +88,13 @@ extension LargeInteger {
 
 /// The digits and the exponent of a number's text.
 private struct ScannedNumber {
-    /// Digits without the point and without zeros in front.
+    /// The digits, without the point and without leading or trailing zeros.
     private var digits: [UInt8] = []
     /// The power of ten (of two, for hexadecimal) of the last digit.
     private var exponent = 0
     var significantDigits: Int { digits.count }
 
-    /// Reads a whole text; nil when it is not a number.
+    /// Parses the whole text; nil if it is not a number.
     init?(_ text: ByteView, base: UInt8) {
         var index = 0
         var hasDigits = false
@@ -135,7 +135,7 @@ private struct ScannedNumber {
         }
     }
 
-    /// A signed exponent, saturated far outside of what any number has.
+    /// Parses a signed exponent. It saturates at a value far outside the representable range.
     private static func exponent(_ text: ByteView) -> Int? {
         let isNegative = !text.isEmpty && text[0] == UInt8(ascii: "-")
         let start = isNegative || (!text.isEmpty && text[0] == UInt8(ascii: "+")) ? 1 : 0
@@ -167,14 +167,14 @@ private struct ScannedNumber {
         }
         var divisor = LargeInteger(1)
         divisor.multiply(byPowerOfTen: -exponent)
-        // Shifted so that the quotient has 67 or 68 bits: enough to round by, with what remains.
+        // Shift so that the quotient has 67 or 68 bits. Together with the remainder, that is enough to round correctly.
         let shift = 67 - (integer.bitCount - divisor.bitCount)
         if shift > 0 { integer = integer.shifted(left: shift) } else { divisor = divisor.shifted(left: -shift) }
         let (quotient, isExact) = integer.divided(by: divisor, bits: 69)
         return ExtendedFloat.rounded(quotient, exponent: -shift, inexact: !isExact, isNegative: isNegative)
     }
 
-    /// Up to 19 digits and a small exponent: 128 bits hold everything.
+    /// The fast path for up to 19 digits and a small exponent, where 128-bit arithmetic is enough.
     private func short(_ isNegative: Bool) -> ExtendedFloat {
         var value: UInt64 = 0
         for digit in digits { value = value * 10 + UInt64(digit) }

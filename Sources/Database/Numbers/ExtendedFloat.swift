@@ -1,7 +1,7 @@
 import Base
 
-/// A floating-point number with 64 bits of precision and 15 of exponent, rounded to nearest, ties to even: what `long double` is
-/// on x86-64, computed with integers alone, so that every platform gets the same bits.
+/// A floating-point number with a 64-bit significand and a 15-bit exponent, like `long double` on x86-64. It rounds to nearest,
+/// ties to even. It uses only integer arithmetic, so every platform gets the same bits.
 ///
 /// INCRBYFLOAT and HINCRBYFLOAT use it because Redis does, and its replies show all the digits.
 package struct ExtendedFloat: Equatable, Sendable {
@@ -12,9 +12,9 @@ package struct ExtendedFloat: Equatable, Sendable {
     /// False for infinities and NaN.
     package let isFinite: Bool
 
-    /// Exponent of the last bit of the smallest numbers.
+    /// The exponent of the least significant bit in the smallest numbers.
     static let exponentMin = -16445
-    /// Exponent of the last bit of the largest numbers.
+    /// The exponent of the least significant bit in the largest numbers.
     static let exponentMax = 16320
 
     private init(significand: UInt64, exponent: Int, isNegative: Bool, isFinite: Bool = true) {
@@ -46,7 +46,8 @@ package struct ExtendedFloat: Equatable, Sendable {
             isNegative: value.sign == .minus)
     }
 
-    /// The number nearest to `magnitude * 2^exponent` (plus something below the last bit when `inexact`; there must be 65 bits then).
+    /// The number nearest to `magnitude * 2^exponent`. `inexact` means that non-zero bits below the last bit were cut off;
+    /// `magnitude` must then have at least 65 bits.
     static func rounded(_ magnitude: UInt128, exponent: Int, inexact: Bool, isNegative: Bool) -> ExtendedFloat {
         if magnitude == 0 { return ExtendedFloat(significand: 0, exponent: 0, isNegative: isNegative) }
         let bits = 128 - magnitude.leadingZeroBitCount
@@ -81,7 +82,7 @@ package struct ExtendedFloat: Equatable, Sendable {
         let aIsLarger = a.exponent != b.exponent ? a.exponent > b.exponent : a.significand >= b.significand
         let large = aIsLarger ? a : b
         let small = aIsLarger ? b : a
-        // 62 more bits than needed below the larger one, 2 above for the carry.
+        // Use 62 guard bits below the larger operand, which leaves 2 bits above it for the carry.
         let guardBits = 62
         let distance = large.exponent - small.exponent
         let largeBits = UInt128(large.significand) << UInt128(guardBits)

@@ -1,7 +1,7 @@
 import Base
 
-/// Appends the text of a number with a fixed number of decimals (6 at most), as C's `%.4f` writes it: of the exact value, rounded to
-/// nearest, ties to even.
+/// Appends a number with a fixed number of decimals (1 to 6), like C's `%.4f`. The exact value is rounded to nearest, ties to
+/// even.
 package func appendFixed(_ value: Double, decimals: Int, to buffer: ByteBuffer) {
     check(decimals >= 1 && decimals <= 6, "a fixed number of decimals is small")
     if value.isNaN { return buffer.append("nan") }

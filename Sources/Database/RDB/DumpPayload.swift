@@ -6,13 +6,13 @@ package enum DumpPayload {
     /// The size of the version and checksum.
     package static let footerBytes = 10
 
-    /// Ends a payload whose type and value are all that `buffer` holds from `start` on.
+    /// Appends the version and checksum to the type and value that `buffer` holds from `start` on.
     package static func appendFooter(to buffer: ByteBuffer, from start: Int = 0, version: UInt16 = RDBFormat.versionWritten) {
         buffer.append(integer: version)
         buffer.append(integer: CRC64.checksum(buffer.view.dropFirst(start)))
     }
 
-    /// The type and value of a payload, and its version; nil when the checksum is wrong or the version is not known.
+    /// Splits a payload into its body (type and value) and its version; nil if the checksum is wrong or the version is unknown.
     package static func open(_ payload: ByteView) -> (body: ByteView, version: UInt16)? {
         guard payload.count >= footerBytes else { return nil }
         let end = payload.count - footerBytes

@@ -1,6 +1,6 @@
 import Base
 
-/// Reads an intset: bytes of an integer (UInt32: 2, 4 or 8), count (UInt32), the integers, ascending.
+/// Reads an intset: the integer width (UInt32: 2, 4 or 8), the count (UInt32), then the integers in ascending order.
 struct IntsetReader: PackedReader {
     private static let headerBytes = 8
     private let view: ByteView

@@ -71,7 +71,7 @@ extension LZF {
             | UInt32(bytes.load(fromByteOffset: 2, as: UInt8.self)) << 16
     }
 
-    /// Bytes that are compared one by one.
+    /// Matches are compared byte by byte up to this length.
     private static let shortMatch = 16
 
     /// The length of the common prefix, up to `most`. Both pointers must have that many bytes.

@@ -3,7 +3,7 @@ import Base
 // The fast path for loading a listpack. Redis's listpack for a small hash, set or sorted set has the same entries as a
 // `PackedList`. So it can be validated in one pass and copied, instead of adding each element with a search for duplicates.
 extension ListpackReader {
-    /// What the elements are, which decides the checks besides uniqueness.
+    /// The kind of elements in the listpack, which determines the checks besides uniqueness.
     enum Meaning {
         case members
         case fieldsAndValues
@@ -15,7 +15,7 @@ extension ListpackReader {
 
     /// The maximum listpack size for the fast path.
     private static let unfragmentedBytesMax = 1 << 20
-    /// Digits of an integer, with its sign.
+    /// The maximum length of an integer's text, including the sign.
     private static let integerBytesMax = 20
 
     /// Copies a listpack into a packed list. Returns nil if it is corrupt, or if adding the elements one by one would give a
@@ -41,12 +41,12 @@ extension ListpackReader {
         return PackedList(entries: bytes, count: count, isPlain: strings == highBytes(bytes))
     }
 
-    /// How many bytes are 128 or more.
+    /// The number of bytes with a value of 128 or more.
     private static func highBytes(_ bytes: ByteView) -> Int {
         let low: UInt64 = 0x0101_0101_0101_0101
         var (high, offset) = (0, 0)
         while bytes.count - offset >= 8 {
-            // The highest bits of eight bytes each, added up in eight sums of eight bits.
+            // Sum the high bits of eight bytes at a time, in eight 8-bit counters.
             var (sums, left) = (UInt64(0), min(255, (bytes.count - offset) / 8))
             while left > 0 {
                 sums &+= bytes.start.loadUnaligned(fromByteOffset: offset, as: UInt64.self) >> 7 & low
@@ -103,12 +103,12 @@ extension ListpackReader {
             if count + 1 >= left || count > bytesMax { return nil }
             if entry.load(fromByteOffset: count + 1, as: UInt8.self) != UInt8(count + 1) { return nil }
             strings += 1
-            // Nothing that begins with a letter is an integer.
+            // A string whose first byte sorts after the digits can't be an integer.
             if count > 0, entry.load(fromByteOffset: 1, as: UInt8.self) >= 0x3A { return (count + 1, 1) }
             if PackedElement.canonicalInteger(ByteView(start: entry + 1, count: count)) != nil { return nil }
             return (count + 1, 1)
         }
-        // Small integers have one form.
+        // An integer from 0 to 127 has only one encoding.
         if lead & 0x80 == 0 { return entry.load(fromByteOffset: 1, as: UInt8.self) == 1 ? (1, 1) : nil }
         isPlain = false
         guard let end = entryEnd(bytes, at: position, limit: bytes.count) else { return nil }

@@ -7,11 +7,12 @@ func score(fromText text: ByteView) throws(RDBError) -> Double {
     return score
 }
 
-/// The elements of a packed form, front to back. The whole form is checked before the first element is given out.
+/// Iterates over the elements of a listpack, ziplist, intset or zipmap. The whole input is validated before the first element is
+/// returned.
 protocol PackedReader {
-    /// Elements that are left.
+    /// The number of unread elements.
     var remaining: Int { get }
-    /// The next element; valid as long as the bytes that it was read from. Call it only while some are left.
+    /// The next element; valid as long as the input bytes are. Requires `remaining > 0`.
     mutating func next() -> PackedElement
 }
 
@@ -81,7 +82,7 @@ struct ListpackReader: PackedReader {
         return isLargest && view[position] != 0 ? back - 1 : back
     }
 
-    /// Bytes of the entry at `position` without its backward length; nil if its encoding is invalid or truncated.
+    /// The size of the entry at `position` without its backward length; nil if its encoding is invalid or truncated.
     private static func bodyBytes(_ view: ByteView, at position: Int, limit: Int) -> Int? {
         let lead = view[position]
         if lead & 0x80 == 0 { return 1 }

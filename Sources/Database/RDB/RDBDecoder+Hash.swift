@@ -61,7 +61,7 @@ extension RDBDecoder {
         return hash
     }
 
-    /// Sets a field to a value that a listpack has.
+    /// Sets a field from listpack elements.
     private func set(_ field: PackedElement, to value: PackedElement, expiryTime: Int64?, in hash: HashValue) throws(RDBError) {
         let isNew = field.withBytes { name in value.withBytes { hash.set(name, to: $0, seed: seed, limits: limits) } }
         if !isNew { throw .duplicate }

@@ -42,7 +42,7 @@ extension RDBDecoder {
         isDone = true
         let groups = try reader.count(bytesEach: 4)
         for _ in 0..<groups { try group(form, of: stream) }
-        // The producers' deduplication state is not kept: here, retries are handled per connection.
+        // The producers' deduplication state is dropped, because Coracle handles retries per connection.
         if form >= 4 { try reader.skipSentBefore() }
         return stream
     }
@@ -54,7 +54,7 @@ extension RDBDecoder {
     private func group(_ form: Int, of stream: StreamValue) throws(RDBError) {
         let name = try reader.string().array
         let lastID = try id()
-        // The oldest form does not say how many entries were read; Redis estimates it as well.
+        // The oldest form does not store the entries-read count, so it is estimated, as in Redis.
         let stored: Int64? = form > 1 ? Int64(bitPattern: try reader.number()) : nil
         let entriesRead: Int64
         if isFirstRelease {
@@ -114,8 +114,8 @@ extension RDBDecoder {
         if released > 0 { try release(released, pending, in: group) }
     }
 
-    /// Reads the IDs of pending entries without a consumer. Here every pending entry needs one, so they get a consumer with an
-    /// empty name, which is also what Redis's XPENDING shows for them.
+    /// Reads the IDs of pending entries without a consumer. In Coracle every pending entry needs a consumer, so they get one with
+    /// an empty name, which is also what Redis's XPENDING shows for them.
     private func release(_ count: Int, _ pending: [Unowned], in group: StreamGroup) throws(RDBError) {
         let consumer = group.consumer(named: .empty) ?? group.addConsumer(named: .empty, seenTime: 0, activeTime: -1)
         for _ in 0..<count {
@@ -141,8 +141,8 @@ extension RDBDecoder {
     }
 }
 
-/// Reads one node of a stream from its listpack: number of entries, of tombstones, of shared fields, the shared fields, 0, and entries as
-/// `StreamNode` describes them.
+/// Reads one stream node from its listpack: the counts of live entries, tombstones and shared fields, then the shared fields, 0,
+/// and the entries as described in `StreamNode`.
 struct StreamNodeReader {
     private var packed: ListpackReader
     private let base: StreamID
@@ -155,7 +155,7 @@ struct StreamNodeReader {
         self.previous = previous
     }
 
-    /// The next element, without keeping it.
+    /// Reads the next element without copying it to `elements`.
     private mutating func next() throws(RDBError) -> PackedElement {
         if packed.remaining == 0 { throw .invalidStream }
         return packed.next()
@@ -167,7 +167,7 @@ struct StreamNodeReader {
         return element.integer
     }
 
-    /// A number of elements that are still to come.
+    /// Reads a count, which must not exceed the number of remaining elements.
     private mutating func count() throws(RDBError) -> Int {
         let value = try integer()
         guard value >= 0 && value <= Int64(packed.remaining) else { throw .invalidStream }
@@ -182,12 +182,12 @@ struct StreamNodeReader {
         elements.commit(total)
     }
 
-    /// Takes over `count` elements as they come.
+    /// Copies the next `count` elements to `elements`.
     private mutating func keep(_ count: Int) throws(RDBError) {
         for _ in 0..<count { keep(try next()) }
     }
 
-    /// The node; nil if it has nothing but tombstones.
+    /// Reads the node; nil if it has only tombstones.
     mutating func node(requiresExactCounts: Bool = false) throws(RDBError) -> StreamNode? {
         let alive = try count()
         let dead = try count()

@@ -1,6 +1,6 @@
 import Base
 
-/// A value that was read.
+/// A decoded RDB value.
 package enum RDBValue {
     /// A string; valid until the reader's next string.
     case string(ByteView)
@@ -15,10 +15,11 @@ package struct RDBDecoder {
     let seed: UInt64
     /// The limits of the compact encodings.
     let limits: CollectionLimits
-    /// Whether it decodes for a log entry of release 85dbb67 (`FirstReleaseRules`), which corrected no counter of a stream.
+    /// Whether to apply the rules for log entries of release 85dbb67 (`FirstReleaseRules`), which did not correct a stream's
+    /// counters.
     let isFirstRelease: Bool
 
-    /// A decoder of what `reader` has next.
+    /// A decoder that starts at the current position of `reader`.
     package init(_ reader: RDBReader, seed: UInt64, limits: CollectionLimits = CollectionLimits(), isFirstRelease: Bool = false) {
         self.isFirstRelease = isFirstRelease
         self.reader = reader
@@ -66,7 +67,7 @@ package struct RDBDecoder {
         return list
     }
 
-    /// One node of a quicklist: packed elements, or in the newer form also a bare one.
+    /// Reads one quicklist node: packed elements or, in the newer format, possibly a single unpacked element.
     private func node(_ type: RDBType, _ list: ListValue) throws(RDBError) {
         if type == .listQuicklist {
             var packed = try ZiplistReader(try reader.string())

@@ -1,7 +1,7 @@
 import Base
 
 extension RDBEncoder {
-    /// Appends a stream in the form of Redis 7.0, which does not say when a consumer was last active.
+    /// Appends a stream in the Redis 7.0 format, which does not store when a consumer was last active.
     func append(_ stream: StreamValue) {
         writer.buffer.append(byte: RDBType.streamListpacks2.byte)
         writer.length(stream.entries.nodeCount)

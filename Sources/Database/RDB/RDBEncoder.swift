@@ -1,13 +1,13 @@
 import Base
 import RESP
 
-/// Writes values in the RDB format, in the forms that Redis 7.0 and everything later reads. The bytes depend on the value, its form and the
-/// seed alone, so they are the same on every node.
+/// Writes values in the RDB encodings that Redis 7.0 and later can read. The output depends only on the value, its encoding and
+/// the seed, so it is the same on every node.
 package struct RDBEncoder {
     let writer: RDBWriter
     private let keepsFieldExpiries: Bool
 
-    /// An encoder at the end of `buffer`.
+    /// An encoder that appends to `buffer`.
     ///
     /// - Parameter keepsFieldExpiries: whether to write hash field TTLs, which only Redis 7.4 and later can read.
     package init(_ buffer: ByteBuffer, keepsFieldExpiries: Bool = true) {
@@ -17,7 +17,7 @@ package struct RDBEncoder {
 
     private func type(_ type: RDBType) { writer.buffer.append(byte: type.byte) }
 
-    /// Appends type and value of a key.
+    /// Appends the type and value of a key.
     package func append(_ entry: StoredKey) {
         if entry.isString {
             type(.string)
@@ -27,7 +27,7 @@ package struct RDBEncoder {
         }
     }
 
-    /// Appends type and value of a collection.
+    /// Appends the type and value of a collection.
     package func append(_ value: CollectionValue) {
         switch value {
         case let list as ListValue: append(list)
@@ -56,7 +56,7 @@ package struct RDBEncoder {
             writer.intset(IntegerSet(page: set.page))
             return
         }
-        // Redis 7.0 does not know listpacks of sets: member by member.
+        // Redis 7.0 has no listpack encoding for sets, so write the members one by one.
         type(.set)
         writer.length(set.count)
         set.forEach { member in
@@ -97,7 +97,7 @@ package struct RDBEncoder {
     }
 
     private func append(_ hash: HashValue) {
-        // Expired fields that are still there are not written.
+        // Fields that have expired but are not yet removed are omitted.
         if keepsFieldExpiries, let earliest = earliestUnexpired(hash) { return append(hash, earliest: earliest) }
         if hash.isPacked, hash.activeExpiries == nil {
             type(.hashListpack)

@@ -3,10 +3,10 @@ import Base
 // Hash templates (Redis 8.10): a file stores shared field names once, and each hash refers to them by number. The reader inlines
 // the names, as DUMP does, so that each value is self-contained.
 extension RDBFileReader {
-    /// Names of fields.
+    /// A list of field names that several hashes share.
     struct HashTemplate {
         var count: Int
-        /// The number of names and the names, as they stand in the file.
+        /// The number of names and the names, as encoded in the file.
         var fields: ByteView
     }
 
@@ -31,7 +31,7 @@ extension RDBFileReader {
             key.type = .hashTemplate
         } else {
             try reader.skipString()
-            // The number is the first element.
+            // The template number is the first element of the listpack.
             let values = RDBReader(reader.slice(from: start, to: reader.offset))
             template = try withExtendedLifetime(values) { () throws(RDBError) in
                 var packed = try ListpackReader(try values.string())
@@ -42,7 +42,7 @@ extension RDBFileReader {
         }
         guard let template else { throw .invalidTemplate }
         ownValue.removeAll()
-        // The names follow one by one.
+        // Format 1: the names follow as separate strings.
         ownValue.append(byte: 1)
         ownValue.append(template.fields)
         ownValue.append(reader.slice(from: start, to: reader.offset))

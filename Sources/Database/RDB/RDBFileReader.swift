@@ -9,7 +9,7 @@ package enum RDBFileError: Error, Equatable, Sendable {
     case unsupportedVersion(Int)
     /// The data at this offset is corrupt. `key` is the key being read, if any.
     case damaged(RDBError, offset: Int, key: [UInt8]? = nil)
-    /// A kind of record that is not known, at this offset.
+    /// The record at this offset has an unknown type byte.
     case unknownRecord(UInt8, offset: Int)
     /// The checksum at the end does not match.
     case wrongChecksum
@@ -51,7 +51,7 @@ package struct RDBFileReader {
         package var type: RDBType
         /// The value without its type. Valid until the next record is read.
         package var value: ByteView
-        /// Whether the value's bytes are the file's, and valid as long as it is.
+        /// Whether `value` points into the file, and so stays valid as long as the file's bytes do.
         package var isValueInFile = true
         /// The size of the value with its strings decompressed.
         package var decompressedBytes: Int
@@ -63,9 +63,9 @@ package struct RDBFileReader {
     package struct Attributes {
         /// Milliseconds since 1970.
         package var expiryTime: Int64?
-        /// Seconds since it was last used.
+        /// Seconds since the key was last used.
         package var idleSeconds: UInt64?
-        /// How often it was used, on Redis's logarithmic scale.
+        /// How often the key was used, on Redis's logarithmic LFU scale.
         package var frequency: UInt8?
         /// Whether a module has attached data to the key.
         package var hasModuleData = false
@@ -78,14 +78,14 @@ package struct RDBFileReader {
         /// A metadata field of the file. Valid until the next record is read.
         case auxiliary(name: ByteView, value: ByteView)
         case key(Key)
-        /// The source of a library of functions, valid until the next record is read; nil in the form of release candidates of Redis 7.0, where
-        /// the source doesn't name the library.
+        /// The source of a function library, valid until the next record is read. Nil for the format of the Redis 7.0 release
+        /// candidates, in which the source doesn't name the library.
         case function(source: ByteView?)
-        /// What a module wrote besides its values.
+        /// A module's auxiliary data, which belongs to no key.
         case moduleData(name: String)
         /// Cluster slots that the server was importing when it wrote the file. Some of their keys may be missing.
         case slotImport
-        /// The file's end, with its checksum compared.
+        /// The end of the file. The checksum has been verified, if there is one and `comparesChecksum` is set.
         case end
     }
 
@@ -94,24 +94,24 @@ package struct RDBFileReader {
     /// The first version with a checksum.
     private static let checksumVersionMin = 5
 
-    /// The version in the file's head.
+    /// The RDB version in the file header.
     package let version: Int
     let view: ByteView
     let reader: RDBReader
     private var database = 0
     /// The attributes of the next key. Auxiliary fields may come between them and the key.
     private var attributes = Attributes()
-    /// Names of fields that keys refer to, by their number.
+    /// The hash templates read so far, by template number.
     var templates: [UInt64: HashTemplate] = [:]
-    /// The value of a key that is passed on in another form than it has in the file.
+    /// Holds the current key's value if the reader had to re-encode it.
     let ownValue = ByteBuffer()
     /// The current time in milliseconds since 1970. Set members that have expired by then are omitted.
     package var now = Int64.min
     private let comparesChecksum: Bool
 
-    /// Reads the head of a file.
+    /// Reads the file header.
     ///
-    /// - Parameter comparesChecksum: false on a second walk.
+    /// - Parameter comparesChecksum: false to skip the check, for example on a second pass over the file.
     package init(_ view: ByteView, comparesChecksum: Bool = true) throws(RDBFileError) {
         guard view.count >= RDBFileReader.headerBytes else { throw .notAnRDBFile }
         let isValkeySpecific = view.slice(0, 6).equals(ByteView("VALKEY"))
@@ -132,7 +132,7 @@ package struct RDBFileReader {
         _ = try? reader.bytes(RDBFileReader.headerBytes)
     }
 
-    /// Bytes of the file that are read.
+    /// The number of bytes read so far.
     package var offset: Int { reader.offset }
     /// The number of unread bytes; after the end record, the trailing bytes.
     package var remaining: Int { reader.remaining }
@@ -155,7 +155,7 @@ package struct RDBFileReader {
         }
     }
 
-    /// Reads a key. Its name is noted as soon as it is known.
+    /// Reads a key. Sets `name` as soon as it is read, so that an error can report it.
     private mutating func key(_ type: RDBType, _ name: inout ByteView?) throws(RDBError) -> Key {
         let bytes = try reader.string()
         name = bytes
@@ -194,11 +194,11 @@ package struct RDBFileReader {
                 try reader.skipModuleParts()
             }
             attributes.hasModuleData = true
-        // How many keys a slot has.
+        // Slot info: the number of keys in a cluster slot.
         case 244: try reader.skipNumbers(3)
         case RDBFormat.library: return .function(source: try reader.string())
         case 246:
-            // Of release candidates of Redis 7.0: name, engine, perhaps a description, and the code.
+            // A function from a Redis 7.0 release candidate: name, engine, optional description, and code.
             try reader.skipStrings(2)
             try reader.skipStrings(try reader.number() == 0 ? 1 : 2)
             return .function(source: nil)
@@ -206,10 +206,10 @@ package struct RDBFileReader {
         case 248: attributes.idleSeconds = try reader.number()
         case 249: attributes.frequency = try reader.byte()
         case 250: return .auxiliary(name: try reader.string(), value: try reader.string())
-        // How many keys a database has, and how many have a TTL.
+        // A size hint: the database's number of keys, and its number of keys with a TTL.
         case 251: try reader.skipNumbers(2)
         case 252: attributes.expiryTime = try reader.integer(Int64.self)
-        // In seconds, as Redis before 2.6 has it.
+        // An expiry time in seconds, as written before Redis 2.6.
         case 253: attributes.expiryTime = Int64(try reader.integer(Int32.self)) * 1000
         case 254:
             let number = try reader.number()
@@ -225,13 +225,13 @@ package struct RDBFileReader {
 
     private func moduleData() throws(RDBError) -> Record {
         let name = RDBFileReader.moduleName(try reader.number())
-        // When it was written (an opcode and a number), then its parts.
+        // Skip the `when` field (an opcode and a number), then the module's data.
         try reader.skipNumbers(2)
         try reader.skipModuleParts()
         return .moduleData(name: name)
     }
 
-    /// Compares the checksum at the end; 0 stands for none.
+    /// Verifies the checksum at the end of the file. A stored 0 means that the file has no checksum.
     private func compareChecksum(end: Int) throws(RDBError) {
         let sum = try reader.integer(UInt64.self)
         if sum == 0 || !comparesChecksum { return }
@@ -239,13 +239,13 @@ package struct RDBFileReader {
         if sum != CRC64.checksum(view.slice(0, end)) { throw .trailingBytes }
     }
 
-    /// The name of a module's type: nine characters of six bits each, above ten bits of a version.
+    /// Decodes the type name from a module ID: nine characters of six bits each, above a ten-bit version.
     package static func moduleName(_ id: UInt64) -> String {
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
         return String(stride(from: 58, through: 10, by: -6).map { (shift: UInt64) in letters[Int(id >> shift & 0x3F)] })
     }
 
-    /// The name of the module whose value `value` is; nil if it is not one.
+    /// The type name in the module ID at the start of `value`; nil if no ID can be read.
     package static func moduleName(of value: ByteView) -> String? {
         guard let id = try? RDBReader(value).number() else { return nil }
         return moduleName(id)

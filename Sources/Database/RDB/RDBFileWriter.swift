@@ -1,9 +1,8 @@
 import Base
 
-/// Writes an RDB file of the version that Redis 7.0 and everything later reads. Output is buffered until the caller collects it
-/// with `take`.
+/// Writes an RDB file that Redis 7.0 and later can read. Output is buffered until the caller collects it with `take`.
 package struct RDBFileWriter {
-    /// Bytes that are not yet taken.
+    /// Output that the caller has not collected yet.
     private let buffer = ByteBuffer(capacity: 1 << 16)
     /// The checksum of the bytes taken so far.
     private var sum: UInt64 = 0
@@ -22,7 +21,7 @@ package struct RDBFileWriter {
         }
     }
 
-    /// Bytes that wait to be taken.
+    /// The number of buffered bytes.
     package var pendingBytes: Int { buffer.count }
 
     /// Appends a function library. Libraries must come before the first key.
@@ -60,7 +59,7 @@ package struct RDBFileWriter {
         buffer.removeAll(keeping: 4 << 20)
     }
 
-    /// Ends the file and hands out its last bytes.
+    /// Appends the end marker and the checksum, and passes the remaining bytes to `body`.
     package mutating func finish<Failure: Error>(_ body: (ByteView) throws(Failure) -> Void) throws(Failure) {
         buffer.append(byte: 255)
         let whole = CRC64.checksum(buffer.view, continuing: sum)

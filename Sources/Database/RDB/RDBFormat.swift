@@ -1,23 +1,23 @@
 import Base
 
-// The RDB format: how Redis writes values in its files and in what DUMP returns.
+// The RDB format: how Redis serializes values in its files and in DUMP payloads.
 //
-// `RDBReader` takes numbers and strings from untrusted bytes; `ListpackReader`, `ZiplistReader`, `IntsetReader` and
-// `ZipmapReader` take elements from the packed forms; `RDBDecoder` makes values of them and `RDBEncoder` writes values.
-// `DumpPayload` is the frame of DUMP and RESTORE, `RDBFileReader` and `RDBFileWriter` are for whole files. All of it is pure:
-// bytes in, bytes out. Nothing here traps on damaged input, reads past its end or takes much more memory than the input has.
+// `RDBReader` reads numbers and strings from untrusted bytes. `ListpackReader`, `ZiplistReader`, `IntsetReader` and
+// `ZipmapReader` read elements from the packed encodings. `RDBDecoder` builds values from them, and `RDBEncoder` writes values.
+// `DumpPayload` frames the payloads of DUMP and RESTORE; `RDBFileReader` and `RDBFileWriter` handle whole files. This code does
+// no I/O. It never traps on corrupt input, reads past its end, or uses much more memory than the input's size.
 //
-// Sources: the documentation of the RDB file format, rdb.h of Valkey 7.2 and 9 and of Redis 7.4 for the numbers, and what the
-// servers write: Redis 5.0, 6.2, 7.0 and 8.2, Valkey 8.1.
+// Sources: the documentation of the RDB file format; rdb.h of Valkey 7.2 and 9 and of Redis 7.4, for the constants; and the
+// output of Redis 5.0, 6.2, 7.0 and 8.2 and Valkey 8.1.
 
-/// Numbers of the format.
+/// The constants of the RDB format.
 package enum RDBFormat {
-    /// The version that is written: that of Redis 7.0, which 7.0, 7.2 and Valkey read.
+    /// The RDB version that Coracle writes: that of Redis 7.0, which Redis 7.0, 7.2 and Valkey can read.
     package static let versionWritten: UInt16 = 10
     /// The version of a value with hash field TTLs: that of Redis 7.4. Older servers reject it instead of silently dropping the
     /// TTLs.
     package static let versionWithFieldExpiries: UInt16 = 12
-    /// The versions that are read: those of Redis up to 8.12, and of Valkey up to 8.
+    /// The RDB versions that Coracle reads: those of Redis up to 8.12, and of Valkey up to 8.
     package static let versions = 1...17
     /// The versions of Valkey 9, whose format diverges from Redis's.
     package static let valkeyVersions = 80...81
@@ -32,13 +32,13 @@ package enum RDBFormat {
     /// Whether a version is one of Valkey's own.
     static func isValkeySpecific(_ version: Int) -> Bool { version >= valkeyVersions.lowerBound }
 
-    /// Whether values and files of this version are read.
+    /// Whether Coracle can read values and files of this version.
     static func isRead(_ version: Int) -> Bool { versions.contains(version) || valkeyVersions.contains(version) }
 }
 
 /// Why RDB data is invalid.
 package enum RDBError: Error, Equatable, Sendable {
-    /// The bytes end in the middle of something.
+    /// The input ends in the middle of a value or record.
     case truncated
     /// A length is not allowed here, or exceeds the remaining input.
     case invalidLength
@@ -46,7 +46,7 @@ package enum RDBError: Error, Equatable, Sendable {
     case invalidString
     /// A listpack, ziplist, intset or zipmap is damaged.
     case invalidPacking
-    /// A member or field comes twice.
+    /// A member or field occurs twice.
     case duplicate
     /// A score is not a number.
     case invalidScore
@@ -54,9 +54,9 @@ package enum RDBError: Error, Equatable, Sendable {
     case empty
     /// There are bytes after the value.
     case trailingBytes
-    /// A type that is not known, or whose values can't be taken.
+    /// The value type is unknown or unsupported.
     case unsupportedType(UInt8)
-    /// Above one of the limits of `RDBFormat`.
+    /// A size exceeds one of the limits in `RDBFormat`.
     case tooLarge
     /// A stream's parts contradict one another.
     case invalidStream

@@ -2,7 +2,7 @@ import Base
 
 // Skipping values without decoding them, for iterating over a file.
 extension RDBReader {
-    /// Passes over a value of this type. Lengths are checked, contents are not.
+    /// Skips a value of this type. Lengths are checked, contents are not.
     package func skipValue(_ type: RDBType) throws(RDBError) {
         switch type {
         case .string, .hashZipmap, .listZiplist, .setIntset, .sortedSetZiplist, .hashZiplist, .hashListpack, .sortedSetListpack,
@@ -141,7 +141,7 @@ extension RDBReader {
         try skipNumbers(2)
     }
 
-    /// Passes over the names of fields; returns how many there are.
+    /// Skips a hash template's field names and returns their number.
     @discardableResult
     private func skipFields() throws(RDBError) -> Int {
         switch try number() {
@@ -156,7 +156,7 @@ extension RDBReader {
 
     private func skipArray() throws(RDBError) {
         let count = try count(bytesEach: 3)
-        // Where the next element goes.
+        // The optional index of the next insertion.
         if try number() == 1 { _ = try number() }
         for _ in 0..<count {
             _ = try number()

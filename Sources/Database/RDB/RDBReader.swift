@@ -26,13 +26,13 @@ package final class RDBReader {
     /// Bytes not yet read.
     package var remaining: Int { reader.remaining }
 
-    /// The bytes between two offsets that were passed.
+    /// The bytes between two offsets that have already been read.
     package func slice(from start: Int, to end: Int) -> ByteView { reader.view.slice(start, end - start) }
 
-    /// Another reader of the same bytes, at the front of them.
+    /// A second reader of the same bytes, positioned at their start.
     func again() -> RDBReader { RDBReader(reader.view, expandedBytesMax: expandedBytesMax) }
 
-    /// Goes back to an offset that was passed, here or by another reader of the same bytes.
+    /// Moves to an offset that this reader, or another reader of the same bytes, has already reached.
     func go(to offset: Int) {
         check(offset >= 0 && offset <= reader.view.count, "a reader stays inside its bytes")
         reader.offset = offset
@@ -54,7 +54,7 @@ package final class RDBReader {
         return value
     }
 
-    /// The next `count` bytes as they are.
+    /// The next `count` raw bytes.
     package func bytes(_ count: Int) throws(RDBError) -> ByteView {
         guard let bytes = reader.bytes(count) else { throw .truncated }
         return bytes
@@ -80,7 +80,7 @@ package final class RDBReader {
         }
     }
 
-    /// The next number in the encoding of lengths, of any size.
+    /// Reads a number of up to 64 bits in the RDB length encoding.
     package func number() throws(RDBError) -> UInt64 {
         guard case .number(let value) = try anyLength() else { throw .invalidLength }
         return value
@@ -135,7 +135,7 @@ package final class RDBReader {
         return buffer.view
     }
 
-    /// Passes over the next string without looking into it.
+    /// Skips the next string without decoding it.
     package func skipString() throws(RDBError) {
         switch try anyLength() {
         case .number(let count):
@@ -162,8 +162,8 @@ package final class RDBReader {
         return score
     }
 
-    /// The next score as the old form has it: a length, and that many bytes of text; three lengths stand for NaN and the
-    /// infinities.
+    /// Reads a score in the old format: a length byte and that many bytes of text. The lengths 253, 254 and 255 mean NaN, +inf
+    /// and -inf.
     package func textScore() throws(RDBError) -> Double {
         switch try byte() {
         case 253: throw .invalidScore

@@ -3,9 +3,9 @@ import RESP
 
 /// Turns a value that is too large for one RESTORE into commands that build it incrementally.
 package enum RDBRebuild {
-    /// Bytes of one command's arguments, about.
+    /// The approximate maximum size of one command's arguments, in bytes.
     private static let commandBytes = 4 << 20
-    /// Arguments of one command.
+    /// A command is written once it has this many arguments.
     private static let commandArguments = 8192
 
     /// Collects the arguments of one command and writes it when it is full.
@@ -26,7 +26,7 @@ package enum RDBRebuild {
             bytes += 32
         }
 
-        /// Writes the command if it is full, or `atEnd`.
+        /// Writes the command if it is full or if `atEnd` is set.
         mutating func flush(atEnd: Bool = false, _ commandWritten: () -> Void) {
             if words.isEmpty || !atEnd && bytes < commandBytes && words.count < commandArguments { return }
             writer.begin(2 + words.count)

@@ -10,7 +10,7 @@ struct RDBTableLoader {
     private let seed: UInt64
     private let hasValues: Bool
 
-    /// Members that are sorted at once: a bound for the memory that this takes besides the table.
+    /// The maximum number of members sorted at once, which bounds the temporary memory.
     private let batchMax: Int
 
     init(_ reader: RDBReader, seed: UInt64, hasValues: Bool, batchMax: Int = 1 << 20) {
@@ -47,7 +47,7 @@ struct RDBTableLoader {
         return (table.root, bytes)
     }
 
-    /// The hashes of the next members, and where they are.
+    /// Reads the next `count` members and returns their hashes and offsets.
     private func hashes(_ count: Int) throws(RDBError) -> [SortedOffsets.Place] {
         var positions: [SortedOffsets.Place] = []
         // The count is untrusted.
@@ -60,10 +60,10 @@ struct RDBTableLoader {
         return positions
     }
 
-    /// The prefetch distance.
+    /// How many entries ahead to prefetch.
     private static let ahead = 8
 
-    /// Calls `body` with each entry in the order of the places; an error ends it.
+    /// Re-reads the entries at `positions`, in that order, and calls `body` with each. Stops at the first error.
     @inline(__always)
     private func forEach(
         _ again: RDBReader, _ positions: SortedOffsets, _ bytes: inout Int,
@@ -82,7 +82,7 @@ struct RDBTableLoader {
         }
     }
 
-    /// A tree of entries whose hashes differ.
+    /// Bulk-loads a tree. The entries' hashes must all differ.
     private func built(_ again: RDBReader, _ positions: SortedOffsets, _ bytes: inout Int) throws(RDBError) -> Page {
         var builder = KeyedTreeBuilder(hasValues: hasValues)
         do throws(RDBError) {

@@ -1,4 +1,4 @@
-/// The types of values in the format. The low byte of a raw value is the format's.
+/// The RDB value types. The low byte of a raw value is the type byte in the format.
 package enum RDBType: UInt16, Sendable, CaseIterable {
     case string = 0
     case list = 1
@@ -20,21 +20,21 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     case streamListpacks = 15
     case hashListpack = 16
     case sortedSetListpack = 17
-    /// A sequence of listpacks and bare elements.
+    /// A sequence of listpacks and single unpacked elements.
     case listQuicklist2 = 18
     case streamListpacks2 = 19
     case setListpack = 20
     case streamListpacks3 = 21
 
-    // From here on Redis and Valkey give the same numbers to different things.
+    // From here on, Redis and Valkey use the same numbers for different types.
 
     /// With field TTLs, in release candidates of Redis 7.4: for each field its expiry time or 0, field and value.
     case hashExpiriesPreRelease = 22
-    /// The same as a listpack of field, value and expiry time in turn.
+    /// The same data as a listpack of (field, value, expiry time) triples.
     case hashListpackExpiriesPreRelease = 23
     /// With field TTLs, since Redis 7.4: the earliest expiry time; then for each field its offset from that, field and value.
     case hashExpiries = 24
-    /// The earliest expiry time; then a listpack of field, value and expiry time in turn.
+    /// The earliest expiry time, then a listpack of (field, value, expiry time) triples.
     case hashListpackExpiries = 25
     /// With the producers' deduplication state, since Redis 8.6.
     case streamListpacks4 = 26
@@ -42,7 +42,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     case streamListpacks5 = 27
     /// Sparse arrays, from Redis 8.8 on.
     case array = 28
-    /// The names of the fields, then a listpack of a number that has no meaning here and the values; from Redis 8.10 on.
+    /// The field names, then a listpack with a template number (ignored) and the values. Since Redis 8.10.
     case hashTemplateListpack = 29
     /// Only in files: a listpack whose first number selects the template.
     case hashTemplateListpackReference = 30
@@ -52,7 +52,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     case hashTemplateReference = 32
     /// A bitmap in a compressed form, from Redis 8.12 on.
     case bitmap = 33
-    /// The earliest member expiry time; then a listpack of member and expiry time in turn. Since Redis 8.12.
+    /// The earliest member expiry time, then a listpack of (member, expiry time) pairs. Since Redis 8.12.
     case setListpackExpiries = 34
     /// The earliest expiry time; then for each member its offset from that, and the member.
     case setExpiries = 35
@@ -61,16 +61,16 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// A script that KeyDB runs on a schedule.
     case keyDBSchedule = 64
 
-    /// With field TTLs, since Valkey 9.0: field, value and expiry time (-1 for none) in turn.
+    /// With field TTLs, since Valkey 9.0: (field, value, expiry time) triples, with -1 for no TTL.
     case valkeyHashExpiries = 0x116
     /// Fields and values by path, from Valkey 9.2 on.
     case valkeyPathHash = 0x117
 
-    /// Marks the numbers that are Valkey's own.
+    /// The bit that marks Valkey-specific types in a raw value.
     private static let valkeyMark: UInt16 = 0x100
-    /// The first number that differs.
+    /// The first type byte that has different meanings in Redis and Valkey.
     private static let ownTypeMin: UInt8 = 22
-    /// Numbers that came with version 16. Servers before that were built with one of them for something else.
+    /// Type bytes that RDB version 16 introduced. Some earlier server builds used one of them for a different type.
     private static let lateTypes: ClosedRange<UInt8> = 33...36
 
     /// The type that `byte` stands for in a file or payload of this version; nil if it is not known.
@@ -80,7 +80,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
         self.init(rawValue: UInt16(byte) | (isValkeySpecific ? RDBType.valkeyMark : 0))
     }
 
-    /// The number in a file or payload.
+    /// The type byte in a file or payload.
     package var byte: UInt8 { UInt8(truncatingIfNeeded: rawValue) }
 
     /// The RDB version for a payload of this type: the first that supports it, but at least `RDBFormat.versionWritten`.
@@ -98,7 +98,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
         }
     }
 
-    /// Which form of a stream it is, from 1 on; nil for all else.
+    /// The stream format's revision, from 1 to 5; nil for other types.
     var streamForm: Int? {
         switch self {
         case .streamListpacks: 1
@@ -110,10 +110,10 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
         }
     }
 
-    /// Whether it is the value of a module.
+    /// Whether this is a module value.
     package var isModule: Bool { self == .modulePreRelease || self == .module2 }
 
-    /// The type in the keyspace; nil for what has none here.
+    /// The corresponding keyspace type; nil if there is none.
     package var valueType: ValueType? {
         switch self {
         case .string: .string

@@ -1,20 +1,20 @@
 import Base
 
-/// Writes lengths, strings and numbers of the RDB format at the end of a buffer.
+/// Appends lengths, strings and numbers in the RDB format to a buffer.
 package struct RDBWriter {
-    /// Where the bytes go.
+    /// The output buffer.
     package let buffer: ByteBuffer
 
-    /// A writer at the end of `buffer`.
+    /// A writer that appends to `buffer`.
     package init(_ buffer: ByteBuffer) { self.buffer = buffer }
 
-    /// A length, or a number in its encoding.
+    /// Writes a length or a count.
     package func length(_ value: Int) {
         check(value >= 0, "a length is not negative")
         number(UInt64(value))
     }
 
-    /// A number in the encoding of lengths.
+    /// Writes a number in the RDB length encoding.
     package func number(_ value: UInt64) {
         if value < 1 << 6 {
             buffer.append(byte: UInt8(value))
@@ -30,16 +30,16 @@ package struct RDBWriter {
         }
     }
 
-    /// A string: as an integer if it is the text of one that fits 32 bits, else as it is.
+    /// Writes a string. The text of an integer that fits in 32 bits gets the integer encoding.
     package func string(_ bytes: ByteView) {
         if bytes.count <= 11, let value = PackedElement.canonicalInteger(bytes), integer(value) { return }
         blob(bytes)
     }
 
-    /// Strings of more bytes than this are compressed where that makes them shorter.
+    /// Longer strings are compressed if that makes them shorter.
     private static let plainBytesMax = 20
 
-    /// A string without looking for a number in it.
+    /// Writes a string without trying the integer encoding.
     private func blob(_ bytes: ByteView) {
         if bytes.count > RDBWriter.plainBytesMax {
             let packed = ByteBuffer(capacity: bytes.count + bytes.count / 32 + 16)
@@ -55,21 +55,21 @@ package struct RDBWriter {
         buffer.append(bytes)
     }
 
-    /// A string of literal text.
+    /// Writes text as a string.
     package func string(_ text: String) { Array(text.utf8).withView { string($0) } }
 
-    /// An integer's text as a string.
+    /// Writes an integer's decimal text as a string.
     func string(decimal value: Int64) {
         if integer(value) { return }
         withDecimal(value) { string($0) }
     }
 
-    /// An element as a string.
+    /// Writes an element as a string.
     func string(_ element: PackedElement) {
         if element.isInteger { string(decimal: element.integer) } else { string(element.bytes) }
     }
 
-    /// A string's special encoding for small integers; false if it does not fit.
+    /// Writes a string in the integer encoding. Returns false and writes nothing if the value does not fit in 32 bits.
     private func integer(_ value: Int64) -> Bool {
         if let small = Int8(exactly: value) {
             buffer.append(byte: 0xC0)
@@ -113,7 +113,7 @@ package struct RDBWriter {
         entries.commit(total)
     }
 
-    /// A string that is a listpack of the elements that `body` hands to the function that it gets.
+    /// Writes a listpack string of the elements that `body` passes to `append`.
     func listpack(_ body: (_ append: (PackedElement) -> Void) -> Void) {
         let entries = ByteBuffer(capacity: 256)
         var count = 0
@@ -135,7 +135,7 @@ package struct RDBWriter {
         blob(whole.view)
     }
 
-    /// A string that is an intset.
+    /// Writes an intset string.
     func intset(_ set: IntegerSet) {
         let whole = ByteBuffer(capacity: 8 + set.bytes.count)
         whole.append(integer: UInt32(set.width))

@@ -1,7 +1,7 @@
 import Base
 
-/// Reads a ziplist, the packed form before Redis 7: total bytes (UInt32), offset of the last entry (UInt32), count (UInt16, 65535:
-/// unknown), entries, 0xFF. An entry is the length of the one before it, an encoding with a length, and the data.
+/// Reads a ziplist, the packed form before Redis 7: total bytes (UInt32), offset of the last entry (UInt32), count (UInt16,
+/// 65535: unknown), entries, 0xFF. An entry has the previous entry's length, its own encoding and length, and the data.
 struct ZiplistReader: PackedReader {
     private static let headerBytes = 10
     private let view: ByteView

@@ -1,8 +1,8 @@
 import Base
 
-/// Reads a zipmap, the packed form of hashes before Redis 2.6: count of pairs (one byte, 254 and more: unknown), then field and
-/// value in turn, each preceded by its length; a value's length is followed by the count of unused bytes after the value. At the
-/// end 0xFF.
+/// Reads a zipmap, the packed form of hashes before Redis 2.6: the number of pairs (one byte, 254 and more: unknown), alternating
+/// fields and values, then 0xFF. Each field and value is preceded by its length. A value's length is followed by the count of
+/// unused bytes after the value.
 struct ZipmapReader: PackedReader {
     private let view: ByteView
     private var offset = 1
@@ -24,7 +24,7 @@ struct ZipmapReader: PackedReader {
         if view[0] < 254 && Int(view[0]) != remaining / 2 { throw .invalidPacking }
     }
 
-    /// The bytes of the item at `position` and where the next one begins; nil when it does not end before the last byte.
+    /// The field or value at `position`, and the offset of the next one; nil if it does not end before the last byte.
     private static func item(_ view: ByteView, at position: Int, isField: Bool) -> (bytes: ByteView, next: Int)? {
         let end = view.count - 1
         var at = position

@@ -4,7 +4,7 @@ import Base
 ///
 /// The version 1 encoder omitted some tree nodes. It wrote the nodes above a chunk only if the path to the chunk took the first
 /// child at every level. But a list whose first element was larger than a chunk began with an empty chunk. So some or all of the
-/// top nodes on the path to the first element are missing, and with them the information where the list ends. All elements are
+/// top nodes on the path to the first element are missing, and the file does not show where the list ends. All elements are
 /// present, as are the nodes of later branches.
 ///
 /// The builder therefore tries each interpretation and keeps the one that parses: a chunk declares its size in bytes, and what
@@ -21,7 +21,7 @@ final class ListBuilderOfVersion1: ListBuilder {
     /// The maximum number of chunks examined for one decision, which bounds the time for any input.
     private static let probesMax = 500
     private var probeCount = 0
-    /// Only a chunk with a single element can be larger.
+    /// The maximum chunk size, except for a chunk with a single element.
     private static let chunkBytesMax = 1 << 16
     /// If this many elements have exactly the declared size, they are certainly a chunk and not the header of a key.
     private static let certainCount: UInt64 = 128

@@ -2,13 +2,14 @@ import Base
 
 /// Loads a long string straight into its entry, so that the loader does not hold a second copy.
 final class LongStringBuilder: ValueBuilder {
-    /// The entry is allocated when this fraction of the string has arrived: a length alone must not cost memory.
+    /// The entry is allocated only after 1/`trustDivisor` of the string has arrived, so that a declared length alone costs no
+    /// memory.
     static let trustDivisor: Int = 32
 
     private var entry: StoredKey?
     private var offset: Int = 0
 
-    /// Takes over an entry whose length is set and whose bytes are not.
+    /// Takes ownership of an entry whose length is set but whose bytes are not yet written.
     init(seed: UInt64, entry: StoredKey) {
         self.entry = entry
         super.init(seed: seed, keeps: true)

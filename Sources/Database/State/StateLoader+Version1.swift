@@ -25,7 +25,7 @@ extension StateLoader {
         }
     }
 
-    /// Skips a key, or only its header if `isLast`. Returns true if further lookahead would tell nothing more.
+    /// Skips a key, or only its header if `isLast` is set. Returns true if further lookahead would add no information.
     private func skipEntry(_ code: UInt8, _ reader: inout StateReader, _ machine: StateMachine, isLast: Bool)
         throws(StateReadError)
         -> Bool

@@ -15,7 +15,7 @@ package final class StateLoader {
     private let input = ByteBuffer()
     /// Bytes of verified blocks that don't form a complete item yet.
     private let items = ByteBuffer()
-    /// The minimum size of the first item in `items`.
+    /// The minimum size that `items` must reach before parsing is retried.
     private var wanted = 0
     /// The size and number of the blocks processed so far.
     private var offset: UInt64 = 0
@@ -23,7 +23,7 @@ package final class StateLoader {
 
     /// The format's version.
     private var version: UInt32 = 0
-    /// Whether no more bytes will come.
+    /// Whether all input has been received.
     private(set) var isInputComplete = false
     private(set) var machine: StateMachine?
     private var keyspace: Keyspace?
@@ -32,6 +32,7 @@ package final class StateLoader {
     private(set) var keys: [Int] = []
     /// The number of keys loaded so far into each database.
     private(set) var counts: [Int] = []
+    /// The sum of the digests of the keys loaded so far, for each database.
     private(set) var digests: [Digest] = []
     /// The key whose value is being read.
     private(set) var open: (key: [UInt8], head: Head, builder: ValueBuilder)?

@@ -4,6 +4,7 @@ import Base
 enum StateReadError: Error {
     /// More input is needed: at least this many bytes from the start of the item.
     case needsInput(Int)
+    /// The input is invalid, for the given reason.
     case bad(StaticString)
 }
 
@@ -35,6 +36,7 @@ struct StateReader {
         return value
     }
 
+    /// Reads an unsigned LEB128 number.
     @inline(__always)
     mutating func number() throws(StateReadError) -> UInt64 {
         let offset = reader.offset

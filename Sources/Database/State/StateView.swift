@@ -67,12 +67,14 @@ package final class StateView {
 
     // Old values received before a change. Small ones are encoded into `pending`; large ones wait in `queue`.
     private var pending = ByteBuffer()
+    /// The buffer that is currently being copied to the output.
     private var draining = ByteBuffer()
     private var pendingDatabase = -1
     /// Earlier `pending` buffers, each with complete items. Using several buffers avoids large copies on growth.
     private var filled = RingBuffer<ByteBuffer>()
     private var filledBytes = 0
     var queue = RingBuffer<ViewValue>()
+    /// The memory held for the values in `queue`.
     private var valueBytes = 0
     /// The addresses of keys that were preserved without a version change. A later key at the same address has a newer version.
     var taken = Set<UInt>()

@@ -1,5 +1,6 @@
 import Base
 
+/// Loads a sorted set in the packed or the table form.
 final class SortedSetBuilder: ValueBuilder {
     private let isTable: Bool
     private var packed: PackedBuilder?
@@ -81,6 +82,7 @@ final class SortedSetBuilder: ValueBuilder {
     }
 }
 
+/// Loads a hash in the packed or the table form, with its field TTLs.
 final class HashBuilder: ValueBuilder {
     private let isTable: Bool
     private let hasExpiries: Bool

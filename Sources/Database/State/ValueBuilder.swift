@@ -14,7 +14,7 @@ class ValueBuilder {
         self.keeps = keeps
     }
 
-    /// Reads one part and keeps it. True when the value is complete.
+    /// Reads the next header or element. Returns true when the value is complete.
     func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         unreachable("a builder subclass overrides reading")
     }
@@ -93,6 +93,7 @@ struct PackedBuilder {
     }
 }
 
+/// Loads a packed or chunked list. A chunked list gets the same tree shape as the encoded one.
 class ListBuilder: ValueBuilder {
     private let isChunked: Bool
     private(set) final var packed: PackedBuilder?
@@ -177,6 +178,7 @@ class ListBuilder: ValueBuilder {
     }
 }
 
+/// Loads a set in the intset form.
 final class IntegerSetBuilder: ValueBuilder {
     private var set: IntegerSet?
     private var left = 0
@@ -214,6 +216,7 @@ final class IntegerSetBuilder: ValueBuilder {
     }
 }
 
+/// Loads a set in the packed or the table form.
 final class SetBuilder: ValueBuilder {
     private let isTable: Bool
     private var packed: PackedBuilder?

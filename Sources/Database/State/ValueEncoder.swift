@@ -12,8 +12,8 @@ import Base
 ///                      field has a TTL
 ///     stream           last ID, greatest ID deleted, entries added, number of nodes, nodes, number of groups, groups
 ///
-/// The shape of a list's tree is kept because it decides which chunks will be merged, which DUMP and OBJECT ENCODING show. An
-/// element longer than `Digest.chunkBytes` is encoded in chunks.
+/// The shape of a list's tree is preserved because it determines which chunks merge later, and DUMP and OBJECT ENCODING expose
+/// that. An element longer than `Digest.chunkBytes` is encoded in chunks.
 struct ValueEncoder {
     let seed: UInt64
     /// The `StateForm` written in the entry's header. The encoder never derives it from the value again.
@@ -55,7 +55,7 @@ struct ValueEncoder {
         }
     }
 
-    /// The same for a string.
+    /// Continues encoding a string until it is complete (returns true) or `output` has `limit` bytes.
     mutating func run(_ bytes: ByteView, into output: ByteBuffer, limit: Int) -> Bool {
         repeat {
             if let done = self.bytes(bytes, head: UInt64(bytes.count), output) {

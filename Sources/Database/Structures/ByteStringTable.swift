@@ -1,6 +1,6 @@
 import Base
 
-/// A hash table of byte strings, with values or without: a keyed tree in the order of the members' seeded hashes.
+/// A hash table of byte strings, optionally with values. It is a `KeyedTree` ordered by the members' seeded hashes.
 ///
 /// The order depends only on the members and the seed. So a cursor, which is a hash position, stays valid on any node while the
 /// table grows or shrinks. Picking a random rank gives a uniformly random entry.
@@ -18,14 +18,14 @@ import Base
     @inline(__always) package var root: Page { tree.root }
     @inline(__always) package var count: Int { tree.count }
 
-    /// Where `member` is; nil if it does not exist. Valid until the next change.
+    /// The leaf and index of `member`; nil if it does not exist. Valid until the next change.
     @inlinable @inline(__always)
     package func find(_ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? { tree.find(hash(member, seed: seed), member) }
 
     @inline(__always)
     func contains(_ member: ByteView) -> Bool { find(member) != nil }
 
-    /// Adds a member, or gives it another value.
+    /// Adds a member, or replaces its value if `replacing` is set.
     @inline(__always)
     package mutating func put(
         _ member: ByteView, value: ByteView = .empty, replacing: Bool = true, blob: Page? = nil
@@ -41,7 +41,7 @@ import Base
     @inline(__always)
     mutating func removeValue(_ member: ByteView) -> Int? { tree.removeValue(hash(member, seed: seed), member) }
 
-    /// Bits of a hash that a cursor names.
+    /// The number of leading hash bits in a cursor.
     private static let cursorBits: UInt64 = 48
 
     /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the next cursor, or 0 at the end.

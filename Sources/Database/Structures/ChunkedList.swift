@@ -1,8 +1,8 @@
 import Base
 
-/// How much one chunk of a list holds: Redis's `list-max-listpack-size`.
+/// The size limit of one list chunk: Redis's `list-max-listpack-size`.
 @usableFromInline struct ListChunkLimit: Equatable, Sendable {
-    /// Positive: elements of a chunk. Negative: -1 to -5 for 4, 8, 16, 32, 64 KiB.
+    /// Positive: the maximum number of elements. Negative: -1 to -5 for 4, 8, 16, 32, 64 KiB.
     let rawValue: Int
 
     init(_ rawValue: Int) { self.rawValue = rawValue }
@@ -21,9 +21,9 @@ import Base
     }
 }
 
-/// A long list: packed lists of a bounded size in a counted tree. Both ends cost O(1) in practice (the path is two or three nodes
-/// that stay in the cache), an index O(log n) and the walk through one chunk. An element larger than a chunk has a chunk of its
-/// own.
+/// A long list: packed lists of bounded size ("chunks") in a counted tree. Access at either end costs O(1) in practice, because
+/// the path is two or three nodes that stay in the cache. Access by index costs O(log n) plus a scan of one chunk. An element
+/// that exceeds the chunk limit gets its own chunk.
 struct ChunkedList {
     var tree: CountedTree
     let limit: ListChunkLimit
@@ -35,7 +35,7 @@ struct ChunkedList {
         self.limit = limit
     }
 
-    /// A list of one chunk, whose page moves into it.
+    /// Creates a list with one chunk, and takes ownership of the chunk's page.
     init(chunk: PackedList, limit: ListChunkLimit) {
         let node = CountedNode(level: 1, capacity: 4).inserting(chunk.page, key: 0, count: chunk.count, at: 0)
         self.init(root: node.page, limit: limit)
@@ -145,7 +145,7 @@ struct ChunkedList {
         if goesRight { right.insert(element, at: right.first) }
         tree.commit(path, leaf: left.page, sibling: right.page)
         if goesLeft || goesRight { return }
-        // A chunk of its own, in front of the right part.
+        // Insert a new chunk for the element before the right part.
         let (between, start) = tree.path(to: index)
         check(start == 0, "a chunk is inserted between chunks")
         tree.commit(between, leaf: ChunkedList.chunk(of: element), sibling: between.leaf)

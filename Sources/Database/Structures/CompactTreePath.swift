@@ -1,12 +1,12 @@
 import Base
 
-/// A compact path from the root of a counted tree to a leaf. It is enough for changes that add or remove no page, which nearly
-/// all are. Building a full `TreePath` took longer than such a change.
+/// A compact path from the root of a counted tree to a leaf. It is enough for changes that add or remove no page, which is nearly
+/// all changes. Building a full `TreePath` took longer than such a change.
 struct CompactTreePath {
-    /// Which child on each level, from the root on, six bits for each.
+    /// The child index at each level, starting at the root, with six bits per level.
     private var indexes: UInt64 = 0
     private(set) var depth = 0
-    /// The leaf at the end.
+    /// The page at the end of the path.
     private(set) var leaf: Page
     /// Whether any page on the path is shared.
     private(set) var isShared: Bool

@@ -1,14 +1,14 @@
 import Base
 
-/// An inner page of a counted tree: for each child its page, the number of elements below it and, in trees with keys,
-/// the smallest key below it.
+/// An inner node of a counted tree. For each child it stores the page, the number of elements in that subtree and, if the tree
+/// has keys, the subtree's smallest key.
 ///
 /// Layout after the page header (count = children, level = height above the leaves): 16 total elements (Int), 24 three arrays of
 /// equal capacity: keys (UInt64), children (pointers), counts (Int).
 @usableFromInline struct CountedNode {
     @usableFromInline let page: Page
 
-    /// The most children of a node. With 64, a million elements in leaves of about 60 need two levels.
+    /// The maximum number of children. With 64, a million elements in leaves of about 60 need two levels.
     static let childrenMax = 64
     /// A node with fewer children tries to merge with a neighbour.
     static let childrenMin = 16
@@ -24,7 +24,7 @@ import Base
     @inlinable @inline(__always) var count: Int { page.count }
     @inlinable @inline(__always) var capacity: Int { (page.capacity - 24) / 24 }
 
-    /// Number of elements below.
+    /// The number of elements in this subtree.
     @inlinable @inline(__always) var total: Int {
         get { page.start.load(fromByteOffset: 16, as: Int.self) }
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 16, as: Int.self) }

@@ -14,7 +14,7 @@ struct TreePath {
 
     private var steps: InlineArray<9, Step>
     private(set) var depth = 0
-    /// The leaf at the end.
+    /// The page at the end of the path.
     private(set) var leaf: Page
     /// Whether the leaf or an ancestor is shared.
     private(set) var isLeafShared: Bool
@@ -60,7 +60,7 @@ struct TreePath {
     @usableFromInline var root: Page
     /// The lowest level that the root may have: 1 keeps an inner root above a single leaf.
     @usableFromInline let rootLevelMin: UInt8
-    /// How much a leaf of a list holds.
+    /// The size limit of a leaf, if the tree is a list.
     @usableFromInline let chunkLimit: ListChunkLimit
 
     @inlinable @inline(__always)
@@ -180,6 +180,7 @@ struct TreePath {
         root = child
     }
 
+    /// The general case of `commit`: copies shared nodes, and splits, merges or removes nodes as needed.
     @inline(never)
     private mutating func commitShape(_ path: TreePath, leaf: Page, sibling: Page?, mayShrink: Bool) {
         var old = path.leaf
@@ -225,7 +226,7 @@ struct TreePath {
 
     private mutating func setRoot(_ new: Page?, _ extra: Page?, _ emptied: Page?) {
         guard let new else {
-            // Nothing is left: the emptied leaf is the tree.
+            // The tree is now empty, so the emptied leaf becomes the root.
             guard let emptied else {
                 unreachable("a tree without a root had its last leaf emptied")
             }
@@ -262,7 +263,7 @@ struct TreePath {
         return right.page
     }
 
-    /// Merges child `index` with a neighbour where both together are well below the limit.
+    /// Merges child `index` with a neighbour if their combined size is well below the limit.
     private func mergeIfSmall(_ node: CountedNode, at index: Int) {
         let child = node.child(index)
         if !isSmall(child) { return }
@@ -288,7 +289,7 @@ struct TreePath {
         }
     }
 
-    /// A new page with the content of both, nil if that would be nearly full.
+    /// A new page with the contents of both pages; nil if it would be nearly full.
     private func merged(_ left: Page, _ right: Page) -> Page? {
         switch left.kind {
         case .inner:
@@ -316,8 +317,8 @@ struct TreePath {
         }
     }
 
-    /// Frees the root's last children in an unused tree until `budget` elements are gone. Returns true when the rest can be freed
-    /// at once.
+    /// Frees the last children of an unused tree's root until `budget` elements are freed. Returns true when the rest can be
+    /// freed at once.
     static func discard(_ root: inout Page, budget: inout Int) -> Bool {
         while root.kind == .inner && root.isUnique {
             if budget <= 0 { return false }

@@ -4,15 +4,15 @@ import Base
 package struct SparseOpcode {
     /// The value of the registers.
     package let value: UInt8
-    /// Registers that it covers.
+    /// The number of registers that the opcode covers.
     package let count: Int
-    /// Bytes that it takes.
+    /// The size of the opcode in bytes.
     package let bytes: Int
 
-    /// The longest run that one byte encodes: of zeros, and of another value.
+    /// The longest runs that a one-byte opcode encodes: `zerosMax` for zeros, `valuesMax` for other values.
     static let zerosMax = 64
     static let valuesMax = 4
-    /// The largest value.
+    /// The largest register value that the sparse form can hold.
     static let valueMax: UInt8 = 32
 
     /// Reads the opcode at `position`; nil if it goes past the end.
@@ -29,7 +29,7 @@ package struct SparseOpcode {
         }
     }
 
-    /// The opcode for registers that are not 0.
+    /// The opcode for a run of `count` registers with a non-zero value.
     static func values(_ value: UInt8, _ count: Int) -> UInt8 {
         check(value >= 1 && value <= valueMax && count >= 1 && count <= valuesMax, "a value fits its opcode")
         return 0x80 | (value - 1) << 2 | UInt8(count - 1)
@@ -46,7 +46,7 @@ private struct SparseReplacement {
         count += 1
     }
 
-    /// Appends the opcode for registers of one value.
+    /// Appends the opcode for a run of registers with the same value.
     mutating func append(_ value: UInt8, _ registers: Int) {
         if registers == 0 { return }
         check(registers > 0 && registers <= HyperLogLog.registers, "an opcode covers registers")
@@ -77,7 +77,7 @@ private struct SparseReplacement {
     }
 }
 
-/// Where an opcode of the sparse form begins, and the first register that it covers.
+/// The byte offset of an opcode in the sparse form, and the first register that it covers.
 package struct SparsePosition {
     var place: Int
     var register: Int
@@ -87,7 +87,7 @@ package struct SparsePosition {
 }
 
 extension HyperLogLog {
-    /// What raising a register did.
+    /// The result of `raise`.
     @usableFromInline package enum Raised { case changed, unchanged, damaged }
 
     /// The value of a register; nil if the bytes don't cover it.
@@ -96,14 +96,14 @@ extension HyperLogLog {
         return search(bytes, register)?.value
     }
 
-    /// Raises a register to `value` if it is less. A sparse form that can't hold it, or would become longer than `sparseBytesMax`,
-    /// becomes dense.
+    /// Raises a register to `value` if it is lower. A sparse form is converted to dense if it can't hold the value or would
+    /// exceed `sparseBytesMax`.
     package static func raise(_ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int) -> Raised {
         var start = SparsePosition.first
         return raise(&bytes, register, to: value, sparseBytesMax: sparseBytesMax, from: &start)
     }
 
-    /// As `raise(_:_:to:sparseBytesMax:)`, for registers in ascending order: `start` is where the search begins, and is moved on.
+    /// Like `raise(_:_:to:sparseBytesMax:)`, for registers in ascending order. The search begins at `start` and advances it.
     package static func raise(
         _ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int, from start: inout SparsePosition
     ) -> Raised {
@@ -232,7 +232,7 @@ extension HyperLogLog {
         return raiseDense(&bytes, register, to: value)
     }
 
-    /// The dense form of any valid bytes, with their header; nil if they are damaged.
+    /// Converts a value with a valid header to the dense form, header included; nil if it is corrupt.
     package static func dense(_ bytes: ByteView) -> [UInt8]? {
         if isDense(bytes) { return bytes.array }
         var dense = bytes.slice(0, headerBytes).array + [UInt8](repeating: 0, count: denseBytes - headerBytes)

@@ -1,7 +1,7 @@
 import Base
 
-/// The HyperLogLog values that the PF commands keep in strings, in Redis's own representation, so that a value moved between the
-/// two counts the same.
+/// The HyperLogLog values that the PF commands store in strings. The representation is Redis's, so a value gives the same count
+/// in Redis and in Coracle.
 ///
 ///     header     "HYLL", UInt8 encoding (0 dense, 1 sparse), 3 bytes unused, UInt64 cached count (highest bit set: not valid)
 ///     dense      16384 registers of 6 bits, low bits first
@@ -10,14 +10,15 @@ import Base
 ///                01xxxxxx yyyyyyyy   xy + 1 registers that are 0
 ///                1vvvvvxx            x + 1 registers that are v + 1
 ///
-/// All of it is untrusted: SET can put any bytes there. Nothing here reads past the end, and corrupt data is reported.
+/// The bytes are untrusted, because SET can store anything in the key. No function reads past the end, and corrupt data is
+/// reported.
 ///
 /// Sources: the format's description in Redis's hyperloglog.c; Flajolet et al., 2007; Heule et al., 2013; the estimator is from
 /// Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
 @usableFromInline package enum HyperLogLog {
     @inlinable package static var registers: Int { 16384 }
     @inlinable package static var headerBytes: Int { 16 }
-    /// Bytes of the dense form.
+    /// The size of the dense form in bytes.
     @usableFromInline package static let denseBytes = headerBytes + registers * 6 / 8
     /// The hash bits left after those that select the register. The largest register value is one more.
     static let hashBits = 50
@@ -30,7 +31,7 @@ import Base
         return bytes[4] == 0 ? bytes.count == denseBytes : bytes[4] == 1
     }
 
-    /// Whether valid bytes have the dense form.
+    /// Whether a valid value has the dense form.
     package static func isDense(_ bytes: ByteView) -> Bool { bytes[4] == 0 }
 
     /// The count cached in the header; nil if it is marked invalid.
@@ -42,7 +43,7 @@ import Base
     /// Marks the cached count as invalid.
     package static func invalidateCount(_ bytes: UnsafeMutableRawBufferPointer) { bytes[15] |= 0x80 }
 
-    /// An empty one, in sparse form.
+    /// An empty HyperLogLog in the sparse form.
     package static func empty() -> [UInt8] {
         var bytes: [UInt8] = Array("HYLL".utf8) + [1]
         bytes += [UInt8](repeating: 0, count: headerBytes - bytes.count)
@@ -102,7 +103,7 @@ import Base
         }
     }
 
-    /// Calls `body` with every register of the dense form: four at a time, out of three bytes.
+    /// Calls `body` with every register of the dense form. It decodes four registers from three bytes at a time.
     @inlinable @inline(__always)
     package static func forEachDense(_ bytes: ByteView, _ body: (_ register: Int, _ value: UInt8) -> Void) {
         check(bytes.count == denseBytes, "the dense form has its length")
@@ -160,7 +161,7 @@ import Base
             counts[Int(value & 63) << 2 | column & 3] &+= Int32(truncatingIfNeeded: registers)
         }
 
-        /// Whether no register has a value.
+        /// Whether no register has the value `value`.
         @inline(__always)
         func isEmpty(_ value: Int) -> Bool {
             check(value >= 0 && value < 64, "a register has six bits")
@@ -250,7 +251,7 @@ import Base
         }
     }
 
-    /// Writes all registers, each less than 64, to a dense form: four at a time, into three bytes.
+    /// Writes all registers, each less than 64, to a dense form. It encodes four registers into three bytes at a time.
     package static func setDense(_ bytes: inout [UInt8], to values: [UInt8]) {
         check(bytes.count == denseBytes && values.count == registers, "the dense form has all registers")
         bytes.withUnsafeMutableBytes { target in
@@ -266,8 +267,8 @@ import Base
         }
     }
 
-    /// Ertl's estimator of a histogram of register values. Sums, products and square roots alone, in a fixed order: the same bits
-    /// everywhere, and the same as in Redis.
+    /// Ertl's estimator over a histogram of register values. It uses only basic arithmetic and square roots in a fixed order, so
+    /// the result is bit-identical on every platform and to Redis's.
     private static func estimate(_ histogram: Histogram) -> UInt64 {
         let m = Double(registers)
         var z = m * tau((m - Double(histogram[hashBits + 1])) / m)

@@ -1,9 +1,9 @@
 import Base
 
-/// A sorted set of integers in one page, each in as few bytes (2, 4 or 8) as the widest of them needs: the small form of
-/// sets whose members all are integers.
+/// The small form of a set whose members are all integers: a sorted array in one page. All integers have the same width (2, 4 or
+/// 8 bytes), which the widest one determines.
 ///
-/// Layout after the page header (level = bytes of one integer): 16 on, the integers, ascending, little-endian.
+/// Layout after the page header (level = width in bytes): from offset 16, the integers, ascending, little-endian.
 @usableFromInline struct IntegerSet {
     @usableFromInline var page: Page
 
@@ -16,7 +16,7 @@ import Base
         page = Page.allocate(.integerSet, level: 2, bytes: IntegerSet.capacity(for: 8))
     }
 
-    /// An empty set whose integers take `width` bytes each, for integers up to that width.
+    /// An empty set that stores each integer in `width` bytes.
     init(width: Int) {
         check(width == 2 || width == 4 || width == 8, "integers have two, four or eight bytes")
         page = Page.allocate(.integerSet, level: UInt8(width), bytes: IntegerSet.capacity(for: 4 * width))
@@ -28,7 +28,7 @@ import Base
     /// Number of integers.
     @inlinable @inline(__always) var count: Int { page.count }
 
-    /// Bytes of one integer.
+    /// The size of one integer in bytes.
     @inlinable @inline(__always) var width: Int { Int(page.level) }
 
     /// The integers as stored in memory (the body of Redis's intset format).
@@ -106,7 +106,7 @@ import Base
         return copy.page
     }
 
-    /// Adds `value`; false when it was a member already. The page must have one owner.
+    /// Adds `value`; false if it was already a member. The page must not be shared.
     mutating func insert(_ value: Int64) -> Bool {
         let needed = max(width, IntegerSet.width(of: value))
         let index = lowerBound(value)
@@ -125,7 +125,7 @@ import Base
         return true
     }
 
-    /// Removes `value`; false when it was no member. The page must have one owner.
+    /// Removes `value`; false if it was not a member. The page must not be shared.
     mutating func remove(_ value: Int64) -> Bool {
         if IntegerSet.width(of: value) > width { return false }
         let index = lowerBound(value)

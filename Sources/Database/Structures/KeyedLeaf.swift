@@ -11,7 +11,8 @@ struct KeyedElement {
     }
 }
 
-/// A leaf of a keyed tree: entries of a 64-bit key and a member, and in maps a value, sorted by (key, member bytes).
+/// A leaf of a keyed tree. Each entry has a 64-bit key, a member and, in maps, a value. Entries are sorted by (key, member
+/// bytes).
 ///
 /// It is a slotted page: sorted slots (key and entry position) are at the front, and entries grow down from the end in insertion
 /// order. Removed entries leave waste, which is compacted when the page is rebuilt. An element longer than the tree's limit is a
@@ -87,7 +88,7 @@ struct KeyedElement {
         Page(start: pointer.loadUnaligned(fromByteOffset: 1, as: UnsafeMutableRawPointer.self))
     }
 
-    /// Bytes of the element at `pointer` in the leaf.
+    /// The size that the element at `pointer` takes in the leaf.
     @inlinable @inline(__always)
     static func elementBytes(_ pointer: UnsafeMutableRawPointer) -> Int {
         let count = Int(pointer.load(as: UInt8.self))
@@ -100,13 +101,13 @@ struct KeyedElement {
         return hasValues ? member + KeyedLeaf.elementBytes(pointer + member) : member
     }
 
-    /// Bytes that entry `index` takes with its slot.
+    /// The size of entry `index`, including its slot.
     @inline(__always) func entryBytes(_ index: Int) -> Int { entryBytes(entry(index)) + KeyedLeaf.slotBytes }
 
     /// The member of entry `index`; valid until the next change.
     @inlinable @inline(__always) package func member(_ index: Int) -> ByteView { KeyedLeaf.read(entry(index)) }
 
-    /// The blob that holds the member of entry `index`, if it is a long one.
+    /// The blob that holds the member of entry `index`; nil if the member is stored inline.
     func memberBlob(_ index: Int) -> Page? {
         let pointer = entry(index)
         return pointer.load(as: UInt8.self) == 255 ? KeyedLeaf.blob(pointer) : nil
@@ -175,7 +176,7 @@ struct KeyedElement {
         element.bytes.count > inlineMax ? 9 : 1 + element.bytes.count
     }
 
-    /// Bytes of memory that an element of `count` bytes takes, a blob of its own included.
+    /// The memory that an element of `count` bytes uses, including its blob if it needs one.
     @inline(__always)
     static func accountedBytes(_ count: Int, inlineMax: Int) -> Int {
         count > inlineMax ? 9 + allocatedBytes(Page.headerBytes + count) : 1 + count
@@ -189,7 +190,7 @@ struct KeyedElement {
         return bytes
     }
 
-    /// Inserts an entry at `index`, which must be its place in the order.
+    /// Inserts an entry at `index`, which must be its position in sort order.
     mutating func insert(at index: Int, key: UInt64, member: KeyedElement, value: ByteView, inlineMax: Int) {
         check(index >= 0 && index <= count, "the insertion index is within bounds")
         let bytes = self.bytes(of: member, value, inlineMax: inlineMax)
@@ -208,7 +209,7 @@ struct KeyedElement {
         compactIfWasteful()
     }
 
-    /// Removes entry `index` and leaves the page as large as it is.
+    /// Removes entry `index` without shrinking the page.
     private func drop(_ index: Int) {
         releaseBlobs(of: entry(index))
         discard(index)
@@ -228,7 +229,7 @@ struct KeyedElement {
         page = kept.page
     }
 
-    /// Gives entry `index` another value.
+    /// Replaces the value of entry `index`.
     mutating func replaceValue(at index: Int, with value: ByteView, inlineMax: Int) {
         check(hasValues, "only maps have values")
         let pointer = entry(index)
@@ -326,7 +327,7 @@ struct KeyedElement {
         page = other.page
     }
 
-    /// A leaf with the entries in `range` and room for `extra` bytes more.
+    /// A new leaf with the entries in `range` and `extra` bytes of spare capacity.
     func rebuilt(_ range: Range<Int>, extra: Int = 0) -> KeyedLeaf {
         var live = liveBytes
         if range.count < count {

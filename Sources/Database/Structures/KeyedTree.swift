@@ -2,10 +2,10 @@ import Base
 
 /// Entries sorted by (64-bit key, member bytes), with optional values: the large form of sets, hashes and sorted sets.
 ///
-/// The key defines the order. It is the seeded hash of the member (`ByteStringTable`), or a score (`OrderedTable`). Finding,
-/// inserting, removing, the rank of an entry and the entry at a rank cost O(log n) with a base of about 40 to 60: two node visits
-/// at ten thousand entries, three at a million. It grows and shrinks by one leaf at a time, so no single change takes long. A
-/// point-in-time copy costs one reference count on the root.
+/// The key defines the order. It is the seeded hash of the member (`ByteStringTable`) or a score (`OrderedTable`). Lookup,
+/// insertion, removal and rank queries cost O(log n) with a fan-out of about 40 to 60: two node visits at ten thousand entries,
+/// three at a million. The tree grows and shrinks by one leaf at a time, so no single change takes long. A point-in-time copy
+/// costs one reference count on the root.
 @usableFromInline package struct KeyedTree {
     @usableFromInline var tree: CountedTree
     /// The longest element stored inline; longer ones are blobs.
@@ -41,7 +41,7 @@ import Base
         }
     }
 
-    /// Cache lines that the header and the keys of a page take.
+    /// The number of cache lines that hold a page's header and keys.
     @inlinable static var slotLines: Int { 11 }
 
     // MARK: Finding
@@ -53,7 +53,7 @@ import Base
         return KeyedLeaf(page: page).member(0)
     }
 
-    /// The child in which (`key`, `member`) is or would be.
+    /// The index of the child that contains (`key`, `member`), or would contain it.
     @inlinable @inline(__always)
     static func childIndex(_ node: CountedNode, _ key: UInt64, _ member: ByteView) -> Int {
         let below = node.childrenBelow(key)
@@ -61,7 +61,7 @@ import Base
         return childIndexAmongEqual(node, key, member, from: below)
     }
 
-    /// Where children begin with the same key, their first members decide.
+    /// Chooses among children that begin with the same key by comparing their first members.
     @usableFromInline static func childIndexAmongEqual(_ node: CountedNode, _ key: UInt64, _ member: ByteView, from below: Int)
         -> Int
     {
@@ -77,7 +77,7 @@ import Base
         return max(low - 1, 0)
     }
 
-    /// Where the entry (`key`, `member`) is, nil when there is none. Valid until the next change.
+    /// The leaf and index of the entry (`key`, `member`); nil if it does not exist. Valid until the next change.
     @inlinable @inline(__always)
     func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
         var page = root
@@ -92,7 +92,7 @@ import Base
         return isEqual ? (leaf, index) : nil
     }
 
-    /// Number of entries before (`key`, `member`), and whether that is an entry.
+    /// The number of entries before (`key`, `member`), and whether that entry exists.
     func rank(of key: UInt64, _ member: ByteView) -> (rank: Int, isEqual: Bool) {
         var page = root
         let isLarge = self.isLarge
@@ -177,7 +177,7 @@ import Base
 
     // MARK: Changing
 
-    /// The path to where (`key`, `member`) is or would be.
+    /// The path to the leaf that contains (`key`, `member`), or would contain it.
     @inline(__always)
     private func treePath(_ key: UInt64, _ member: ByteView) -> CompactTreePath {
         var treePath = CompactTreePath(root: root)
@@ -202,7 +202,7 @@ import Base
         return path.isLeafShared ? leaf.rebuilt(0..<leaf.count) : leaf
     }
 
-    /// What `put` found.
+    /// The result of `put`.
     package enum Put: Equatable {
         case inserted
         /// The entry existed, with a value of this size.
@@ -210,7 +210,7 @@ import Base
         case unchanged
     }
 
-    /// Inserts an entry, or gives an existing one the value (where `replacing`).
+    /// Inserts an entry. If it already exists and `replacing` is set, replaces its value.
     mutating func put(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty, replacing: Bool = true) -> Put {
         let treePath = self.treePath(key, member.bytes)
         var leaf = KeyedLeaf(page: treePath.leaf)
@@ -279,7 +279,7 @@ import Base
         return right.page
     }
 
-    /// Removes the entry (`key`, `member`); false when there was none.
+    /// Removes the entry (`key`, `member`); false if it did not exist.
     @inline(__always)
     mutating func remove(_ key: UInt64, _ member: ByteView) -> Bool { removeValue(key, member) != nil }
 
@@ -287,7 +287,7 @@ import Base
     /// exist.
     mutating func removeValue(_ key: UInt64, _ member: ByteView) -> Int? { removeValue(key, member) { _ in } }
 
-    /// As `removeValue(_:_:)`; `body` gets the value before it goes.
+    /// Like `removeValue(_:_:)`, but calls `body` with the value before removing it.
     @inline(__always)
     mutating func removeValue(_ key: UInt64, _ member: ByteView, _ body: (ByteView) -> Void) -> Int? {
         let treePath = self.treePath(key, member)

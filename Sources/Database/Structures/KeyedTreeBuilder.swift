@@ -26,7 +26,7 @@ struct KeyedTreeBuilder {
         KeyedLeaf(hasValues: hasValues, capacity: leafBytes * 15 / 16)
     }
 
-    /// Appends an entry, which is greater than all before it.
+    /// Appends an entry, which must be greater than all earlier entries.
     mutating func append(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty) {
         let count = leaf.count
         check(count == 0 || leaf.key(count - 1) <= key, "entries come in ascending order")

@@ -1,10 +1,10 @@
 import Base
 
-/// The large form of a sorted set: members with scores in the order of (score, member bytes), and found by member.
+/// The large form of a sorted set. It orders members by (score, member bytes) and also supports lookup by member.
 ///
-/// Two keyed trees: `order` has the score as its key, `index` the member's hash, and the score as its value. Members of up to 31
-/// bytes are stored in both, longer ones once, in a blob that both refer to: at every length that is less memory than a skip list
-/// with a dictionary.
+/// It has two keyed trees. `order` is keyed by score. `index` is keyed by the member's hash and stores the score as its value.
+/// Members of up to 31 bytes are stored in both trees; longer ones are stored once, in a blob that both refer to. For every
+/// member length this uses less memory than a skip list with a dictionary.
 @usableFromInline struct OrderedTable {
     @usableFromInline var order: KeyedTree
     @usableFromInline var index: ByteStringTable
@@ -26,7 +26,7 @@ import Base
 
     @inline(__always) var count: Int { order.count }
 
-    /// The key that sorts as the score does. -0 sorts, and reads back, as 0.
+    /// Maps a score to an integer key with the same sort order. -0 sorts and reads back as 0.
     @inline(__always)
     static func key(_ score: Double) -> UInt64 {
         let bits = (score + 0.0).bitPattern
@@ -44,7 +44,7 @@ import Base
         return OrderedTable.score(leaf.value(place).integer(at: 0, as: UInt64.self))
     }
 
-    /// Number of members before `member`, which has this score.
+    /// The number of members before `member`, whose score must be `score`.
     func rank(of member: ByteView, score: Double) -> Int {
         let (rank, isEqual) = order.rank(of: OrderedTable.key(score), member)
         check(isEqual, "a member is found at its score")
@@ -64,7 +64,7 @@ import Base
         blob?.release()
     }
 
-    /// Gives a member another score.
+    /// Changes a member's score.
     mutating func update(_ member: ByteView, from old: Double, to new: Double) {
         let (oldKey, newKey) = (OrderedTable.key(old), OrderedTable.key(new))
         if oldKey == newKey { return }

@@ -1,10 +1,11 @@
 import Base
 
-/// One element of a packed list: an integer, if the bytes are exactly its decimal text, or the bytes.
+/// One element of a packed list: an integer or a byte string. Text that is exactly an integer's decimal form is stored as an
+/// integer.
 @usableFromInline package struct PackedElement {
-    /// The value where `isInteger`.
+    /// The value, if `isInteger` is true.
     @usableFromInline package let integer: Int64
-    /// The bytes where not `isInteger`; valid as long as what they were read from is not changed.
+    /// The bytes, if `isInteger` is false. Valid until the memory that they were read from changes.
     @usableFromInline package let bytes: ByteView
     @usableFromInline package let isInteger: Bool
 
@@ -14,7 +15,7 @@ import Base
         isInteger = true
     }
 
-    /// The bytes as they are, even if they look like a number.
+    /// An element that is stored as bytes, even if they look like a number.
     @inlinable @inline(__always) package init(raw bytes: ByteView) {
         integer = 0
         self.bytes = bytes
@@ -66,14 +67,14 @@ import Base
         return isInteger ? integer == other.integer : bytes.equals(other.bytes)
     }
 
-    /// Calls `body` with the element's bytes, the digits of an integer included.
+    /// Calls `body` with the element's bytes; for an integer, with its decimal text.
     @inlinable @inline(__always)
     package func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
         if !isInteger { return body(bytes) }
         return withDecimal(integer, body)
     }
 
-    /// Length of the bytes, digits included.
+    /// The length in bytes; for an integer, the length of its decimal text.
     package var byteCount: Int {
         if !isInteger { return bytes.count }
         return decimalDigitCount(integer.magnitude) + (integer < 0 ? 1 : 0)
@@ -83,7 +84,7 @@ import Base
     var array: [UInt8] { withBytes { $0.array } }
 }
 
-/// Calls `body` with the decimal digits of `value`, made on the stack.
+/// Calls `body` with the decimal text of `value`, formatted in a stack buffer.
 @inlinable @inline(__always)
 package func withDecimal<Result>(_ value: Int64, _ body: (ByteView) -> Result) -> Result {
     withUnsafeTemporaryAllocation(byteCount: 24, alignment: 8) { space in

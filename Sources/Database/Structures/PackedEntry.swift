@@ -1,9 +1,10 @@
 import Base
 
-/// The encoding of one entry of a `PackedList`, after the listpack specification that Redis publishes: an encoding byte
-/// with as much of the value as fits, the data, and the length of both, written so that it can be read backwards.
+/// The encoding of one entry of a `PackedList`, following Redis's listpack specification. The entry's "body" is an encoding byte,
+/// which holds as much of the value as fits, and the data. The "backward length" follows: the body's size, encoded so that it can
+/// be read backwards.
 @usableFromInline package enum PackedEntry {
-    /// Bytes of the entry at `pointer` without its backward length.
+    /// The body size of the entry at `pointer`.
     @inlinable @inline(__always)
     static func bodyBytes(_ pointer: UnsafeRawPointer) -> Int {
         let lead = pointer.load(as: UInt8.self)
@@ -22,7 +23,7 @@ import Base
         }
     }
 
-    /// Bytes of the backward length of an entry of `body` bytes.
+    /// The size of the backward length for a body of `body` bytes.
     @inlinable @inline(__always)
     static func backBytes(_ body: Int) -> Int {
         if body <= 127 { return 1 }
@@ -31,7 +32,7 @@ import Base
         return body < 268_435_455 ? 4 : 5
     }
 
-    /// Bytes of the entry that ends just before `pointer`, without its backward length.
+    /// The body size of the entry that ends just before `pointer`.
     @inlinable @inline(__always)
     static func bodyBytesBackward(_ pointer: UnsafeRawPointer) -> Int {
         var value = 0
@@ -85,11 +86,11 @@ import Base
         }
     }
 
-    /// Whether the entry at `pointer` is `element`.
+    /// Whether the entry at `pointer` equals `element`.
     @inline(__always)
     static func equals(_ pointer: UnsafeRawPointer, _ element: PackedElement) -> Bool {
         let lead = pointer.load(as: UInt8.self)
-        // The usual case without decoding: a short string against a string of another length.
+        // The usual case is a short string, often of a different length. It needs no decoding.
         if lead & 0xC0 == 0x80 {
             if element.isInteger || element.bytes.count != Int(lead & 0x3F) { return false }
             return ByteView(start: pointer + 1, count: Int(lead & 0x3F)).equals(element.bytes)
@@ -97,14 +98,14 @@ import Base
         return decode(pointer).equals(element)
     }
 
-    /// Bytes that `element` takes without its backward length.
+    /// The body size of the entry for `element`.
     @inline(__always)
     static func bodyBytes(_ element: PackedElement) -> Int {
         if element.isInteger { return integerBytes(element.integer) }
         return bodyBytes(ofCount: element.bytes.count)
     }
 
-    /// Bytes that `count` bytes take without their backward length.
+    /// The body size of the entry for a string of `count` bytes.
     @inline(__always)
     static func bodyBytes(ofCount count: Int) -> Int { count < 64 ? 1 + count : count < 4096 ? 2 + count : 5 + count }
 
@@ -116,13 +117,13 @@ import Base
         return value >= Int64(Int32.min) && value <= Int64(Int32.max) ? 5 : 9
     }
 
-    /// Bytes that `element` takes in a list.
+    /// The size of the entry for `element`, including its backward length.
     package static func totalBytes(_ element: PackedElement) -> Int {
         let body = bodyBytes(element)
         return body + backBytes(body)
     }
 
-    /// Writes the entry of `element`, `bodyBytes` and its backward length.
+    /// Writes the entry for `element`: `body` bytes, then the backward length.
     @inline(__always)
     static func encode(_ element: PackedElement, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {
         if element.isInteger {

@@ -1,12 +1,11 @@
 import Base
 
-/// A sequence of elements in one page, each with its length before and after it, so that it can be walked both ways: the small
-/// form of lists, hashes, sets and sorted sets, and the chunk of long lists.
+/// A sequence of elements in one page: the small form of lists, hashes, sets and sorted sets, and one chunk of a long list. Each
+/// element has its length before and after it, so the list can be iterated in both directions.
 ///
-/// An entry is encoded as in the listpack format that Redis documents (encoding byte, data, total length backwards), so sizes,
-/// and with them the moments at which a collection changes its encoding, are the same, and a value can be dumped without being
-/// encoded again. What differs is the frame: entries may begin after a gap, so that pushing and popping at the front costs the
-/// same as at the end.
+/// Entries use Redis's listpack format (encoding byte, data, backward length). So sizes match Redis's, a collection changes its
+/// encoding at the same point, and a value can be dumped without re-encoding. Only the framing differs: a gap may precede the
+/// entries, so that pushing and popping at the front costs the same as at the end.
 ///
 /// A position is the byte offset of an entry in the page; `end` is the position after the last one. A position is valid until the
 /// next change. Changes require an unshared page (`makeUnique`).
@@ -15,11 +14,11 @@ import Base
 @usableFromInline struct PackedList {
     @usableFromInline var page: Page
 
-    /// Where entries can begin.
+    /// The offset after the header, where the gap or the first entry starts.
     static let dataOffset = 24
     /// The size of a Redis listpack's header and terminator. It is counted wherever a size decides the encoding.
     static let frameBytes = 7
-    /// The most bytes of entries that are packed into one list, as Redis's safety limit.
+    /// The maximum total size of the entries of one list, equal to Redis's safety limit.
     static let bytesMax = 1 << 30
 
     @inlinable @inline(__always) init(page: Page) { self.page = page }
@@ -109,7 +108,7 @@ import Base
     @inline(__always)
     private var isPlain: Bool { page.blobs == 0 }
 
-    /// Whether `element` leaves a plain list plain.
+    /// Whether a list with `isPlain` set keeps that property when `element` is added.
     @inline(__always)
     private static func isPlain(_ element: PackedElement) -> Bool {
         if element.isInteger { return element.integer >= 0 && element.integer <= 127 }
@@ -166,7 +165,7 @@ import Base
         old.release()
     }
 
-    /// A copy with one owner.
+    /// An unshared copy.
     func copied() -> PackedList {
         let copy = PackedList(capacity: byteCount)
         (copy.page.start + copy.head).copyMemory(from: page.start + head, byteCount: byteCount)
@@ -250,7 +249,7 @@ import Base
         }
     }
 
-    /// Cuts the list at `index`: this keeps the elements before it, the result gets the rest.
+    /// Splits the list at `index`. This list keeps the elements before `index`, and the returned list has the rest.
     mutating func split(atIndex index: Int) -> PackedList {
         let position = self.position(ofIndex: index)
         let rest = tail - position
@@ -313,7 +312,7 @@ import Base
         return grow(by: delta, at: position, before: before, after: after, removing: removing)
     }
 
-    /// The part of `splice` that moves to another page, or inside this one, because neither end has room.
+    /// The slow path of `splice`, when neither end has free space: moves the entries to a new page or within this one.
     private mutating func grow(by delta: Int, at position: Int, before: Int, after: Int, removing: Int) -> Int {
         let used = byteCount + delta
         check(used <= PackedList.bytesMax + (1 << 29) + 64, "a packed list stays under its limit")

@@ -1,7 +1,7 @@
 import Base
 import Synchronization
 
-/// What a page holds, which decides what `release` must release.
+/// The contents of a page. The kind determines which other pages `release` must release.
 @usableFromInline enum PageKind: UInt8 {
     /// A sequence of elements (`PackedList`).
     case packedList
@@ -21,21 +21,21 @@ import Synchronization
 
 /// A reference-counted allocation: the one building block of all collections.
 ///
-/// A page is written in place only while the writer is its only owner (`isUnique`, and every page above it too). A point-in-time
-/// view of a collection just retains its root. From then on writers copy the pages that they would change, from the root down to
-/// one leaf, and the view stays unchanged. The count is atomic, although nothing shares pages with another thread today;
-/// everything else of a page belongs to the thread that owns it.
+/// A page is written in place only if it and every page above it have a single owner (`isUnique`). A point-in-time view of a
+/// collection just retains its root. From then on writers copy the pages that they would change, from the root down to one leaf,
+/// and the view stays unchanged. The reference count is atomic, although no page is shared between threads today. Only the owning
+/// thread accesses the rest of a page.
 ///
 /// This is a bare pointer: copying it does not retain the page. Code that stores a page owns one reference and must release it.
 ///
-/// Layout (bytes): 0 owners (UInt32), 4 capacity (UInt32, all bytes of the allocation), 8 kind, 9 level (0 for leaves) or width,
-/// 10 blobs in a leaf, whether a packed list is not plain (UInt16), 12 count of elements or children (UInt32), 16 on: by kind.
+/// Layout (byte offsets): 0 reference count (UInt32), 4 capacity (UInt32, the size of the allocation), 8 kind, 9 level (0 for
+/// leaves) or integer width, 10 `blobs` (UInt16), 12 count of elements or children (UInt32). The rest depends on the kind.
 @usableFromInline package struct Page {
     @usableFromInline let start: UnsafeMutableRawPointer
 
     @inlinable init(start: UnsafeMutableRawPointer) { self.start = start }
 
-    /// Bytes that every kind of page has at its front.
+    /// The size of the header that all kinds of page share.
     @inlinable static var headerBytes: Int { 16 }
     /// The maximum page size, limited by its 32-bit fields.
     static let bytesMax = Int(UInt32.max)
@@ -84,7 +84,8 @@ import Synchronization
         nonmutating set { start.storeBytes(of: newValue, toByteOffset: 9, as: UInt8.self) }
     }
 
-    /// Number of long elements of a leaf that live in blobs. Of a packed list: 0 if it is plain, else 1.
+    /// For a keyed leaf, the number of elements stored in blobs. For a packed list, 0 if `PackedList.isPlain` is true, otherwise
+    /// 1.
     @inline(__always) var blobs: Int {
         get { Int(start.load(fromByteOffset: 10, as: UInt16.self)) }
         nonmutating set { start.storeBytes(of: UInt16(newValue), toByteOffset: 10, as: UInt16.self) }
@@ -139,7 +140,7 @@ import Synchronization
 
     // MARK: Blobs
 
-    /// A page with a copy of long `bytes`.
+    /// A new blob page with a copy of `bytes`.
     static func blob(_ bytes: ByteView) -> Page {
         let page = allocate(.blob, bytes: headerBytes + bytes.count)
         (page.start + headerBytes).copyMemory(from: bytes.start, byteCount: bytes.count)
@@ -150,7 +151,7 @@ import Synchronization
     /// The bytes of a blob.
     @inlinable var blobBytes: ByteView { ByteView(start: UnsafeRawPointer(start) + Page.headerBytes, count: count) }
 
-    /// Bytes of this page and all that it refers to, shared or not.
+    /// The size of this page and all pages that it refers to, shared or not.
     var totalBytes: Int {
         var bytes = capacity
         switch kind {

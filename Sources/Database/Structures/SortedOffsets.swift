@@ -23,7 +23,7 @@ struct SortedOffsets {
     init(_ unsorted: [Place]) {
         var positions = unsorted
         if positions.count > 1 {
-            // Two digits with a few more bits than are needed to tell all hashes apart.
+            // Use two radix digits, which together have a few more bits than the number of hashes needs.
             let bits = min(SortedOffsets.digitBitsMax, (Int.bitWidth - positions.count.leadingZeroBitCount + 3) / 2)
             var others = positions
             SortedOffsets.distribute(positions, into: &others, shift: UInt64(64 - 2 * bits), bits: bits)

@@ -2,7 +2,7 @@ import Base
 
 /// An entry that was delivered to a consumer and is not acknowledged yet.
 package struct StreamPending: Equatable, Sendable {
-    /// Number of the consumer in its group.
+    /// The consumer's number within its group.
     package var consumer: UInt64
     /// Milliseconds since 1970.
     package var deliveryTime: Int64
@@ -15,11 +15,11 @@ package struct StreamPending: Equatable, Sendable {
 
 /// A consumer of a group.
 package struct StreamConsumer: Equatable, Sendable {
-    /// Its number in its group; not visible to clients.
+    /// The consumer's number within its group; not visible to clients.
     package var number: UInt64
-    /// When it last tried to do something, in milliseconds since 1970.
+    /// The time of the consumer's last attempted read or claim, in milliseconds since 1970.
     package var seenTime: Int64
-    /// When it last got something; -1 for never.
+    /// The time of the consumer's last successful read or claim; -1 for never.
     package var activeTime: Int64
 }
 
@@ -58,7 +58,7 @@ package struct StreamGroup {
         self.entriesRead = entriesRead
     }
 
-    /// A copy with one owner, which shares the trees.
+    /// An unshared copy of the group's page. The four trees stay shared.
     func copied() -> StreamGroup {
         let copy = Page.allocate(.streamGroup, bytes: page.capacity)
         (copy.start + Page.headerBytes).copyMemory(
@@ -106,10 +106,10 @@ package struct StreamGroup {
         return ByteView(start: UnsafeRawPointer(page.start) + StreamGroup.nameOffset, count: count)
     }
 
-    /// The first bytes of the name as a number that sorts as they do.
+    /// The sort key of the group's name (see `key(_:)`).
     var key: UInt64 { StreamGroup.key(name) }
 
-    /// Names sort by their bytes: first by a number of the first eight, then by all of them.
+    /// A name's first eight bytes as a big-endian number. Names are ordered by this key, then by all their bytes.
     @inline(__always)
     static func key(_ name: ByteView) -> UInt64 {
         if name.count >= 8 { return UInt64(bigEndian: name.start.loadUnaligned(as: UInt64.self)) }
@@ -131,7 +131,7 @@ package struct StreamGroup {
         }
     }
 
-    /// How many entries of the stream the group has read; -1 where that is unknown.
+    /// The number of stream entries that the group has read; -1 if unknown.
     package var entriesRead: Int64 {
         get { page.start.load(fromByteOffset: 32, as: Int64.self) }
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 32, as: Int64.self) }
@@ -148,7 +148,7 @@ package struct StreamGroup {
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 88, as: Int.self) }
     }
 
-    /// Bytes of memory, an estimate in constant time: the page, four trees, and their contents.
+    /// A constant-time estimate of the memory used by the page, the four trees and their contents.
     var bytes: Int { page.capacity + 4 * 128 + consumerBytes + pendingCount * StreamGroup.pendingBytes }
 
     /// The size of one entry in `pending` and one in `owned`, with their slots and an eighth of slack.
@@ -169,12 +169,12 @@ package struct StreamGroup {
             activeTime: value.integer(at: 16, as: Int64.self))
     }
 
-    /// The consumer of a name.
+    /// Looks up a consumer by name.
     package func consumer(named name: ByteView) -> StreamConsumer? {
         tree(.consumers).find(StreamGroup.key(name), name).map { StreamGroup.consumer($0.leaf, $0.index) }
     }
 
-    /// The name of a consumer's number; valid until the next change.
+    /// The name of the consumer with this number; valid until the next change.
     package func consumerName(_ number: UInt64) -> ByteView {
         let names = tree(.names)
         let (leaf, index) = names.entry(at: names.countBelow(number))
@@ -195,7 +195,7 @@ package struct StreamGroup {
         tree(.consumers).forEach(from: rank) { leaf, index in body(leaf.member(index), StreamGroup.consumer(leaf, index)) }
     }
 
-    /// Whether a number is a consumer's.
+    /// Whether a consumer with this number exists.
     func hasConsumer(_ number: UInt64) -> Bool {
         let names = tree(.names)
         let rank = names.countBelow(number)
@@ -220,7 +220,7 @@ package struct StreamGroup {
         return consumer
     }
 
-    /// Notes the times of a consumer.
+    /// Stores a consumer's number and times under its name.
     package func put(_ consumer: StreamConsumer, named name: ByteView) {
         let value = (consumer.number.littleEndian, consumer.seenTime.littleEndian, consumer.activeTime.littleEndian)
         withUnsafeBytes(of: value) { value in
@@ -250,7 +250,7 @@ package struct StreamGroup {
 
     package var pendingCount: Int { tree(.pending).count }
 
-    /// Entries that are pending for a consumer.
+    /// The number of entries that are pending for a consumer.
     package func pendingCount(of consumer: StreamConsumer) -> Int {
         let owned = tree(.owned)
         return owned.countBelow(consumer.number + 1) - owned.countBelow(consumer.number)
@@ -402,7 +402,7 @@ package struct StreamGroup {
 }
 
 extension StreamID {
-    /// Calls `body` with eight bytes that sort as the sequence number does.
+    /// Calls `body` with the sequence number as eight big-endian bytes, which preserves its sort order.
     @inline(__always)
     func withSequence<Result>(_ body: (ByteView) -> Result) -> Result {
         withUnsafeBytes(of: sequence.bigEndian) { body(ByteView($0)) }

@@ -1,10 +1,10 @@
 import Base
 
-/// The groups of a stream in the order of their names: a counted tree whose leaves are one group each.
+/// The consumer groups of a stream, ordered by name: a counted tree with one group per leaf.
 package struct StreamGroupTree {
     /// Nil if there are no groups.
     private var tree: CountedTree?
-    /// Bytes of all groups.
+    /// The estimated memory of all groups.
     private(set) var bytes = 0
     /// The number of consumers and pending entries of all groups: the cost of freeing them.
     private(set) var elements = 0
@@ -32,7 +32,7 @@ package struct StreamGroupTree {
         return StreamGroup(page: page)
     }
 
-    /// The child in which the group of a name is or would be.
+    /// The index of the child that contains the group `name`, or would contain it.
     private static func childIndex(_ node: CountedNode, _ key: UInt64, _ name: ByteView) -> Int {
         var low = node.childrenBelow(key)
         var high = key == .max ? node.count : node.childrenBelow(key + 1)
@@ -43,7 +43,7 @@ package struct StreamGroupTree {
         return max(low - 1, 0)
     }
 
-    /// The group of a name, to be read; valid until the next change.
+    /// Looks up a group by name for reading; valid until the next change.
     func find(_ name: ByteView) -> StreamGroup? {
         guard var page = tree?.root else { return nil }
         let key = StreamGroup.key(name)
@@ -61,7 +61,7 @@ package struct StreamGroupTree {
         for rank in 0..<tree.count { body(StreamGroup(page: tree.locate(rank).leaf)) }
     }
 
-    /// The group of a rank in that order.
+    /// The group at position `rank` in name order.
     func group(at rank: Int) -> StreamGroup {
         guard let tree, rank >= 0, rank < tree.count else {
             unreachable("a group's rank is within bounds")
@@ -69,7 +69,7 @@ package struct StreamGroupTree {
         return StreamGroup(page: tree.locate(rank).leaf)
     }
 
-    /// Whether both are the same pages.
+    /// Whether both trees share the same root page.
     func isSame(as other: StreamGroupTree) -> Bool { tree?.root.start == other.tree?.root.start }
 
     // MARK: Changing
@@ -90,7 +90,7 @@ package struct StreamGroupTree {
 
     private static func elements(_ group: StreamGroup) -> Int { group.pendingCount + group.consumerCount }
 
-    /// Begins to change the group of a name; nil if there is none. Nothing else may be changed until `finish`.
+    /// Opens the group `name` for changing; nil if it does not exist. Nothing else may be changed until `finish`.
     mutating func edit(_ name: ByteView) -> Edit? {
         guard let group = findUnshared(name) ?? unshare(name) else { return nil }
         return Edit(group: group, bytes: group.bytes, elements: StreamGroupTree.elements(group))
@@ -124,14 +124,14 @@ package struct StreamGroupTree {
         return copy
     }
 
-    /// Ends the change of a group.
+    /// Completes an edit and updates the size totals.
     @inline(__always)
     mutating func finish(_ edit: Edit) {
         bytes += edit.group.bytes - edit.bytes
         elements += StreamGroupTree.elements(edit.group) - edit.elements
     }
 
-    /// Adds a group, which moves into the tree; its name is new.
+    /// Adds a group and takes ownership of it. Its name must be new.
     mutating func insert(_ group: StreamGroup) {
         bytes += group.bytes
         elements += StreamGroupTree.elements(group)

@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The ID of a stream entry: a time in milliseconds and a number among the entries of that millisecond. IDs only grow.
+/// The ID of a stream entry: a time in milliseconds and a sequence number within that millisecond. IDs always increase.
 @usableFromInline package struct StreamID: Comparable, Hashable, Sendable {
     @usableFromInline package var milliseconds: UInt64
     @usableFromInline package var sequence: UInt64
@@ -14,7 +14,7 @@ import RESP
 
     /// Less than the ID of any entry.
     package static let zero = StreamID(milliseconds: 0, sequence: 0)
-    /// The last ID there is.
+    /// The greatest possible ID.
     package static let last = StreamID(milliseconds: .max, sequence: .max)
 
     @inlinable @inline(__always)
@@ -34,7 +34,7 @@ import RESP
         return milliseconds > 0 ? StreamID(milliseconds: milliseconds - 1, sequence: .max) : nil
     }
 
-    /// Calls `body` with the text `milliseconds-sequence`, made on the stack.
+    /// Calls `body` with the text `milliseconds-sequence`, formatted in a stack buffer.
     @inlinable @inline(__always)
     package func withText<Result>(_ body: (ByteView) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: StreamID.textBytesMax, alignment: 8) { space in
@@ -62,13 +62,13 @@ import RESP
         } while rest != 0
     }
 
-    /// Calls `body` with 16 bytes that sort as the ID does.
+    /// Calls `body` with the ID as 16 big-endian bytes, which preserves its sort order.
     @inline(__always)
     func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
         withUnsafeBytes(of: (milliseconds.bigEndian, sequence.bigEndian)) { body(ByteView($0)) }
     }
 
-    /// The ID of 16 bytes as `withBytes` makes them.
+    /// Decodes the 16 bytes that `withBytes` produces.
     @inline(__always)
     init(bytes: ByteView) {
         check(bytes.count == 16, "an ID has 16 bytes")
@@ -81,7 +81,7 @@ extension StreamID {
     /// A parsed ID.
     package struct Parsed {
         package var id: StreamID
-        /// Whether it was `milliseconds-*`, which leaves the sequence number to the stream.
+        /// Whether the text was `milliseconds-*`, which lets the stream choose the sequence number.
         package var lacksSequence = false
     }
 
@@ -92,14 +92,14 @@ extension StreamID {
     ///
     /// - Parameters:
     ///   - missingSequence: the sequence number to use if the text has none.
-    ///   - allowsEnds: whether `-` and `+` stand for the least and the last ID.
+    ///   - allowsEnds: whether `-` and `+` are accepted as the smallest and the greatest ID.
     ///   - allowsStar: whether `milliseconds-*` is allowed.
     package static func parse(
         _ text: ByteView, missingSequence: UInt64 = 0, allowsEnds: Bool = false, allowsStar: Bool = false
     ) -> Parsed? {
         if let plain = plain(text) { return Parsed(id: plain) }
         if text.count > parsedBytesMax { return nil }
-        // As C does: the text ends at the first zero byte.
+        // As in C, the text ends at the first zero byte.
         let text = text.slice(0, text.firstIndex(of: 0) ?? text.count)
         if text.count == 1 && (text[0] == UInt8(ascii: "-") || text[0] == UInt8(ascii: "+")) {
             if !allowsEnds { return nil }
@@ -121,7 +121,7 @@ extension StreamID {
     /// Any number with this many digits fits without overflow.
     private static let plainDigitsMax = 18
 
-    /// The usual form: two numbers of digits with a hyphen between them, and nothing else.
+    /// The fast path for the usual form: digits, a hyphen, digits.
     @inline(__always)
     private static func plain(_ text: ByteView) -> StreamID? {
         if text.count > 2 * plainDigitsMax + 1 { return nil }
@@ -141,7 +141,8 @@ extension StreamID {
         return hasHyphen && digits > 0 ? StreamID(milliseconds: first, sequence: value) : nil
     }
 
-    /// An unsigned number as Redis reads it: a plain one, or what C's `strtoull` takes (leading spaces, a sign, leading zeros).
+    /// Parses an unsigned number as Redis does: plain digits, or any form that C's `strtoull` accepts (leading spaces, a sign,
+    /// leading zeros).
     private static func number(_ text: ByteView) -> UInt64? {
         if let plain = parseUnsigned(text) { return plain }
         if let negative = parseInteger(text), negative < 0 { return nil }

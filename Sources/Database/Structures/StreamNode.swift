@@ -3,14 +3,14 @@ import RESP
 
 /// A leaf of a stream: up to a hundred consecutive entries.
 ///
-/// The entries are encoded as in the listpacks that Redis documents for its streams: the fields of the first entry are stored at
-/// the front, an entry with the same fields stores only its values, and IDs are deltas from the node's `base`. So a node is full
-/// at the same moment as in Redis, which decides what approximate trimming removes, and a value can be dumped without being
-/// encoded again. An entry that is deleted stays as a tombstone until the node has no live entries.
+/// The entries use the listpack layout that Redis documents for its streams. The fields of the first entry (the "shared fields")
+/// are stored at the front, an entry with the same fields stores only its values, and IDs are deltas from the node's `base`. So a
+/// node fills up at the same point as in Redis, which determines what approximate trimming removes, and a value can be dumped
+/// without re-encoding. A deleted entry stays as a tombstone until the node has no live entries.
 ///
-/// Elements from `dataOffset` on: the shared fields, 0, then for each entry: flags, difference of the milliseconds, difference of
-/// the sequence, (number of fields where they are not the shared ones,) fields and values or values alone, the count of the
-/// entry's preceding elements.
+/// The elements start at `dataOffset`: the shared fields, 0, then the entries. Each entry has flags, the milliseconds delta and
+/// the sequence delta. Then come only its values if it uses the shared fields, or else a field count, fields and values. It ends
+/// with the number of its preceding elements.
 ///
 /// Layout after the page header (count = live entries): 16 tail (UInt32), 20 tombstones (UInt32), 24 base (two UInt64), 40 number
 /// of shared fields (UInt32), 44 where entries begin (UInt32), 48 first entry that is alive (UInt32), 52 unused, 56 on: elements,
@@ -19,7 +19,7 @@ package struct StreamNode {
     var page: Page
 
     static let dataOffset = 56
-    /// The most bytes of fields and values of one entry, as in Redis.
+    /// The maximum total size of one entry's fields and values, as in Redis.
     package static let entryBytesMax = 1 << 30
 
     @inline(__always) init(page: Page) { self.page = page }
@@ -42,7 +42,7 @@ package struct StreamNode {
     ///
     /// - Parameters:
     ///   - entriesOffset, firstAlive: relative to the start of `elements`.
-    ///   - count: entries that are alive.
+    ///   - count: the number of live entries.
     init(
         base: StreamID, fieldCount: Int, elements: ByteView, entriesOffset: Int, firstAlive: Int, count: Int, deadCount: Int
     ) {
@@ -65,7 +65,7 @@ package struct StreamNode {
         page.start.storeBytes(of: UInt32(value), toByteOffset: offset, as: UInt32.self)
     }
 
-    /// Entries that are alive.
+    /// The number of live entries.
     @inline(__always) var count: Int { page.count }
 
     /// The offset after the last entry.
@@ -74,20 +74,20 @@ package struct StreamNode {
         nonmutating set { store(newValue, 16) }
     }
 
-    /// Tombstones.
+    /// The number of tombstones.
     @inline(__always) private(set) var deadCount: Int {
         get { load(20) }
         nonmutating set { store(newValue, 20) }
     }
 
-    /// The ID of the first entry that the node had.
+    /// The ID of the node's first entry, even if that entry was deleted.
     @inline(__always) var base: StreamID {
         StreamID(
             milliseconds: page.start.load(fromByteOffset: 24, as: UInt64.self),
             sequence: page.start.load(fromByteOffset: 32, as: UInt64.self))
     }
 
-    /// Fields that entries share.
+    /// The number of shared fields.
     @inline(__always) var fieldCount: Int { load(40) }
 
     /// Offset of the first entry.
@@ -96,13 +96,13 @@ package struct StreamNode {
         nonmutating set { store(newValue, 44) }
     }
 
-    /// Offset of the first entry that is alive.
+    /// Offset of the first live entry.
     @inline(__always) private(set) var firstAlive: Int {
         get { load(48) }
         nonmutating set { store(newValue, 48) }
     }
 
-    /// Bytes of the node as a listpack in Redis.
+    /// The size that the node would have as a Redis listpack.
     @inline(__always) var listpackBytes: Int {
         PackedList.frameBytes + StreamNode.integerBytes(count) + StreamNode.integerBytes(deadCount)
             + StreamNode.integerBytes(fieldCount) + tail - StreamNode.dataOffset
@@ -227,12 +227,12 @@ package struct StreamNode {
         return true
     }
 
-    /// The most that an element's encoding adds to its bytes.
+    /// The maximum encoding overhead of one element, in bytes.
     private static let elementOverheadMax = 10
-    /// The most that the integers of an entry and of a new node take.
+    /// An upper bound on the size of the integer elements that an entry, or a new node with its entry, adds.
     private static let overheadMax = 64
 
-    /// Appends an entry with an ID greater than all before it.
+    /// Appends an entry. `id` must be greater than all earlier IDs.
     @inline(__always)
     mutating func append(id: StreamID, _ arguments: Arguments.Views, from first: Int) {
         check(page.isUnique, "a node is changed by its only owner")
@@ -245,7 +245,7 @@ package struct StreamNode {
         write(id: id, arguments, from: first, sharesFields: sharesFields)
     }
 
-    /// Nodes double up to this size.
+    /// A node's capacity doubles until it reaches this size.
     private static let growthMax = 4096 + dataOffset
 
     @inline(__always)
@@ -294,7 +294,7 @@ package struct StreamNode {
         firstAlive = offset
     }
 
-    /// A copy with one owner.
+    /// An unshared copy.
     func copied() -> StreamNode {
         let copy = Page.allocate(.streamNode, bytes: StreamNode.capacity(for: tail))
         (copy.start + Page.headerBytes).copyMemory(from: page.start + Page.headerBytes, byteCount: tail - Page.headerBytes)
@@ -342,9 +342,9 @@ package struct StreamNode {
 package struct StreamEntry {
     let node: StreamNode
     package let id: StreamID
-    /// Where it begins.
+    /// The entry's offset in the node.
     let offset: Int
-    /// Where its first field (or value, where fields are shared) begins.
+    /// The offset of the entry's first field, or of its first value if it uses the shared fields.
     let content: Int
     package let fieldCount: Int
     let flags: UInt8
@@ -355,7 +355,7 @@ package struct StreamEntry {
     @inline(__always) var isDeleted: Bool { flags & StreamEntry.deletedFlag != 0 }
     @inline(__always) var sharesFields: Bool { flags & StreamEntry.sharesFieldsFlag != 0 }
 
-    /// Where the next entry begins.
+    /// The offset of the next entry.
     @inline(__always) var end: Int {
         var offset = content
         for _ in 0..<(sharesFields ? fieldCount : 2 * fieldCount) { offset = node.offset(after: offset) }

@@ -3,17 +3,17 @@ import RESP
 
 /// The entries of a stream: nodes in a counted tree, in the order of their IDs. (Redis: a radix tree of listpacks.)
 ///
-/// Appending costs O(1) in practice, as the path to the last node stays in the cache; finding an ID costs O(log n) and a walk
-/// through one node. Where nodes begin is part of the replicated state, because approximate trimming removes whole nodes.
+/// Appending costs O(1) in practice, as the path to the last node stays in the cache. Finding an ID costs O(log n) plus a scan of
+/// one node. Node boundaries are part of the replicated state, because approximate trimming removes whole nodes.
 package struct StreamTree {
-    /// The root is a node without entries if there are none.
+    /// In an empty stream, the root is an empty node.
     private(set) var tree: CountedTree
-    /// Nodes with entries.
+    /// The number of nodes that hold entries.
     package private(set) var nodeCount = 0
-    /// Bytes of the nodes as the allocator counts them.
+    /// The allocated size of the nodes, including allocator overhead.
     private(set) var bytes = 0
 
-    /// No entries.
+    /// An empty tree.
     init() { tree = CountedTree(root: StreamNode.empty().page) }
 
     /// A copy that shares the pages; retains the root.
@@ -24,19 +24,19 @@ package struct StreamTree {
 
     func release() { tree.root.release() }
 
-    /// Entries that are alive.
+    /// The number of live entries.
     @inline(__always) var count: Int { tree.count }
 
     // MARK: Finding
 
-    /// The ID with which a page begins.
+    /// The base ID of the first stream node in or below a page.
     private static func base(_ page: Page) -> StreamID {
         var page = page
         while page.kind == .inner { page = CountedNode(page: page).child(0) }
         return StreamNode(page: page).base
     }
 
-    /// The child in which `id` is or would be.
+    /// The index of the child that contains `id`, or would contain it.
     @inline(__always)
     private static func childIndex(_ node: CountedNode, _ id: StreamID) -> Int {
         let below = node.childrenBelow(id.milliseconds)
@@ -44,7 +44,7 @@ package struct StreamTree {
         return childIndexInMillisecond(node, id, from: below)
     }
 
-    /// Where children begin in the same millisecond, their sequence numbers decide.
+    /// Chooses among children that begin in the same millisecond by comparing their sequence numbers.
     private static func childIndexInMillisecond(_ node: CountedNode, _ id: StreamID, from below: Int) -> Int {
         var low = below
         var high = id.milliseconds == .max ? node.count : node.childrenBelow(id.milliseconds + 1)
@@ -55,7 +55,7 @@ package struct StreamTree {
         return max(low - 1, 0)
     }
 
-    /// The node in which `id` is or would be, and the number of entries before that node.
+    /// The node that contains `id` or would contain it, and the number of entries before that node.
     private func seek(_ id: StreamID) -> (node: StreamNode, before: Int) {
         var page = tree.root
         var before = 0
@@ -150,7 +150,7 @@ package struct StreamTree {
         return ids
     }
 
-    /// Pages above the nodes.
+    /// The number of inner pages of the tree.
     package var innerPageCount: Int { StreamTree.innerPages(tree.root) }
 
     private static func innerPages(_ page: Page) -> Int {
@@ -202,7 +202,7 @@ package struct StreamTree {
         tree.commit(path, leaf: node.page)
     }
 
-    /// Appends a node, which moves into the tree, with IDs greater than all before it.
+    /// Appends a node and takes ownership of it. Its IDs must be greater than all earlier IDs.
     mutating func add(_ node: StreamNode) {
         check(node.count > 0, "a node has entries")
         if count > 0 {
@@ -250,11 +250,11 @@ package struct StreamTree {
         tree.commit(path, leaf: StreamNode.empty().page, mayShrink: true)
     }
 
-    /// What trimming keeps.
+    /// The entries that trimming keeps.
     package enum TrimGoal {
-        /// This many entries.
+        /// Keep this many entries (MAXLEN).
         case count(Int)
-        /// Entries with this ID or a greater one.
+        /// Keep the entries with this ID or a greater one (MINID).
         case from(StreamID)
     }
 

@@ -5,7 +5,7 @@ import Base
 @usableFromInline package final class FieldExpiries {
     /// The fields, with their expiry times as scores: milliseconds since 1970, which a double holds exactly.
     @usableFromInline let order: SortedSetValue
-    /// The seed of the hashes.
+    /// The seed of the hash function.
     @usableFromInline let seed: UInt64
     /// The earliest expiry time; `Int64.max` if there is none.
     @usableFromInline private(set) var earliest = Int64.max
@@ -39,17 +39,17 @@ import Base
     /// The number of fields with a TTL.
     var count: Int { order.count }
 
-    /// Whether they are few enough for the small form.
+    /// Whether the TTLs are stored in the small (packed) form.
     var isPacked: Bool { order.isPacked }
 
-    /// Bytes of memory.
+    /// The memory used, in bytes.
     var memoryBytes: Int { 96 + order.memoryBytes }
 
     func discard(budget: inout Int) -> Bool { order.discard(budget: &budget) }
 
     // MARK: queries
 
-    /// When a field expires; nil if it does not.
+    /// A field's expiry time; nil if it has no TTL.
     @inlinable func expiryTime(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
 
     /// Sets the current time.
@@ -68,7 +68,7 @@ import Base
     /// The number of expired fields.
     var expiredCount: Int { hidesFields ? order.count(below: Double(readerTime), orEqual: true) : 0 }
 
-    /// The stored rank of the visible field at `rank`.
+    /// Converts a rank among the visible fields to a rank among all stored fields, which include expired ones.
     func storedRank(_ rank: Int, in hash: HashValue) -> Int {
         if let visibleRanks { return visibleRanks[rank] }
         var ranks: [Int] = []

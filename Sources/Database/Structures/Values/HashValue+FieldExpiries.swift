@@ -15,7 +15,7 @@ extension HashValue {
     /// Sets the current time. Fields that have expired by then are hidden.
     func setReaderTime(at time: Int64) { expiryTimes?.setReaderTime(at: time) }
 
-    /// Whether a field is kept, expired or not.
+    /// Whether a field is stored, even if it has expired.
     func storesField(_ field: ByteView, seed: UInt64) -> Bool {
         if isPacked {
             let list = PackedList(page: page)

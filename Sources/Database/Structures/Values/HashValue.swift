@@ -61,7 +61,7 @@ import Base
     /// The number of stored fields, including expired ones that are not yet removed.
     @inline(__always) var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
-    /// Number of fields.
+    /// The number of unexpired fields.
     package override var count: Int { storedCount - (activeExpiries?.expiredCount ?? 0) }
 
     package override var memoryBytes: Int {
@@ -127,7 +127,7 @@ import Base
         }
     }
 
-    /// As `forEach`, with the fields that are expired but not yet removed.
+    /// Like `forEach`, but includes fields that have expired and are not yet removed.
     @inlinable @inline(__always)
     func forEachStored(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
         if isPacked {
@@ -181,7 +181,7 @@ import Base
         return (PackedElement(raw: leaf.member(index)), PackedElement(raw: leaf.value(index)))
     }
 
-    /// One step of HSCAN: everything at once while it is packed.
+    /// One step of HSCAN. A packed hash is returned in a single step.
     @inlinable package func scan(
         from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement, PackedElement) -> Void
     )

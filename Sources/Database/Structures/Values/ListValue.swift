@@ -2,12 +2,12 @@ import Base
 
 /// A list. Small: one packed list ("listpack"). Large: packed chunks in a counted tree ("quicklist").
 @usableFromInline package final class ListValue: CollectionValue {
-    /// Which end.
+    /// One end of a list.
     @usableFromInline package enum End { case head, tail }
 
     /// A packed list, or the root of a chunked one. Owned.
     @usableFromInline private(set) var page: Page
-    /// Bytes of all entries of a chunked list.
+    /// The total size of the entries of a chunked list.
     private var chunkedBytes = 0
 
     /// An empty list, which the caller must fill immediately.
@@ -138,7 +138,7 @@ import Base
 
     // MARK: Changing (elements must not point into this list)
 
-    /// Becomes chunked if `elements` more elements of `bytes` bytes in all are too much for one packed list.
+    /// Converts to the chunked form if `elements` more elements, totalling `bytes`, would not fit in one packed list.
     package func prepare(forElements elements: Int, bytes: Int, limits: CollectionLimits) {
         if !isPacked { return }
         let list = PackedList(page: page)
@@ -229,7 +229,7 @@ import Base
         }
     }
 
-    /// Removes `elements` elements from `index` on. The form stays; see `shrink`.
+    /// Removes `elements` elements from `index` on. The encoding does not change; see `shrink`.
     @inline(__always)
     package func remove(from index: Int, count elements: Int = 1, limits: CollectionLimits) {
         check(index >= 0 && elements >= 0 && index + elements <= count, "only elements that exist are removed")

@@ -46,7 +46,7 @@ import Base
         }
     }
 
-    /// The number that a member stands for, if it does.
+    /// The member as an integer; nil if it is not a canonical integer.
     @inline(__always)
     static func integer(of member: PackedElement) -> Int64? {
         member.isInteger ? member.integer : PackedElement.canonicalInteger(member.bytes)

@@ -5,13 +5,13 @@ import Base
 @usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
     @usableFromInline private(set) var page: Page
-    /// Bytes of members with their slots, in a table.
+    /// The size of all members and their slots. Zero unless the set is a table.
     private var tableBytes = 0
 
     /// The encodings of sets.
     @usableFromInline package enum Encoding { case intset, listpack, hashtable }
 
-    /// An empty set in one of the forms, which the caller must fill immediately.
+    /// An empty set with the given encoding, which the caller must fill immediately.
     package init(_ encoding: Encoding) {
         switch encoding {
         case .intset: page = IntegerSet().page
@@ -142,7 +142,7 @@ import Base
         }
     }
 
-    /// Member `rank` of the set's order; valid until the next change.
+    /// The member at position `rank` in iteration order; valid until the next change.
     package func member(at rank: Int) -> PackedElement {
         check(rank >= 0 && rank < count, "a member's rank is within bounds")
         switch encoding {
@@ -157,7 +157,7 @@ import Base
         }
     }
 
-    /// One step of SSCAN: everything at once while it is small.
+    /// One step of SSCAN. A small set is returned in a single step.
     @inlinable package func scan(from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement) -> Void)
         -> UInt64
     {
@@ -184,7 +184,7 @@ import Base
         }
     }
 
-    /// Adds a member; false when it was there.
+    /// Adds a member; false if it already existed.
     @inline(__always)
     package func add(_ member: PackedElement, seed: UInt64, limits: CollectionLimits) -> Bool {
         switch encoding {
@@ -222,7 +222,7 @@ import Base
         return member.withBytes { addToTable($0, seed: seed) }
     }
 
-    /// Digits of the longest integer of an integer set.
+    /// The length of the longest decimal text among an integer set's members.
     private var longestInteger: Int {
         let set = IntegerSet(page: page)
         if set.count == 0 { return 0 }
@@ -271,7 +271,7 @@ import Base
         }
     }
 
-    /// Removes member `rank` of the set's order.
+    /// Removes the member at position `rank` in iteration order.
     @inline(__always)
     package func remove(at rank: Int) {
         check(rank >= 0 && rank < count, "a member's rank is within bounds")
@@ -296,7 +296,7 @@ import Base
         }
     }
 
-    /// Becomes an integer set if all members are integers and they are few enough.
+    /// Converts to an integer set if all members are integers and their count is within the limit.
     package func convertToIntegersIfPossible(limits: CollectionLimits) {
         if encoding == .intset || count > min(limits.setIntegers, 1 << 30) { return }
         var set = IntegerSet()

@@ -5,11 +5,11 @@ import Base
 ///
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
 @usableFromInline package final class SortedSetValue: CollectionValue {
-    /// A packed list, or the root of the order. Owned.
+    /// A packed list, or the root of `OrderedTable.order`. Owned.
     @usableFromInline var page: Page
-    /// The root of the large form's index by member; none in the small form. Owned.
+    /// The root of `OrderedTable.index`; `Page.none` in the small form. Owned.
     @usableFromInline var indexPage = Page.none
-    /// Bytes of the large form's members.
+    /// The accounted size of all members in the large form.
     private var indexBytes = 0
 
     /// An empty sorted set, which the caller must fill immediately.
@@ -162,7 +162,7 @@ import Base
         return nil
     }
 
-    /// Number of members with a score less than `score`, or not greater where `orEqual`.
+    /// The number of members whose score is less than `score`, or less than or equal if `orEqual` is set.
     package func count(below score: Double, orEqual: Bool) -> Int {
         if !isPacked {
             let key = OrderedTable.key(score)
@@ -285,7 +285,7 @@ import Base
         }
     }
 
-    /// One step of ZSCAN: everything at once while it is small.
+    /// One step of ZSCAN. A small sorted set is returned in a single step.
     @inlinable package func scan(
         from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement, Double) -> Void
     ) -> UInt64 {
@@ -310,7 +310,7 @@ import Base
         if sizeHint > limits.sortedSetEntries || memberBytesMax > limits.sortedSetValueBytes { convert(seed: seed) }
     }
 
-    /// Gives a member a score; `old` is its score so far (`score(of:)`), nil if it is new.
+    /// Sets a member's score. `old` is its current score from `score(of:seed:)`, or nil if the member is new.
     @inline(__always)
     package func put(_ member: ByteView, score: Double, old: Double?, seed: UInt64, limits: CollectionLimits) {
         check(!score.isNaN, "a score is a number")
@@ -356,7 +356,7 @@ import Base
         page = list.page
     }
 
-    /// Where a member with a score is in a packed list, or would be.
+    /// The position of (`member`, `score`) in the packed list, or the position at which to insert it.
     @inline(__always)
     private func packedPosition(_ member: ByteView, _ score: Double, from start: Int) -> Int {
         let list = self.list

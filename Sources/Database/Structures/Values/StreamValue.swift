@@ -3,8 +3,8 @@ import RESP
 
 /// A stream: entries in the order of their IDs, and consumer groups that read them.
 ///
-/// State files and dumps read a stream in order with `forEachNode`, `forEachGroup` and the functions of `StreamGroup`, and
-/// rebuild it with `init(position:)`, `add(node:)` and `addGroup`.
+/// Serialization reads a stream in order with `forEachNode`, `forEachGroup` and the functions of `StreamGroup`. Loading rebuilds
+/// it with `init(position:)`, `add(_:)` and `addGroup`.
 @usableFromInline package final class StreamValue: CollectionValue {
     /// A stream's metadata besides its entries.
     package struct Position: Equatable, Sendable {
@@ -14,7 +14,7 @@ import RESP
         package var lastID = StreamID.zero
         /// The greatest ID that XDEL removed.
         package var maxDeletedID = StreamID.zero
-        /// Entries that were ever added.
+        /// The number of entries ever added.
         package var entriesAdded: UInt64 = 0
 
         package init() {}
@@ -80,7 +80,7 @@ import RESP
         entries.discard(budget: &budget) && groups.discard(budget: &budget)
     }
 
-    /// Covers where nodes begin and what tombstones they have, as approximate trimming depends on it.
+    /// The digest covers node boundaries and tombstones, because approximate trimming depends on them.
     package override func digest(seed: UInt64) -> Digest {
         var total = positionDigest
         entries.forEachNode { total.append($0, elements: Digest($0.elements, seed: seed)) }
@@ -161,14 +161,14 @@ import RESP
 
     // MARK: Groups
 
-    /// The group of a name, to be read.
+    /// Looks up a group by name for reading.
     package func group(_ name: ByteView) -> StreamGroup? { groups.find(name) }
 
-    /// Begins to change the group of a name; `finish` ends it. Nil if there is none.
+    /// Opens the group `name` for changing, until `finish`; nil if it does not exist.
     @inline(__always)
     package func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
 
-    /// Ends what `edit` began.
+    /// Completes the change that `edit` began.
     @inline(__always)
     package func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
 
@@ -199,7 +199,7 @@ import RESP
     /// Whether XDEL has removed nothing at or after the first existing entry.
     private var isDense: Bool { position.maxDeletedID == .zero || position.maxDeletedID < position.firstID }
 
-    /// How many entries were added up to `id`, where that can be known.
+    /// The number of entries ever added up to and including `id`; nil if it can't be determined.
     func entriesAdded(upTo id: StreamID) -> Int64? {
         let added = Int64(bitPattern: position.entriesAdded)
         if added == 0 { return 0 }
@@ -227,11 +227,11 @@ import RESP
         }
     }
 
-    /// How many entries a group has yet to read, if that can be known. Computed as in Redis 7.2.7 and later.
+    /// The number of entries that a group has yet to read; nil if it can't be determined. Computed as in Redis 7.2.7 and later.
     package func lag(of group: StreamGroup) -> Int64? {
         let added = Int64(bitPattern: position.entriesAdded)
         if added == 0 || count == 0 { return 0 }
-        // The group is before all existing entries, whatever its counter says.
+        // The group is positioned before all existing entries, so its entries-read count is irrelevant.
         if group.lastID < position.firstID && isDense { return Int64(count) }
         // Earlier releases let a client set a count above the entries ever added. Such a count is ignored.
         if group.entriesRead != -1, group.entriesRead <= added, !hasTombstone(from: group.lastID) {
@@ -240,7 +240,7 @@ import RESP
         return entriesAdded(upTo: group.lastID).map { added &- $0 }
     }
 
-    /// Notes that a group has read `id`, the entry after its last one.
+    /// Advances a group to `id`, the next entry after its last delivered one.
     package func advance(_ group: StreamGroup, to id: StreamID) {
         if group.entriesRead != -1 && group.lastID >= position.firstID && !hasTombstone(from: group.lastID) {
             group.entriesRead &+= 1
@@ -258,10 +258,10 @@ import RESP
     /// Calls `body` with every group in the order of their names.
     package func forEachGroup(_ body: (StreamGroup) -> Void) { groups.forEach(body) }
 
-    /// Appends a node of entries, which moves into the stream. The position is not touched.
+    /// Appends a node of entries and takes ownership of it. Does not update `position`.
     func add(_ node: StreamNode) { entries.add(node) }
 
-    /// Brings the position up to date after nodes were added.
+    /// Updates `position.firstID` after entries were added or removed directly.
     func findFirst() { position.firstID = entries.firstID ?? .zero }
 
     /// Crashes if an invariant is violated.
