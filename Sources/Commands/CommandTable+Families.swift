@@ -2,7 +2,7 @@ import Database
 import Scripting
 
 extension CommandTable {
-    /// The table of this build.
+    /// The command table with all commands of this build.
     package static let standard = CommandTable(
         families: families, makeScriptRunner: ScriptingCommands.makeRunner, makeFirstUsers: { _ in standardUsers })
 

@@ -4,7 +4,7 @@ import RESP
 
 // Helpers shared by the collection commands.
 extension ReplyWriter {
-    /// An element as a bulk string.
+    /// Writes an element as a bulk string.
     @inline(__always)
     func bulk(_ element: PackedElement) {
         if element.isInteger { bulk(decimal: element.integer) } else { bulk(element.bytes) }
@@ -68,11 +68,11 @@ extension Execution {
         var cursor: UInt64
         var count = 10
         var pattern: ByteView?
-        /// NOVALUES of HSCAN.
+        /// Whether HSCAN's NOVALUES option was given.
         var omitsValues: Bool = false
     }
 
-    /// The position of the cursor at argument 2. Returns nil after replying with an error.
+    /// Parses the cursor at argument 2 into a scan position. Returns nil after replying with an error.
     func scanCursor() -> UInt64? {
         if let cursor = KeyCommands.parseCursor(arguments[2]) { return scanPosition(ofCursor: cursor) }
         reply.error("ERR invalid cursor")
@@ -145,7 +145,7 @@ extension Execution {
         return false
     }
 
-    /// `count` distinct numbers below `size`, chosen uniformly.
+    /// Chooses `count` distinct numbers below `size`, uniformly at random.
     func distinctRanks(_ count: Int, below size: Int) -> [Int] {
         check(count >= 0 && count <= size, "no more distinct ranks are chosen than exist")
         var chosen: [Int] = []

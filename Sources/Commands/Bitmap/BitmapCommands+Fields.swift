@@ -93,7 +93,7 @@ extension BitmapCommands {
 
     // MARK: parsing
 
-    /// Returns nil after replying with an error.
+    /// Parses the operations of BITFIELD. Returns nil after replying with an error.
     private static func fieldOperations(_ execution: Execution) -> [FieldOperation]? {
         let arguments = execution.arguments
         var operations: [FieldOperation] = []
@@ -203,7 +203,7 @@ extension BitmapCommands {
         return false
     }
 
-    /// Executes the operations. Returns whether the string changed, which includes having just grown for them.
+    /// Executes one operation. Returns whether the string changed; a write counts as a change if the string grew for it.
     private static func execute(
         _ operation: FieldOperation, _ bytes: UnsafeMutableRawBufferPointer, _ reply: ReplyWriter, grows: Bool
     ) -> Bool {

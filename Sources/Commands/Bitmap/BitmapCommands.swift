@@ -92,7 +92,7 @@ enum BitmapCommands {
         if operation == .not, arguments.count != 4 {
             return execution.reply.error("ERR BITOP NOT must be called with a single source key.")
         }
-        // Holds the decimal texts of integer values while views of them are in use.
+        // The scratch buffer holds the decimal text of integer sources for as long as `sources` points into it.
         let numbers = execution.scratch
         numbers.removeAll()
         var created: [(source: Int, start: Int, end: Int)] = []
@@ -124,7 +124,8 @@ enum BitmapCommands {
             return execution.reply.integer(0)
         }
         if !execution.reserve(count) { return }
-        // The target may be one of the sources. It gets new memory, and the old value lives until that is filled.
+        // The destination may also be a source. That is safe: the result gets new memory, and the old value is freed only
+        // afterwards.
         execution.setString(key, byteCount: count) { Bits.combine(operation, sources, into: $0) }
         execution.notify(.string, "set", key)
         execution.reply.integer(count)

@@ -1,11 +1,11 @@
 import Base
 
-/// Bits of byte strings, counted from the highest bit of the first byte, as the bitmap commands count them.
+/// Bit operations on byte strings. As in the bitmap commands, bit 0 is the highest bit of the first byte.
 enum Bits {
     /// Number of bits that are set.
     static func count(_ view: ByteView) -> Int {
         var index = 0
-        // Several sums, so that additions do not wait for one another.
+        // Four independent sums, so that the CPU can run the additions in parallel.
         var (a, b, c, d) = (0, 0, 0, 0)
         while index <= view.count - 32 {
             let start = view.start + index
@@ -52,7 +52,7 @@ enum Bits {
         return position <= range.upperBound ? position : nil
     }
 
-    /// The unsigned number in `bits` bits (at most 64) from bit `offset` on. Bits past the end are zero.
+    /// Reads `bits` bits (at most 64) at bit `offset` as an unsigned number. Bits past the end are zero.
     static func field(_ view: ByteView, offset: Int, bits: Int) -> UInt64 {
         check(offset >= 0 && bits >= 1 && bits <= 64, "a field has 1 to 64 bits")
         let first = offset >> 3
@@ -122,7 +122,7 @@ enum Bits {
         }
     }
 
-    /// A bit is set in exactly one source if it is set in an odd number of them and never in two.
+    /// Computes BITOP ONE. A bit is set in exactly one source if it is set in an odd number of sources and in no pair of them.
     private static func keepUniqueBits(of sources: [ByteView], _ target: UnsafeMutableRawPointer, count: Int) {
         let repeated: UnsafeMutableRawPointer = .allocate(byteCount: 2 * min(count, chunkBytes), alignment: 8)
         defer { repeated.deallocate() }

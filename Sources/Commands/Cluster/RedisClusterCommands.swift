@@ -90,7 +90,8 @@ enum RedisClusterCommands {
         var count = 0
         if maximum > 0 {
             forEachKey(execution, in: slot) { key in
-                // Unlike KEYS and SCAN, this command is in no category that a restricted user is usually denied.
+                // Filter by key permissions: unlike KEYS and SCAN, this command is in no category that restricted users are
+                // usually denied.
                 if execution.clusterVersion >= .fifth && !execution.mayList(key) { return true }
                 execution.reply.bulk(key)
                 count += 1

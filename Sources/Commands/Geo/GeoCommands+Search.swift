@@ -14,7 +14,7 @@ extension GeoCommands {
         O(N + log M) for N members in the cells around the shape and M of the sorted set; with an order, O(N log N) more
         """
 
-    /// The key after STORE or STOREDIST.
+    /// The key specifications for the destination key after STORE or STOREDIST.
     private static func targets(from index: Int) -> [KeySpecification] {
         ["STORE", "STOREDIST"].map {
             KeySpecification(
@@ -95,7 +95,7 @@ extension GeoCommands {
         var member: PackedElement
         var score: Double
         var position: GeoHash.Position
-        /// In metres.
+        /// The distance from the search centre, in metres.
         var distance: Double
         /// Its index among the members found.
         var number: Int

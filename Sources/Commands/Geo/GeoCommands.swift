@@ -166,7 +166,7 @@ enum GeoCommands {
         forEachScore(execution) { score, reply in
             guard let score else { return reply.null() }
             let alphabet = ByteView("0123456789bcdefghjkmnpqrstuvwxyz")
-            // The usual geohash counts latitudes from pole to pole.
+            // A standard geohash uses latitudes from -90 to 90, not the Web Mercator range of the score.
             let hash = GeoHash(GeoHash(score: score).position, latitudes: -90...90)
             let text = ByteBuffer(capacity: 16)
             for letter in 1...10 { text.append(byte: alphabet[Int(hash.bits >> UInt64(52 - 5 * letter) & 31)]) }

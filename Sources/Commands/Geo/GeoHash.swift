@@ -1,9 +1,10 @@
 import Base
 
-/// A cell of the grid that the positions of the geo commands are kept in: latitude and longitude halved `step` times each, their
-/// bits interleaved. With 26 steps it has 52 bits, which a sorted set's score holds exactly.
+/// A cell of the grid in which the geo commands store positions. The latitude and longitude ranges are each halved `step` times,
+/// and the resulting bits are interleaved. With 26 steps a cell has 52 bits, which a sorted set's score holds exactly.
 ///
-/// Sources: Niemeyer's geohash; the ranges and the order of the bits as in Redis's geohash.c (the Web Mercator limits of EPSG:900913).
+/// Sources: Niemeyer's geohash; the ranges and the order of the bits as in Redis's geohash.c (the Web Mercator limits of
+/// EPSG:900913).
 struct GeoHash: Equatable {
     var bits: UInt64
     var step: Int
@@ -80,7 +81,7 @@ struct GeoHash: Equatable {
         let part = Double(bitPattern: UInt64(1023 - step) << 52)
         let low = range.lowerBound + Double(cell) * part * scale
         let high = range.lowerBound + Double(cell &+ 1) * part * scale
-        // Only a score that encodes no valid position lies beyond the last cell.
+        // The bounds are reversed only for a score that encodes no valid position and lies beyond the last cell.
         return low <= high ? low...high : high...low
     }
 
@@ -97,8 +98,8 @@ struct GeoHash: Equatable {
         min(max(value, range.lowerBound), range.upperBound)
     }
 
-    /// The cell at an offset to the east and north, wrapping around at the edges. As in Redis, the outermost position has its own
-    /// cell past the last one, and keeps it along an axis that does not move.
+    /// The cell at an offset to the east and north, wrapping around at the edges. As in Redis, a position at the maximum
+    /// coordinate is in an extra cell past the last one, and that index is not wrapped on an axis whose offset is 0.
     func neighbour(east: Int, north: Int) -> GeoHash {
         let longitude = moved(GeoHash.gather(bits >> 1), by: east)
         let latitude = moved(GeoHash.gather(bits), by: north)

@@ -4,7 +4,7 @@ import RESP
 
 /// The parsed arguments of a geo search.
 struct GeoSearch {
-    /// Which of the commands it is.
+    /// The search command: GEORADIUS, GEORADIUSBYMEMBER, GEOSEARCH or GEOSEARCHSTORE.
     enum Form { case radius, radiusByMember, search, searchAndStore }
 
     enum Order { case none, ascending, descending }
@@ -24,7 +24,7 @@ struct GeoSearch {
     private(set) var withDistance = false
     private(set) var withHash = false
     private(set) var withPosition = false
-    /// The key that the result is stored at.
+    /// The destination key, if the result is stored.
     private(set) var target: ByteView?
     private(set) var storesDistance = false
 
@@ -66,7 +66,7 @@ struct GeoSearch {
             center = GeoCommands.position(execution, at: 2)
             return center != nil && parseCircle(execution, at: 4)
         case .radiusByMember:
-            // Redis does not check them if the source key is absent.
+            // Redis does not validate the member and the radius if the source key is absent.
             guard let source else { return true }
             return findCenter(execution, at: 2, source) && parseCircle(execution, at: 3)
         }

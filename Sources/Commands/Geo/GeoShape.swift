@@ -13,7 +13,7 @@ struct GeoShape {
 
     let center: GeoHash.Position
     let kind: Kind
-    /// Metres of one unit.
+    /// The length of the requested unit in metres.
     let unit: Double
     /// The cosine of the centre's latitude.
     private let centerCosine: Double
@@ -35,7 +35,7 @@ struct GeoShape {
         var radius = Double.infinity
         if case .circle(let given) = kind { radius = GeoShape.withMargin(given * unit) }
         farSquare = (radius / (2 * GeoShape.earthRadius)) * (radius / (2 * GeoShape.earthRadius))
-        // A cosine falls by no more than the angle grows.
+        // The cosine changes by at most the change of the angle, which gives a lower bound for any latitude in the circle.
         cosines = centerCosine * max(0, centerCosine - radius / GeoShape.earthRadius)
     }
 
@@ -67,7 +67,7 @@ struct GeoShape {
     /// lower bound of the position's haversine (x - x^3/6 for sin x, and the smallest cosine) with the haversine of the radius.
     private func isFar(_ position: GeoHash.Position) -> Bool {
         let beside = (position.longitude - center.longitude).magnitude * (GeoShape.radiansPerDegree / 2)
-        // Beyond this, the position gets closer again from the other side.
+        // More than 180 degrees of longitude away, the position gets closer again from the other side, so the bound doesn't hold.
         if beside > Double.pi / 2 { return false }
         let along = (position.latitude - center.latitude).magnitude * (GeoShape.radiansPerDegree / 2)
         let (v, u) = (beside - beside * beside * beside / 6, along - along * along * along / 6)
@@ -116,7 +116,7 @@ struct GeoShape {
         let (height, width, _) = reach
         let degrees = GeoShape.radiansPerDegree
         let latitude = height / GeoShape.earthRadius / degrees
-        // Meridians are closest at the end that is nearer to a pole.
+        // Use the edge nearer to the pole, where the shape's width spans the most degrees of longitude.
         let edge = center.latitude < 0 ? center.latitude - latitude : center.latitude + latitude
         let longitude = width / GeoShape.earthRadius / Trigonometry.cosine(edge * degrees) / degrees
         return Bounds(
@@ -124,7 +124,7 @@ struct GeoShape {
             north: center.latitude + latitude)
     }
 
-    /// The finest grid in which the shape is covered by a cell and its neighbours.
+    /// The step count of the finest grid in which one cell and its neighbours cover the shape.
     private func step(_ radius: Double) -> Int {
         if radius == 0 { return GeoHash.stepMax }
         var step = 1

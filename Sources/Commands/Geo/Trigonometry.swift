@@ -1,20 +1,22 @@
 import Base
 
-/// Sine, cosine and arcsine in integer arithmetic: the same bits on every platform, which the C library does not promise.
+/// Sine, cosine and arcsine in integer arithmetic. The results are bit-identical on every platform, which the C library does not
+/// guarantee.
 ///
-/// Angles and results are doubles; between them stand 64-bit fractions. Their error stays below 2^-61 of the result, so nearly every
-/// result is the correctly rounded one, and none is off by more than 0.51 units in the last place.
+/// Angles and results are doubles; intermediate values are 64-bit fractions. Their relative error stays below 2^-61, so nearly
+/// every result is correctly rounded, and none is off by more than 0.51 units in the last place.
 enum Trigonometry {
-    /// Half of pi, as a double and the remainder.
+    /// pi/2, split into the nearest double and the remainder (`halfPiLow`).
     static let halfPi = 0x1.921FB54442D18p+0
     static let halfPiLow = 0x1.1A62633145C07p-54
 
     /// Below this, sine and arcsine equal their argument: the next term is less than half a unit in the last place.
     private static let tiny = 0x1p-27
-    /// Angles from here on count as 0. (A search asks for no such angle; an exact answer needs more digits of pi.)
+    /// Angles of this size or more are treated as 0. Searches never use such angles, and an exact result would need more digits
+    /// of pi.
     private static let angleMax = 1024.0
 
-    /// 1/3!, 1/5!, … and 1/2!, 1/4!, … in units of 2^-64.
+    /// The Taylor coefficients of sine (1/3!, 1/5!, …) and cosine (1/2!, 1/4!, …), in units of 2^-64.
     private static let sineTerms: InlineArray<9, UInt64> = [
         0x2AAA_AAAA_AAAA_AAAB, 0x0222_2222_2222_2222, 0x000D_00D0_0D00_D00D, 0x0000_2E3B_C74A_AD8E, 0x0000_006B_9915_9FD5,
         0xB092_309D, 0x00D7_3F9F, 0xCA96, 0x98,
@@ -107,7 +109,7 @@ enum Trigonometry {
                 (quarters, rest, isNegative) = (0, Fraction(angle), false)
                 return
             }
-            // In units of 2^-112 the angle is exact, and so is half of pi but for what `low` has, in units of 2^-176.
+            // The angle is exact in units of 2^-112. pi/2 is `high` in those units plus `low` in units of 2^-176.
             let high: Int128 = 0x1_921F_B544_42D1_8469_898C_C517_01B8
             let low: UInt64 = 0x39A2_5204_9C11_14CF
             let quarters = Int(angle * 0x1.45F306DC9C883p-1 + 0.5)
@@ -193,7 +195,7 @@ enum Trigonometry {
         return high + (low + (halfPiLow - 2 * rest))
     }
 
-    /// `square - root * root`, where they differ by less than a unit in the last place or two.
+    /// Computes `square - root * root`. The two must differ by at most about two units in the last place.
     private static func missing(of root: Double, _ square: Double) -> Double {
         let mantissa = UInt128(root.significandBitPattern | 1 << 52)
         let exponent = 2 * (Int(root.exponent) - 52)

@@ -93,7 +93,7 @@ extension HashCommands {
         }
     }
 
-    /// The reply for one field.
+    /// The per-field reply codes of the field expiry commands.
     private enum FieldReply {
         static let noField = -2
         static let noExpiry = -1

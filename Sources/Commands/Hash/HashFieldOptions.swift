@@ -11,15 +11,15 @@ struct HashFieldOptions {
         case at(Int64)
     }
 
-    /// Nil if no option was given.
+    /// The TTL option; nil if none was given.
     private(set) var expiry: Expiry?
-    /// True for FXX, false for FNX.
+    /// True for FXX, false for FNX, nil if neither was given.
     private(set) var requiresExisting: Bool?
     /// The argument indexes of the fields, including the values of HSETEX.
     private(set) var fields: Range<Int> = 0..<0
     private let isSet: Bool
 
-    /// Returns nil after replying with an error.
+    /// Parses the arguments of HSETEX (`isSet`) or HGETEX. Returns nil after replying with an error.
     init?(_ execution: Execution, isSet: Bool) {
         self.isSet = isSet
         var index: Int = 2
@@ -30,7 +30,7 @@ struct HashFieldOptions {
         check(!fields.isEmpty, "the arity requires more arguments than the options without FIELDS can have")
     }
 
-    /// Returns the index after the option, or nil after replying with an error.
+    /// Parses one option. Returns the index after it, or nil after replying with an error.
     private mutating func parseOption(at index: Int, _ execution: Execution) -> Int? {
         let word: ByteView = execution.arguments[index]
         if word.equalsIgnoringCase("fields") { return parseFields(at: index, execution) }

@@ -39,7 +39,7 @@ enum HyperLogLogCommands {
     private enum Found {
         case entry(StoredKey)
         case absent
-        /// The error has been replied.
+        /// The key holds no valid HyperLogLog. The error is already in the reply.
         case invalid
     }
 
@@ -94,8 +94,8 @@ enum HyperLogLogCommands {
         }
     }
 
-    /// The first argument from 2 on that changes a sparse value (or the number of arguments), and where the search for its
-    /// register can start. Nil if the value is corrupt.
+    /// Finds the first element that would change a sparse value. Returns its argument index (the argument count if there is none)
+    /// and the position at which the search for its register can start. Nil if the value is corrupt.
     private static func firstChange(_ execution: Execution, _ bytes: ByteView) -> (index: Int, start: SparsePosition)? {
         let arguments = execution.arguments
         for index in 2..<max(2, arguments.count) {
@@ -106,7 +106,7 @@ enum HyperLogLogCommands {
         return (arguments.count, .first)
     }
 
-    /// Adds the elements from argument `first` on, whose register is searched for from `start` on.
+    /// Adds the elements from argument `first` on. The search for the first element's register begins at `start`.
     private static func add(
         _ execution: Execution, from first: Int = 2, at start: SparsePosition = .first, to bytes: inout [UInt8]
     ) -> HyperLogLog.Raised {
@@ -254,7 +254,8 @@ enum HyperLogLogCommands {
         }
     }
 
-    /// The count in the header stays as it is: the registers are the same.
+    /// Replaces a sparse value with its dense form. The cached count in the header stays valid, because the registers are the
+    /// same.
     private static func replaceByDense(_ bytes: ByteView, _ dense: [UInt8], _ execution: Execution) {
         if HyperLogLog.isDense(bytes) { return }
         dense.withView { execution.setString(execution.arguments[2], $0, form: .raw, expiryTime: .keep) }

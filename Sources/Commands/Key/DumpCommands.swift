@@ -49,9 +49,9 @@ enum DumpCommands {
     private struct RestoreOptions {
         var replaces = false
         var isAbsolute = false
-        /// Seconds since the key was last used.
+        /// IDLETIME: seconds since the key was last used.
         var idleSeconds: Int64?
-        /// Its LFU counter.
+        /// FREQ: the key's LFU counter.
         var frequency: Int64?
     }
 
@@ -136,7 +136,7 @@ enum DumpCommands {
             return execution.reply.ok()
         }
         let change: ExpiryChange = expiryTime.map { .at($0) } ?? .none
-        // As in Redis, where the old one is deleted first.
+        // A replaced key also gets the `new` event, because Redis deletes the old key first.
         if execution.peek(key) != nil { execution.notify(.new, "new", key) }
         switch value {
         case .string(let bytes): execution.setString(key, bytes, expiryTime: change)

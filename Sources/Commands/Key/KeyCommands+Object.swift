@@ -46,7 +46,8 @@ extension KeyCommands {
 
     private static func objectReferenceCount(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
-        // Redis shares the small integers and says so with the largest count, unless eviction needs each key's usage.
+        // Redis shares small integers between keys and reports the maximum refcount for them, unless LRU or LFU eviction is
+        // active.
         let memory: MemoryParameters = execution.memory
         let isShared: Bool = memory.limit == 0 || !(memory.policy.isLRU || memory.policy.isLFU)
         if isShared, let integer = entry.integer, integer >= 0, integer < 10_000 {

@@ -73,7 +73,7 @@ extension ListCommands {
         execution.reply.ok()
         execution.notify(.list, "ltrim", key)
         if range.count == list.count {
-            // This still breaks watches on the key, as in Redis.
+            // Nothing is removed, but watches on the key are still invalidated, as in Redis.
             if execution.clusterVersion >= .second { execution.noteChange(key) }
             return
         }
@@ -201,7 +201,7 @@ extension ListCommands {
         }
         let index = from == .head ? 0 : list.count - 1
         let element = list.element(at: index)
-        // A copy: the element's bytes lie in the list that is about to change.
+        // Copy the element, because its bytes are inside the list that is about to change.
         let copy = execution.scratch
         copy.removeAll()
         copy.append(element.bytes)

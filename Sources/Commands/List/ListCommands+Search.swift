@@ -18,7 +18,7 @@ extension ListCommands {
         /// The number of matches to skip.
         var skip = 0
         var isBackwards = false
-        /// nil: one match, not in an array. 0: all.
+        /// The COUNT option: 0 for all matches; nil for one match, returned without an array.
         var count: Int?
         /// The maximum number of elements to compare; 0 for all.
         var probeCount = 0
@@ -58,7 +58,7 @@ extension ListCommands {
         private let most: Int
         private var skip: Int
         private var probeCount: Int
-        /// The matches so far, without the skipped ones.
+        /// The number of matches so far, excluding the skipped ones.
         private(set) var count = 0
 
         init(_ element: PackedElement, _ search: Search) {

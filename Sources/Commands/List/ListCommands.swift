@@ -131,7 +131,7 @@ enum ListCommands {
         if isNew { execution.setCollection(key, list) } else { execution.changed(list, at: key) }
     }
 
-    /// Ends a removal: a list that has become short changes its encoding, and an empty one is deleted.
+    /// Call after removing elements: a list that has become short changes its encoding, and an empty one is deleted.
     @inline(__always)
     static func removed(_ list: ListValue, at key: ByteView, _ execution: Execution) {
         list.shrink(limits: execution.limits)

@@ -125,7 +125,7 @@ enum PubSubCommands {
         execution.send(missed, to: client)
     }
 
-    /// KV.SUBSCRIBE channel [FROM offset]. The reply includes the offset of the first message to come.
+    /// KV.SUBSCRIBE channel [FROM offset]. The reply includes the offset of the first message that the client will get.
     private static func subscribeFrom(_ execution: Execution) {
         let (client, arguments) = (execution.item.client, execution.arguments)
         if arguments.count != 2 && (arguments.count != 4 || !arguments[2].equalsIgnoringCase("from")) {

@@ -89,7 +89,7 @@ extension ServerCommands {
             ])
     ]
 
-    /// DEBUG POPULATE can't yield, so one call is bounded.
+    /// DEBUG POPULATE can't be suspended, so these limits bound the work of one call.
     private static let populatedKeysMax: Int64 = 1_000_000
     private static let populatedBytesMax: Int64 = 256 << 20
 
@@ -132,7 +132,7 @@ extension ServerCommands {
     private static func debugObject(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.error("ERR no such key") }
         let text = ByteBuffer()
-        // No address: it would differ from node to node.
+        // The address is always 0, because the real one would differ between nodes.
         text.append("Value at:0x0 refcount:1 encoding:")
         text.append(entry.encodingName)
         text.append(" serializedlength:")
@@ -144,7 +144,7 @@ extension ServerCommands {
         execution.reply.simple(text.view)
     }
 
-    /// Bytes in Redis's file format: exact for strings that are not compressed, an estimate for collections.
+    /// The value's size in Redis's RDB format: exact for uncompressed strings, an estimate for collections.
     private static func serializedBytes(_ entry: StoredKey) -> Int {
         if !entry.isString { return entry.collection.memoryBytes }
         if let integer = entry.integer, integer == Int64(Int32(truncatingIfNeeded: integer)) {

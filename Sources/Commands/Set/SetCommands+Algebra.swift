@@ -98,7 +98,7 @@ extension SetCommands {
         var others: [SetContent] = []
         others.reserveCapacity(sets.count)
         for other in sets where !other.isSame(first) { others.append(other) }
-        // A slice or an iterator would count references for every member.
+        // Use a buffer pointer: a slice or an iterator would do reference counting for every member.
         others.withUnsafeBufferPointer { others in
             first.forEach { member in
                 for index in 0..<others.count where !others[index].contains(member, seed: seed) { return true }
@@ -216,8 +216,8 @@ extension SetCommands {
 
     // MARK: difference
 
-    /// The first set of a difference and the existing others, largest first because that removes the most. Nil if the result is
-    /// known to be empty.
+    /// Splits the operands of a difference into the first set and the other existing sets. The others are sorted largest first,
+    /// because those remove the most members. Nil if the result is known to be empty.
     private static func minuend(_ sets: [SetContent?]) -> (first: SetContent, others: [SetContent])? {
         guard let present = sets.first, let first = present else { return nil }
         var others: [SetContent] = []
@@ -242,7 +242,7 @@ extension SetCommands {
         return first.count * (others.count + 1) / 2 <= removing
     }
 
-    /// Calls `body` with the members of the first set that no other has, in its order.
+    /// Calls `body` with each member of the first set that is in none of the others, in the first set's order.
     @inline(__always)
     private static func forEachInDifference(
         _ first: SetContent, _ others: [SetContent], seed: UInt64, _ body: (PackedElement) -> Void

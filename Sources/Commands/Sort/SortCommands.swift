@@ -51,12 +51,12 @@ enum SortCommands {
         var limit: Int64 = -1
         var destination: ByteView?
         var by: ByteView?
-        /// A BY without a star: no sorting.
+        /// Whether BY has a pattern without `*`, which turns sorting off.
         var keepsOrder = false
         var gets: [SortPattern] = []
         var mayReadOtherKeys = false
 
-        /// Whether the user may use an option that reads other keys; if not, the error is replied.
+        /// Whether the user may use an option that reads other keys. Replies with an error if not.
         mutating func readsOtherKeys(by option: StaticString, _ execution: Execution) -> Bool {
             if !mayReadOtherKeys { mayReadOtherKeys = !execution.refusesSortOption(option) }
             return mayReadOtherKeys
@@ -127,7 +127,7 @@ enum SortCommands {
         if range.count.multipliedReportingOverflow(by: max(1, options.gets.count)).partialValue > resultMax {
             return execution.reply.error("ERR SORT returns at most 67108864 values at once")
         }
-        // The elements, their sort keys and the order.
+        // Sorting needs temporary memory for three arrays: the elements, their sort keys and their order.
         if !execution.allowsWork((options.keepsOrder ? range.count : count) * 3 * MemoryLayout<PackedElement>.stride) { return }
         let result: [PackedElement]
         if let entry, !range.isEmpty {
@@ -254,7 +254,7 @@ enum SortCommands {
         return order == 0 ? 0 : order < 0 ? -1 : 1
     }
 
-    /// As above; a missing value sorts first.
+    /// Compares optional values bytewise; a missing value sorts first.
     private static func compare(_ first: PackedElement?, _ second: PackedElement?) -> Int {
         guard let first else { return second == nil ? 0 : -1 }
         guard let second else { return 1 }
@@ -301,7 +301,8 @@ enum SortCommands {
             list.prepare(forElements: 1, bytes: PackedEntry.totalBytes(element), limits: execution.limits)
             list.push(element, .tail, limits: execution.limits)
         }
-        // The lookups of GET publish events, so they run once, and the list stops growing where it can't be stored.
+        // GET lookups can publish keyspace events, so measure and build the list in one pass. Stop appending once it exceeds the
+        // budget.
         let bytesMax: Int = execution.growthBytesMax
         var bytes: Int = 0
         forEachValue { element in

@@ -2,13 +2,13 @@ import Base
 import Database
 import RESP
 
-/// A pattern of BY or GET: which key, or which field of which hash, belongs to an element.
+/// A BY or GET pattern of SORT. It maps an element to a key, or to a field of a hash.
 struct SortPattern {
-    /// Whether it stands for the element itself ("#").
+    /// Whether the pattern is `#`, which stands for the element itself.
     let isElement: Bool
     /// The parts of the key name around the element; nil if the pattern has no `*` and so names no key.
     private let name: (prefix: ByteView, suffix: ByteView)?
-    /// The field of the hash at the key.
+    /// The hash field after `->`, if any.
     private let field: ByteView?
 
     /// Parses a pattern as C's string functions do: the search stops at a zero byte.

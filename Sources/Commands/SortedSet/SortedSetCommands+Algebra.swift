@@ -62,8 +62,8 @@ extension SortedSetCommands {
 
     private enum Aggregate { case sum, min, max }
 
-    /// One input key: a sorted set, or a set whose members have the score 1. The request owns the values, so that lookups count
-    /// no references.
+    /// One input key: a sorted set, or a set whose members have the score 1. `Request.owners` retains the values, so that lookups
+    /// need no reference counting.
     private struct Source {
         enum Content {
             case none
@@ -119,7 +119,7 @@ extension SortedSetCommands {
 
     private struct Request {
         var sources: [Source] = []
-        /// The values of the sources.
+        /// Keeps the sources' values alive, because `Source` does not retain them.
         var owners: [CollectionValue] = []
         var aggregate = Aggregate.sum
         var withScores = false
@@ -147,7 +147,7 @@ extension SortedSetCommands {
 
     private static func combine(_ execution: Execution, _ operation: Operation, keysAt index: Int) {
         guard let request = request(execution, operation, keysAt: index, countsOnly: false) else { return }
-        // An upper bound, checked before the result is built.
+        // An upper bound for the result's size, checked before the result is built.
         func estimatedBytes() -> Int {
             withExtendedLifetime(request.owners) {
                 switch operation {
@@ -283,7 +283,7 @@ extension SortedSetCommands {
     private static func combined(_ a: Double, _ b: Double, _ aggregate: Aggregate) -> Double {
         switch aggregate {
         case .sum:
-            // Opposite infinities make 0.
+            // The sum of opposite infinities is 0, not NaN.
             let sum = a + b
             return sum.isNaN ? 0 : sum
         // NaN is neither less nor greater, and so is ignored.
@@ -293,7 +293,7 @@ extension SortedSetCommands {
     }
 
     /// Calls `body` with the sources in stable order of size, smallest first: the order of additions affects the result. They are
-    /// passed as a buffer, because an array access would count references for every member.
+    /// passed as a buffer, because an array access would do reference counting for every member.
     private static func withSourcesBySize<Result>(
         _ request: Request, _ body: (UnsafeBufferPointer<Source>) -> Result
     ) -> Result {

@@ -176,7 +176,8 @@ extension SortedSetCommands {
         remove(execution, "zremrangebylex", single: range.single) { range.ranks(in: $0) }
     }
 
-    /// Removes a range. If it can contain only `single` and all scores are equal, a large set needs no rank lookup.
+    /// Removes the members in a range. If the range can contain only the member `single` and all scores are equal, a large set
+    /// needs no rank lookup.
     @inline(__always)
     private static func remove(
         _ execution: Execution, _ event: StaticString, single: ByteView? = nil, _ ranks: (SortedSetValue) -> Range<Int>
@@ -227,7 +228,7 @@ extension SortedSetCommands {
     enum PopShape {
         /// Alternating in one array.
         case flat
-        /// As `ReplyWriter.pairs` has them.
+        /// As `ReplyWriter.pairs` writes them: alternating in RESP2, nested arrays in RESP3.
         case pairs
         /// As nested arrays, in both protocols.
         case arrays

@@ -110,7 +110,7 @@ enum SortedSetCommands {
         case added(Double)
         case updated(Double)
         case same(Double)
-        /// The options forbade it.
+        /// An option (NX, XX, GT or LT) prevented the change.
         case nothing
         case notANumber
     }
@@ -134,7 +134,7 @@ enum SortedSetCommands {
 
     @inline(__always)
     private static func addOption(_ word: ByteView) -> AddOptions? {
-        // Fast path for scores: no score starts with a letter that an option starts with.
+        // Fast path for scores: every option has 2 to 4 bytes and starts with a letter.
         if word.count < 2 || word.count > 4 || word[0] < 0x41 { return nil }
         if word.equalsIgnoringCase("nx") { return .onlyNew }
         if word.equalsIgnoringCase("xx") { return .onlyExisting }
@@ -169,7 +169,7 @@ enum SortedSetCommands {
         let argumentCount = arguments.count - first
         if argumentCount == 0 || argumentCount % 2 == 1 { return execution.syntaxError() }
         if !isConsistent(options, pairs: argumentCount / 2, execution) { return }
-        // All scores are read before anything is changed.
+        // Validate all scores before changing anything.
         for index in stride(from: first, to: arguments.count, by: 2) where parseDouble(arguments[index]) == nil {
             return execution.notFloat()
         }

@@ -29,7 +29,7 @@ struct ScoreRange {
         if text.isEmpty { return 0 }
         while !text.isEmpty && (text[0] == 0x20 || text[0] >= 0x09 && text[0] <= 0x0D) { text = text.dropFirst(1) }
         if let value = parseDouble(text) { return value }
-        // Out of the range of a double, or no number at all.
+        // The text is either outside the range of a double or not a number.
         if text.isEmpty || text.count > 512 { return nil }
         for index in 0..<text.count {
             let byte = text[index]
@@ -88,7 +88,7 @@ struct MemberRange {
     /// The ranks of the members in the range, assuming that all scores are equal.
     func ranks(in value: SortedSetValue) -> Range<Int> {
         if let low = single {
-            // One member, or none.
+            // The range holds at most one member.
             let rank = value.rank(amongEqual: low)
             return rank.isEqual ? rank.rank..<(rank.rank + 1) : 0..<0
         }
@@ -123,15 +123,16 @@ struct SortedSetRange {
     var isReversed: Bool
     var withScores: Bool
     var offset: Int
-    /// Negative: no limit.
+    /// The count of LIMIT; negative for no limit.
     var limit: Int
 
-    /// Reads the two ends at arguments `first` and `first + 1` and the options after them. Nil after the error was replied.
+    /// Parses the two bounds at arguments `first` and `first + 1`, and the options after them. Returns nil after replying with an
+    /// error.
     ///
     /// - Parameters:
-    ///   - by: fixed by the command, or nil.
-    ///   - isReversed: fixed by the command, or nil.
-    ///   - stores: whether the result is stored, so that WITHSCORES makes no sense.
+    ///   - fixedBy: the range type if the command implies one; nil if an option selects it.
+    ///   - fixedReversed: the direction if the command implies one; nil if REV selects it.
+    ///   - stores: whether the result is stored, in which case WITHSCORES is rejected.
     static func parse(
         _ execution: Execution, from first: Int, by fixedBy: By?, isReversed fixedReversed: Bool?, stores: Bool
     ) -> SortedSetRange? {
@@ -196,7 +197,7 @@ struct SortedSetRange {
         }
     }
 
-    /// The ranks asked for, after offset and limit, and whether they are visited from the last to the first.
+    /// The ranks of the requested members, after applying the offset and the limit. The range is ascending even for REV.
     func ranks(in value: SortedSetValue) -> Range<Int> {
         var ranks: Range<Int>
         switch kind {
@@ -212,7 +213,7 @@ struct SortedSetRange {
         return (ranks.lowerBound + offset)..<(ranks.lowerBound + offset + count)
     }
 
-    /// Calls `body` with the members of `ranks` in the order asked for.
+    /// Calls `body` with the members of `ranks` in the requested order.
     @inline(__always)
     func forEach(_ ranks: Range<Int>, of value: SortedSetValue, _ body: (PackedElement, Double) -> Void) {
         if ranks.isEmpty { return }

@@ -4,7 +4,7 @@ import RESP
 
 /// The options of XADD and XTRIM.
 struct StreamAddOptions {
-    /// The ID that XADD asks for.
+    /// The ID argument of XADD.
     enum RequestedID: Equatable {
         /// `*`
         case automatic
@@ -15,17 +15,17 @@ struct StreamAddOptions {
 
     var id = RequestedID.automatic
     var makesNoStream = false
-    /// Nil: nothing is trimmed.
+    /// The MAXLEN or MINID threshold; nil if nothing is trimmed.
     var goal: StreamTree.TrimGoal?
-    /// Whether only whole nodes are trimmed.
+    /// Whether `~` was given, so that only whole stream nodes are trimmed.
     var isApproximate = false
     /// The maximum number of entries to trim; 0 for no limit.
     var limit = 0
-    /// Index of the ID (XADD).
+    /// The index of the first argument after the options, which for XADD is the ID.
     var end = 0
 
     private var hasLimit = false
-    /// Nil means KEEPREF.
+    /// How trimming treats consumer groups; nil means KEEPREF.
     private var policy: StreamReferencePolicy?
 
     /// Parses the arguments from argument 2 on. Returns nil after replying with an error.
@@ -69,7 +69,7 @@ struct StreamAddOptions {
         return options.isConsistent(execution, adds: adds) ? options : nil
     }
 
-    /// Trims a stream as the options say, and returns the number of removed entries.
+    /// Trims a stream according to the options, and returns the number of removed entries.
     @inline(__always)
     func trim(_ stream: StreamValue, _ execution: Execution) -> Int {
         guard let goal else { return 0 }
@@ -77,7 +77,7 @@ struct StreamAddOptions {
         return trimEach(stream, goal, policy, execution)
     }
 
-    /// DELREF and ACKED examine each entry, so `~` only enables the limit.
+    /// Trims entry by entry, for DELREF and ACKED. Here `~` only enables the limit.
     @inline(never)
     private func trimEach(
         _ stream: StreamValue, _ goal: StreamTree.TrimGoal, _ policy: StreamReferencePolicy, _ execution: Execution

@@ -30,9 +30,9 @@ extension StreamCommands {
     private struct Claim {
         var idleMin: Int64 = 0
         var ids: [StreamID] = []
-        /// Milliseconds since 1970; nil: now.
+        /// The delivery time from IDLE or TIME, in milliseconds since 1970; nil for now.
         var deliveryTime: Int64?
-        /// If negative, the delivery count is incremented as usual.
+        /// RETRYCOUNT. If negative, the delivery count is incremented as usual.
         var deliveryCount: Int64 = -1
         var lastID = StreamID.zero
         /// FORCE: whether an entry that is not pending becomes pending.
@@ -143,7 +143,7 @@ extension StreamCommands {
 
     /// The number of entries examined for each one that may be claimed, as in Redis.
     private static let attemptsPerClaim = 10
-    /// The largest count, as in Redis.
+    /// The maximum COUNT of XAUTOCLAIM, as in Redis.
     private static let claimsMax = Int64.max / 16
 
     private static func xautoclaim(_ execution: Execution) {
@@ -154,7 +154,8 @@ extension StreamCommands {
         guard let edit = value.edit(arguments[2]) else { return noSuchKeyOrGroup(execution) }
         let (group, now) = (edit.group, execution.nowMilliseconds)
         var consumer = consumer(named: arguments[3], in: group, now: now, of: arguments[1], execution)
-        // The cursor comes first in the reply. Only IDs are collected until it is known, so that the reply's memory limit covers the entries.
+        // The cursor comes first in the reply but is known only at the end. Collect just the IDs and write the entries
+        // afterwards, so that the reply's memory limit covers them.
         var claimed: [StreamID] = []
         var (deleted, left) = ([StreamID](), claim.count)
         var attempts = left * attemptsPerClaim

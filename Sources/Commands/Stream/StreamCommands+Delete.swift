@@ -30,7 +30,8 @@ extension StreamCommands {
 
     private static func xackdel(_ execution: Execution) { deleteEntries(execution, group: execution.arguments[2]) }
 
-    /// With a group, only the entries that are pending in it are acknowledged and deleted.
+    /// Executes XDELEX or, with a group, XACKDEL. XACKDEL acknowledges and deletes only the entries that are pending in the
+    /// group.
     private static func deleteEntries(_ execution: Execution, group: ByteView?) {
         let key: ByteView = execution.arguments[1]
         let found: Execution.Found<StreamValue> = execution.write(StreamValue.self, at: key)

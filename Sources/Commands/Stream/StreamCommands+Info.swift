@@ -123,8 +123,8 @@ extension StreamCommands {
         return value
     }
 
-    /// Replies with seven fields. Redis counts the nodes of its radix tree; here that is the tree's pages plus one for the
-    /// stream.
+    /// Replies with the seven fields that both forms of XINFO STREAM share. Redis reports the nodes of its radix tree; here that
+    /// number is the tree's pages plus one for the stream.
     private static func replyCommonFields(_ value: StreamValue, _ reply: ReplyWriter) {
         let position = value.position
         reply.bulk("length")
@@ -154,7 +154,7 @@ extension StreamCommands {
         if !isFound { reply.null() }
     }
 
-    /// Replies with a group's last four fields: its position and its lag.
+    /// Replies with three fields of a group: `last-delivered-id`, `entries-read` and `lag`.
     private static func replyProgress(_ group: StreamGroup, of value: StreamValue, _ reply: ReplyWriter) {
         reply.bulk("last-delivered-id")
         reply.streamID(group.lastID)
@@ -164,7 +164,8 @@ extension StreamCommands {
         if let lag = value.lag(of: group) { reply.integer(lag) } else { reply.null() }
     }
 
-    /// A group with its consumers and up to `limit` of the pending entries of each.
+    /// Replies with a group for XINFO STREAM FULL: its consumers, and up to `limit` pending entries for the group and each
+    /// consumer.
     private static func replyFull(_ group: StreamGroup, of value: StreamValue, limit: Int, _ reply: ReplyWriter) {
         reply.map(7)
         reply.bulk("name")

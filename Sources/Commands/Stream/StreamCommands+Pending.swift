@@ -27,7 +27,7 @@ extension StreamCommands {
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
         guard let edit = value.edit(arguments[2]) else { return execution.reply.integer(0) }
         var acknowledged = 0
-        // All IDs are read before anything is changed.
+        // Validate all IDs before changing anything.
         if execution.checkStreamIDs(from: 3) {
             for index in 3..<arguments.count {
                 guard let id = StreamID.parse(arguments[index])?.id else { continue }
@@ -139,7 +139,7 @@ extension StreamCommands {
         reply.end(begun, count: written)
     }
 
-    /// Replies that there is no such key, or no such group in it.
+    /// Replies that the key or the consumer group does not exist.
     static func noSuchKeyOrGroup(_ execution: Execution) {
         let text = ByteBuffer()
         text.append("NOGROUP No such key '")

@@ -52,7 +52,7 @@ extension StreamCommands {
 
     private static func xreadgroup(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
-        // A blocked consumer is recorded only on its first attempt.
+        // A retry that finds no data must not update the consumer: only the first attempt does.
         if execution.isRetry && !canReply(execution, request, group: names) { return wait(execution, request) }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
@@ -189,7 +189,7 @@ extension StreamCommands {
         let begun = reply.beginArray()
         var written = 0
         guard let first = last.next else { return reply.end(begun, count: 0) }
-        // As with COUNT, a client continues after the last ID that it got.
+        // The reply may be cut short to fit the memory budget. As with COUNT, the client continues after the last ID that it got.
         var bytesLeft: Int = execution.budget.workBytes
         group.forEachOwned(consumer, from: first) { id in
             bytesLeft -= 2 * MemoryBudget.overheadBytes

@@ -4,10 +4,10 @@ import RESP
 
 // Adding, deleting and trimming entries, XLEN, and helpers shared by the stream commands.
 extension ReplyWriter {
-    /// The text of an ID as a bulk string.
+    /// Writes an ID as a bulk string.
     func streamID(_ id: StreamID) { id.withText { bulk($0) } }
 
-    /// An entry: its ID, its fields and values.
+    /// Writes an entry: its ID, then its fields and values.
     func streamEntry(_ entry: StreamEntry) {
         array(2)
         streamID(entry.id)
@@ -39,8 +39,8 @@ extension Execution {
         return true
     }
 
-    /// The argument at `index` as the beginning of a range, `(` in front of an ID excludes it. Returns nil after replying with an
-    /// error.
+    /// Parses the argument at `index` as the start of a range. A `(` before the ID excludes it. Returns nil after replying with
+    /// an error.
     func rangeStart(_ index: Int) -> StreamID? {
         guard let (id, isExcluded) = rangeEnd(index, missingSequence: 0) else { return nil }
         if !isExcluded { return id }

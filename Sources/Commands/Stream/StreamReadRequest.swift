@@ -145,7 +145,7 @@ struct StreamReadRequest {
         }
         let word = arguments[index]
         let wantsLastEntry: Bool = word.count == 1 && word[0] == UInt8(ascii: "+") && execution.clusterVersion >= .fifth
-        // `+` stays in a blocked command, which therefore gets the last entry at the time when it wakes.
+        // A blocked command keeps its `+` argument, so it gets the entry that is last when it is retried.
         if wantsLastEntry && group == nil { return .after(value?.entries.lastID?.previous ?? .zero) }
         if wantsLastEntry || word.count == 1 && word[0] == UInt8(ascii: "$") {
             if group == nil { return .after(value?.position.lastID ?? .zero) }
@@ -165,7 +165,7 @@ struct StreamReadRequest {
             return nil
         }
         guard let id = execution.streamID(index) else { return nil }
-        // Redis's mark for `>`.
+        // Redis represents `>` by the maximum ID, so that ID means the same.
         if group != nil && id == .last { return .undelivered }
         return .after(id)
     }

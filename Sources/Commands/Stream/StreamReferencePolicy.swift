@@ -3,7 +3,7 @@ import Database
 
 /// How deleting an entry treats the consumer groups that still refer to it (Redis 8.2).
 enum StreamReferencePolicy {
-    /// KEEPREF: the entry is deleted, and stays pending where it is pending.
+    /// KEEPREF: the entry is deleted, but stays in the groups' pending lists.
     case keep
     /// DELREF: the entry is deleted, and is no longer pending in any group.
     case delete
@@ -29,7 +29,7 @@ enum StreamReferencePolicy {
 struct StreamReferences {
     private let policy: StreamReferencePolicy
     private let stream: StreamValue
-    /// No later entry may be deleted, because a group has not read it.
+    /// The last ID that may be deleted. Under ACKED, some group has not read the entries after it.
     private(set) var lastDeletable: StreamID = .last
     /// The groups that had pending entries when the command began. Only these need a lookup for each entry.
     private var groups: [[UInt8]] = []

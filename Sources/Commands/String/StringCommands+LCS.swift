@@ -2,7 +2,8 @@ import Base
 import Database
 import RESP
 
-// The longest common subsequence. Where several are equally long, the same one as Redis: ties go back along the second string first.
+// LCS: the longest common subsequence. If several are equally long, it returns the same one as Redis: on a tie, backtracking
+// steps back in the second string.
 extension StringCommands {
     static let lcsDefinitions: [CommandDefinition] = [
         CommandDefinition(

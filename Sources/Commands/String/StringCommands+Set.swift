@@ -15,13 +15,13 @@ private struct SetOptions {
     }
     var words: Keywords = []
     var unit: ExpiryUnit?
-    /// The argument that holds the expiry time or TTL.
+    /// The index of the argument that holds the expiry time or TTL.
     var expiryIndex = 0
     var condition: ValueCondition?
-    /// The argument that `condition` compares with.
+    /// The index of the argument that `condition` compares with.
     var operandIndex: Int = 0
 
-    /// Parses the arguments from `start` on; nil is a syntax error.
+    /// Parses the arguments from `start` on; returns nil for a syntax error.
     init?(_ arguments: Arguments.Views, from start: Int, isSet: Bool, allowsCondition: Bool = false) {
         var index = start
         while index < arguments.count {

@@ -52,7 +52,7 @@ enum StringCommands {
 
     private static func get(_ execution: Execution) { replyValue(execution) }
 
-    /// Replies with the string at the first argument, null when it is absent; false after an error.
+    /// Replies with the string at the key in argument 1, or null if it is absent. Returns false after replying with an error.
     @inline(__always)
     @discardableResult
     static func replyValue(_ execution: Execution) -> Bool {

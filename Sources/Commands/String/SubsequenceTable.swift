@@ -1,19 +1,20 @@
 import Base
 
-/// The lengths of the longest common subsequences of all prefixes of two texts, as differences: one bit for each pair of prefixes.
+/// The lengths of the longest common subsequences of all prefixes of two texts, stored as differences: one bit for each pair of
+/// prefixes.
 ///
-/// Along a row (a prefix of the first text) the length grows by 0 or 1 with each byte of the second. Sixty-four of these bits are worked
-/// out at a time, by an addition whose carry runs along the row (Hyyrö, "Bit-parallel LCS-length computation revisited", 2004):
-/// a clear bit says that the length grows there.
+/// Along a row (a prefix of the first text) the length grows by 0 or 1 with each byte of the second; a clear bit means that it
+/// grows. An addition whose carry runs along the row computes 64 of these bits at a time (Hyyrö, "Bit-parallel LCS-length
+/// computation revisited", 2004).
 struct SubsequenceTable {
-    /// Words of a row.
+    /// The number of 64-bit words in a row.
     private let width: Int
-    /// The rows after 1, 2, … bytes of the first text; only the last one when they are not kept.
+    /// One row for each non-empty prefix of the first text. Without `keepsRows`, only the last row.
     private var rows: [UInt64]
     /// Length of the longest common subsequence of the whole texts.
     let length: Int
 
-    /// Takes a.count · b.count / 64 steps, and as many words for the rows when they are kept.
+    /// Builds the table in `a.count * b.count / 64` steps. With `keepsRows` it also needs that many words of memory.
     init(_ a: [UInt8], _ b: [UInt8], keepsRows: Bool) {
         width = (b.count + 63) / 64
         rows = []
@@ -77,11 +78,11 @@ struct SubsequenceTable {
         }
     }
 
-    /// Whether the length grows with the last byte of the prefix of the second text: the way back then goes along the first text,
-    /// where the last bytes of the prefixes (of `i` and `j` bytes, 1 and up) differ.
+    /// Whether backtracking steps back in the first text, from prefixes of `i` and `j` bytes (both at least 1) whose last bytes
+    /// differ. It does if the last byte of the second prefix increases the length.
     func goesBackInFirst(_ i: Int, _ j: Int) -> Bool { rows[(i - 1) * width + (j - 1) / 64] >> UInt64((j - 1) % 64) & 1 == 0 }
 
-    /// The subsequence itself. Needs the rows.
+    /// Reconstructs the longest common subsequence. The table must be built with `keepsRows`.
     func subsequence(_ a: [UInt8], _ b: [UInt8]) -> [UInt8] {
         var result: [UInt8] = []
         var i = a.count

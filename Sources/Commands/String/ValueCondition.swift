@@ -23,13 +23,13 @@ enum ValueCondition {
         }
     }
 
-    /// Whether the condition asks for a difference. An absent key differs from everything.
+    /// Whether the condition is IFNE or IFDNE. An absent key meets these conditions.
     var isNegated: Bool { self == .notEqual || self == .digestNotEqual }
 
     /// Whether a stored string meets the condition. Returns nil after replying with an error.
     func isMet(by entry: StoredKey, _ operand: ByteView, _ execution: Execution) -> Bool? {
         if self == .equal || self == .notEqual { return execution.text(of: entry).equals(operand) != isNegated }
-        // As in Redis, only the length is validated. Other characters than hexadecimal digits match no digest.
+        // As in Redis, only the length is validated. An operand with non-hexadecimal characters matches no digest.
         if operand.count != ValueCondition.digestDigits {
             execution.reply.error("ERR must be exactly 16 hexadecimal characters")
             return nil

@@ -7,9 +7,9 @@ import RESP
 ///
 /// Sources: ITU-T I.371, annex A; the arguments and replies are those of the redis-cell module.
 struct CellRate {
-    /// Time that one request takes up.
+    /// The interval between requests at the sustained rate, in nanoseconds.
     let emissionInterval: Int128
-    /// How far ahead of its even pace a key may be.
+    /// How far a key's theoretical arrival time may be ahead of now, in nanoseconds. This is the size of the bucket.
     let tolerance: Int128
 
     /// The result of a request.
@@ -17,7 +17,7 @@ struct CellRate {
         var isLimited: Bool
         /// The number of requests that would be allowed now.
         var remaining: Int64
-        /// The time until the same request would be allowed; nil if it was, or never will be.
+        /// The time until the same request would be allowed; nil if it was allowed, or never will be.
         var retryAfter: Int128?
         /// The time until the bucket is empty.
         var resetAfter: Int128
@@ -28,9 +28,9 @@ struct CellRate {
     }
 
     /// - Parameters:
-    ///   - burst: requests that may come at once beyond the first.
-    ///   - count: requests in a period, 1 or more.
-    ///   - seconds: the period.
+    ///   - burst: the number of requests allowed at once, in addition to the first.
+    ///   - count: the number of requests per period, at least 1.
+    ///   - seconds: the length of the period.
     init(burst: Int64, count: Int64, seconds: Int64) {
         check(burst >= 0 && count > 0 && seconds > 0, "a rate has a burst, a count and a period")
         emissionInterval = Int128(seconds) * 1_000_000_000 / Int128(count)
@@ -38,10 +38,10 @@ struct CellRate {
         tolerance = overflow ? .max : product
     }
 
-    /// Decides a request of size `quantity` at `now`. `arrival` is the key's stored value.
+    /// Decides whether to allow a request of size `quantity` at `now`. `arrival` is the key's stored value.
     ///
-    /// Under one rate a key is never further ahead than the tolerance. If it is, the limits have changed, and it counts as one full
-    /// bucket under the new limits.
+    /// With a fixed rate, `arrival` is never more than `tolerance` ahead of `now`. If it is, the limits have changed, and the key
+    /// counts as one full bucket under the new limits.
     func request(_ quantity: Int64, arrival: Int128?, now: Int128, clampsExcess: Bool = true) -> Outcome {
         let full = now + tolerance
         let wasClamped = clampsExcess && arrival.map { $0 > full } ?? false
@@ -69,7 +69,7 @@ enum ThrottleCommands {
             body: .write(throttle, reply: .short, work: .argumentsAndReply))
     ]
 
-    /// The farthest that a rate may reach into the future: about 36 years.
+    /// The maximum `CellRate.tolerance`: about 36 years.
     private static let toleranceMax: Int128 = 1 << 60
 
     private static func throttle(_ execution: Execution) {
@@ -85,10 +85,10 @@ enum ThrottleCommands {
         }
         let now = Int128(execution.now.microseconds) * 1000
         let outcome = rate.request(quantity, arrival: arrival, now: now, clampsExcess: !execution.isFirstReleaseEntry)
-        // Store a dropped excess even if the request is refused, so that time counts from now.
+        // Store a clamped arrival time even if the request is refused, so that the bucket drains from now on.
         if outcome.wasClamped || !outcome.isLimited && quantity > 0 {
             guard let value = Int64(exactly: outcome.arrival) else { return execution.reply.error(tooFar) }
-            // The key expires when it is equivalent to an absent one.
+            // The key expires when its bucket is empty, because it is then equivalent to an absent key.
             execution.setInteger(key, value, expiryTime: .at((value + 999_999) / 1_000_000))
             execution.notify(.string, "set", key)
             execution.notify(.generic, "expire", key)
@@ -107,7 +107,7 @@ enum ThrottleCommands {
     /// Whole seconds, rounded up, so that a client never retries too early.
     private static func seconds(_ nanoseconds: Int128) -> Int64 { Int64(clamping: (nanoseconds + 999_999_999) / 1_000_000_000) }
 
-    /// The rate that the arguments ask for, the limit and the quantity. Returns nil after replying with an error.
+    /// Parses the rate, the limit and the quantity. Returns nil after replying with an error.
     private static func rate(_ execution: Execution) -> (rate: CellRate, limit: Int64, quantity: Int64)? {
         let arguments = execution.arguments
         var numbers: [Int64] = []

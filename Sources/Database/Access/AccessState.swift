@@ -5,7 +5,7 @@ import RESP
 package struct AccessParameters: Equatable, Sendable {
     /// `protected-mode`. Off in clusters created before this parameter existed.
     package var isProtected = false
-    /// `acl-pubsub-default` is `allchannels`.
+    /// Whether `acl-pubsub-default` is `allchannels`.
     package var grantsChannels = false
 
     /// The KV.SET-PARAMETER name for `requirepass`. Its value is the password's `Rules.hash`, or empty.

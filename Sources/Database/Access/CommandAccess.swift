@@ -5,7 +5,7 @@ import RESP
 package enum CommandAccess: UInt8, Sendable {
     /// Its key specifications are sufficient.
     case plain
-    /// Its first argument is a channel; all its arguments are channels; or all are channel patterns.
+    /// The channel arguments: only the first argument (`channel`), all arguments (`channels`), or all as patterns (`patterns`).
     case channel, channels, patterns
     /// Its keys follow options. A key specification could mistake an option's value for the option, or miss a repeated option.
     case sort, radius, radiusByMember, streams, migrate

@@ -31,7 +31,8 @@ extension Execution {
         if isRead || deliveries.isLocal(item.client) { deliveries.denied(denial, command, context, to: item.connection) }
     }
 
-    /// Fails the blocked command in `waitingArguments` if its permissions were revoked meanwhile. Its KV.ONCE id stays unused.
+    /// Fails the blocked command in `indexes.storedArguments` if its permissions were revoked meanwhile. Its KV.ONCE id stays
+    /// unused.
     func refuses(_ waiter: Waiter) -> Bool {
         guard case .command(let command) = table.resolve(indexes.storedArguments),
             let denial = denial(of: command, indexes.storedArguments)
@@ -59,7 +60,7 @@ extension Execution {
         return true
     }
 
-    /// For a command that lists keys without naming them: whether the user may read a key with the running command.
+    /// Whether the user may see a key in the reply of a command that lists keys, which are not among its arguments.
     package func mayList(_ key: ByteView) -> Bool {
         if !checksPermissions { return true }
         return access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.allows(reading: key) } ?? false

@@ -26,7 +26,7 @@ package enum Rules {
     /// The context needed to interpret rules.
     package struct Context {
         let table: CommandTable
-        /// `acl-pubsub-default` is `allchannels`.
+        /// Whether `acl-pubsub-default` is `allchannels`.
         var grantsChannels: Bool
         /// Whether rules may use `UnsupportedNames`. False for log entries before cluster version 5.
         let allowsUnsupportedNames: Bool
@@ -43,13 +43,13 @@ package enum Rules {
     /// The stored form of a password: its SHA-256 in hexadecimal.
     package static func hash(_ password: ByteView) -> [UInt8] { digits(SHA256.hash(password)) }
 
-    /// Bytes in hexadecimal digits.
+    /// Encodes bytes as lower-case hexadecimal digits.
     package static func digits(_ bytes: [UInt8]) -> [UInt8] {
         let digits = ByteView("0123456789abcdef")
         return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     }
 
-    /// Whether a text is a SHA-256 in lower-case digits.
+    /// Whether `text` is a SHA-256 hash in lower-case hexadecimal.
     package static func isHash(_ text: [UInt8]) -> Bool {
         text.count == 2 * SHA256.byteCount && text.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
     }

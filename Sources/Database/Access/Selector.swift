@@ -12,7 +12,7 @@ package struct Selector: Sendable {
     private struct CommandRule {
         enum Subject {
             case category(CommandCategories)
-            /// With its subcommands.
+            /// A command and all of its subcommands.
             case command(Command)
             case firstArgument(Command, [UInt8])
             /// One of `UnsupportedNames`. The rule is only stored and shown.
@@ -25,13 +25,13 @@ package struct Selector: Sendable {
         let subject: Subject
     }
 
-    /// Nil means all.
+    /// The allowed key patterns; nil allows all keys. The same holds for `channels`.
     private var keys: [KeyPattern]? = []
     private var channels: [[UInt8]]?
     private var beginsWithAllCommands = false
-    /// In order; a later rule wins.
+    /// The command rules in order; a later rule overrides an earlier one.
     private var commands: [CommandRule] = []
-    /// The result of `commands`, by `Command.index` (`compile`).
+    /// Whether each command is allowed, indexed by `Command.index`. `compile` derives it from `commands`.
     private var allowed: [Bool] = []
     private var firstArguments: [Int: [[UInt8]]] = [:]
 
@@ -81,7 +81,7 @@ package struct Selector: Sendable {
         if position == known.count { known.append(KeyPattern(pattern: pattern, reads: false, writes: false)) }
         if reads { known[position].reads = true }
         if writes { known[position].writes = true }
-        // This is written as `~*`, and a pattern after `~*` could not be parsed again.
+        // Read and write access to `*` is stored as `~*`, and the parser rejects any pattern after `~*`. So treat it as all keys.
         keys = pattern == Selector.star && known[position].reads && known[position].writes ? nil : known
     }
 

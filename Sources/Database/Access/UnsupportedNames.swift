@@ -25,7 +25,8 @@ package enum UnsupportedNames {
     /// The commands of the modules that Redis 8 includes start with one of these.
     private static let modulePrefixes: [String] = ["bf.", "cf.", "cms.", "ft.", "json.", "tdigest.", "topk.", "ts."]
 
-    /// Whether a rule's lower-case subject is such a category, command or subcommand, or anything under such a command.
+    /// Whether a rule's lower-case subject is an unsupported category, command or subcommand, or begins with an unsupported
+    /// command.
     package static func contains(_ subject: [UInt8]) -> Bool {
         if names.contains(subject.keyword) { return true }
         let command: [UInt8] = Array(subject.prefix { $0 != UInt8(ascii: "|") })

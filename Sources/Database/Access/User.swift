@@ -5,9 +5,9 @@ import RESP
 package struct UserRules: Sendable {
     private(set) var isEnabled = false
     private(set) var needsPassword = true
-    /// Only stored and shown; RESTORE checks its payload either way.
+    /// The `sanitize-payload` flag. It is only stored and shown; RESTORE always checks its payload.
     private var sanitizes = true
-    /// `Rules.hash` of each.
+    /// The password hashes (`Rules.hash`).
     package private(set) var passwords: [[UInt8]] = []
     /// The first selector holds the rules outside parentheses.
     package fileprivate(set) var selectors: [Selector]
@@ -85,7 +85,7 @@ package final class User: Sendable {
     package let id: UInt64
     package let name: [UInt8]
     package let rules: UserRules
-    /// Whether it lacks any permission.
+    /// Whether the user lacks any permission.
     package let isRestricted: Bool
     /// Its line in ACL LIST and in the ACL file.
     package let line: [UInt8]
@@ -109,12 +109,12 @@ package final class User: Sendable {
     /// Whether a client can log in as this user without a password.
     package var isOpen: Bool { rules.isEnabled && !rules.needsPassword }
 
-    /// Whether it may log in with the password of this `Rules.hash`.
+    /// Whether the user may log in with the password that has this hash (`Rules.hash`).
     package func accepts(_ hash: [UInt8]) -> Bool {
         isOpen || rules.isEnabled && rules.passwords.contains { SHA256.areEqual($0, hash) }
     }
 
-    /// Whether it may run a command that has no keys and channels.
+    /// Whether the user may run a command that has no keys or channels.
     package func mayRun(_ command: Command) -> Bool { rules.selectors.contains { $0.allows(command) } }
 
     /// Whether the user may subscribe to a channel or pattern.
@@ -122,7 +122,7 @@ package final class User: Sendable {
         name.withView { name in rules.selectors.contains { $0.allows(channel: name, isPattern: kind == .pattern) } }
     }
 
-    /// Why it may not run a command with these arguments, which must fit the arity; nil if it may.
+    /// Why the user may not run a command; nil if it is allowed. The arguments must match the command's arity.
     package func denial(of command: Command, _ arguments: Arguments, _ table: CommandTable) -> Denial? {
         if !isRestricted { return nil }
         if let denial = ownDenial(of: command, arguments, table) { return denial }

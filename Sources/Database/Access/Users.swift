@@ -30,7 +30,7 @@ package struct Users: Sendable {
     /// The number of users, including `default`.
     var count: Int { byName.count }
 
-    /// In the order of their names.
+    /// All users, sorted by name.
     package var all: [User] { byName.values.ordered { $0.name.lexicographicallyPrecedes($1.name) } }
 
     /// Throws if adding or replacing this user would exceed the size limits.

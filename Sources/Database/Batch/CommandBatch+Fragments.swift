@@ -19,7 +19,7 @@ extension CommandBatch {
         package let total: Int
         /// Bytes written to fragments so far.
         package private(set) var written = 0
-        /// The argument that comes next (-1: the header), and how much of it is written.
+        /// The index of the next argument to write (-1 for the header). `offset` is how many of its bytes are already written.
         private var place = -1
         private var offset = 0
 

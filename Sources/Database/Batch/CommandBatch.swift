@@ -109,7 +109,7 @@ package enum CommandBatch {
             buffer.append(byte: userMark)
             buffer.append(variable: user)
         }
-        // A pattern, because `==` on another module's enum is a generic call.
+        // Uses pattern matching, because `==` on another module's enum is a slow generic call.
         let versionBit: UInt8 = if case .three = version { protocolBit } else { 0 }
         buffer.append(byte: versionBit | kind.rawValue << 4 | UInt8(database))
         buffer.append(variable: connection)
@@ -161,7 +161,7 @@ package enum CommandBatch {
         var user: UInt64 = 0
     }
 
-    /// Reads an item's user, if it names one, and the byte with its kind.
+    /// Reads an item's optional user id and the byte that holds its kind.
     @inline(__always)
     private static func itemStart(_ reader: inout ByteReader) -> (first: UInt8, user: UInt64)? {
         guard let first = reader.integer(UInt8.self) else { return nil }
@@ -177,7 +177,7 @@ package enum CommandBatch {
             let connection = reader.inlinedVariable(), let count = reader.inlinedVariable(), count > 0, count <= argumentsMax,
             Int(count) <= end - reader.offset
         else { return nil }
-        // The bytes start where the lengths end: the lengths are read twice.
+        // The arguments' bytes follow all the lengths, so read the lengths twice: first to find their end, then to use them.
         var lengths = reader
         for _ in 0..<count where reader.inlinedVariable() == nil { return nil }
         var offset = reader.offset

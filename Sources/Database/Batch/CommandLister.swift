@@ -4,7 +4,7 @@ import RESP
 /// Lists the commands of log entries without executing them. It gets the entries in order, so that it can reassemble large commands and
 /// recognise repeated ones.
 package struct CommandLister {
-    /// The latest consecutive item numbers seen of a node.
+    /// The latest range of consecutive item numbers seen from one node.
     private struct Seen {
         var incarnation: Incarnation
         var numbers: ClosedRange<UInt64>
@@ -15,7 +15,7 @@ package struct CommandLister {
     private var seen: [NodeID: Seen] = [:]
     private var fragments: FragmentTable = FragmentTable()
 
-    /// - Parameter shortens: whether long arguments and long argument lists are cut.
+    /// - Parameter shortens: whether long arguments and long argument lists are truncated.
     package init(shortens: Bool) { self.shortens = shortens }
 
     /// Lists the entries after the last one that `machine` applied. Takes the machine's unfinished large commands, so the machine must not

@@ -14,7 +14,7 @@ package struct LoggedCommand: Equatable, Sendable {
         case fragment
     }
 
-    /// The node whose client sent it, and that node's number of the connection.
+    /// The node that the client is connected to, and the connection's id on that node.
     package var node: NodeID
     package var connection: UInt64
     package var database: Int
@@ -23,7 +23,7 @@ package struct LoggedCommand: Equatable, Sendable {
     package var arguments: [String] = []
     /// Whether arguments are shortened or left out.
     package var isTruncated: Bool = false
-    /// The log has it already: its node proposed it again after a leader change. It executes once.
+    /// Whether this is a duplicate of an earlier log item, proposed again after a leader change. Duplicates are not executed.
     package var isRepeat: Bool = false
 
     private static let argumentsMax: Int = 16
@@ -68,8 +68,8 @@ package struct LoggedCommand: Equatable, Sendable {
         if firstSecret < range.upperBound { arguments.append(LoggedCommand.redacted) }
     }
 
-    /// The first argument that may be a password or a password's hash; the end of `range` if there is none. This goes by names, not by the
-    /// command table, so that it also covers malformed commands and those of other releases.
+    /// The first argument that may be a password or a password's hash; the end of `range` if there is none. It matches command
+    /// names instead of using the command table, so it also covers malformed commands and those of other releases.
     private static func firstSecret(_ arguments: Arguments, _ range: Range<Int>) -> Int {
         var name = range.lowerBound
         while name + 2 < range.upperBound, arguments[name].equalsIgnoringCase("kv.once") { name += 2 }
@@ -84,7 +84,7 @@ package struct LoggedCommand: Equatable, Sendable {
     private mutating func appendInternalCommand(_ commandArguments: Arguments, shortens: Bool) {
         let rest = 1..<commandArguments.count
         guard commandArguments[0].count == 1, let internalCommand = InternalCommand(rawValue: commandArguments[0][0]) else {
-            // Its arguments may be secrets.
+            // Omit the arguments of an unknown internal command: they may be secrets.
             arguments = ["unknown-\(commandArguments[0].isEmpty ? 0 : commandArguments[0][0])"]
             isTruncated = !rest.isEmpty
             return

@@ -158,8 +158,8 @@ extension Execution {
             if let waiter = waiters[sequence] {
                 select(line.database)
                 let exists = line.key.withView { peek($0)?.holds(line.type) ?? false }
-                // If the key has nothing for this waiter, it has nothing for the rest. But XREADGROUP must learn that its stream
-                // is gone.
+                // If the key has no data for this waiter, it has none for later waiters. But XREADGROUP must still fail if its
+                // stream is gone.
                 if !exists && line.type != .stream { return }
                 if !exists && !waiter.unblocksOnDelete { continue }
                 if !retryBlocked(waiter) && queue.group != nil && clusterVersion >= .second { continue }
@@ -198,7 +198,7 @@ extension Execution {
         return true
     }
 
-    /// Executes the command in `waitingArguments` on behalf of the waiter.
+    /// Executes the command in `indexes.storedArguments` on behalf of the waiter.
     private func executeBlockedCommand(_ waiter: Waiter) {
         let runCommands: (ReplyWriter) -> Void = { [self] writer in
             if case .command(let command) = table.resolve(indexes.storedArguments) {
@@ -207,7 +207,7 @@ extension Execution {
                 writer.error("ERR this command is not carried out any more")
             }
         }
-        // Each blocked XREAD gets its own copy of a new entry, which is then copied once more into its connection.
+        // Limit the reply size: each blocked XREAD gets its own copy of a new entry, which is copied again to its connection.
         var bytesMax: Int = .max
         if waiter.once == nil, case .command(let command) = table.resolve(indexes.storedArguments),
             !command.flags.contains(.write)

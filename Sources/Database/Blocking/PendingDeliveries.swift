@@ -125,8 +125,8 @@ extension Execution {
         }
     }
 
-    /// - Parameter change: gets the offset of the database byte (the command count follows it) and the stored value. Returns
-    ///   whether it changed the value.
+    /// Calls `change` for each pending delivery with the offset of the database byte (the command count follows it) and a copy of
+    /// the stored value. Stores the copy if `change` returns true.
     private func rewritePendingDeliveries(_ change: (Int, ByteBuffer) -> Bool) {
         if indexes.pendingDeliveries.isEmpty { return }
         for (sequence, _) in indexes.pendingDeliveries.newestFirst() {

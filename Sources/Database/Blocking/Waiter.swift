@@ -23,7 +23,7 @@ package final class Waiter {
     let expiryTime: Int64?
     /// The size of its stored value.
     let byteCount: Int
-    /// The lines it belongs to, one per key.
+    /// The wait lists that it belongs to, one per key.
     var lines: [KeyWaitList] = []
 
     init(_ head: WaiterHeader, group: [UInt8]?, sequence: UInt64, expiryTime: Int64?, byteCount: Int) {

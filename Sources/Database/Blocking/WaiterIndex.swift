@@ -5,7 +5,7 @@ import Base
 /// XREADGROUP clients have one queue per consumer group. If a group has nothing for its first waiter, it has nothing for the
 /// others. So with thousands of blocked readers, an XADD pays only for those that get the entry.
 final class KeyWaitList {
-    /// Waiters for which the key has the same data available.
+    /// A queue of waiters that compete for the same data in the key.
     final class Queue {
         /// The consumer group; nil for waiters other than XREADGROUP.
         let group: [UInt8]?
@@ -22,7 +22,7 @@ final class KeyWaitList {
     fileprivate var queues: [[UInt8]?: Queue] = [:]
     /// The number of waiters, including those of absent nodes.
     fileprivate var members = 0
-    /// The waiter that was added last: a command may name a key twice.
+    /// The sequence number of the waiter added last. It detects a command that names a key twice.
     fileprivate var lastAdded: UInt64?
     /// The key has changed since its waiters were last tried.
     fileprivate var isReady = false
@@ -93,7 +93,7 @@ package final class WaiterIndex {
     private var countByNode: [NodeID: Int] = [:]
     /// Waiters with a KV.ONCE id, by id and `User.id`.
     private var byOnceID: [[UInt8]: [UInt64: OrderedSet<UInt64>]] = [:]
-    /// By a hash of database and key.
+    /// The wait lists, by a hash of database and key.
     private var lines: [UInt64: [KeyWaitList]] = [:]
     private var ready = RingBuffer<KeyWaitList>()
     /// The total stored size of all waiters.
@@ -215,7 +215,7 @@ package final class WaiterIndex {
         return line?.sequences.compactMap { waiters[$0]?.client } ?? []
     }
 
-    /// Removes a line that has no members.
+    /// Removes a wait list that has no members.
     private func drop(_ line: KeyWaitList) {
         let hash = line.key.withView { self.hash($0, line.database) }
         lines[hash]?.removeAll { $0 === line }
@@ -241,7 +241,7 @@ package final class WaiterIndex {
         ready.append(line)
     }
 
-    /// The next line whose key has changed, in the order of the changes.
+    /// The next wait list whose key has changed, in the order of the changes.
     func takeReady() -> KeyWaitList? {
         let line = ready.popFirst()
         line?.isReady = false

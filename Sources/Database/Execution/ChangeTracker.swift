@@ -1,4 +1,4 @@
-/// Counts the changes to keys, and knows which consumers must hear of them (`Execution.noteChange`).
+/// Counts the changes to keys, and tracks which observers must be notified of them (`Execution.noteChange`).
 struct ChangeTracker {
     private(set) var count: UInt64 = 0
     private(set) var observers: Observers = []

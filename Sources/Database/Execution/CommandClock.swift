@@ -1,8 +1,10 @@
 import Base
 
-/// The time that TIME reports: every command that asks gets its own microsecond, although a whole log entry or batch of reads has one timestamp.
+/// The clock behind TIME. Each TIME call gets a distinct microsecond, although a whole log entry or batch of reads has one
+/// timestamp.
 ///
-/// It can run ahead of the entry's time by one microsecond for each such command. Expiry never uses it, so a flood of TIME can't expire keys early.
+/// It can run ahead of the entry's time by one microsecond for each such command. Expiry never uses it, so a flood of TIME can't
+/// expire keys early.
 package struct CommandClock {
     /// The earliest time for the next command in the log. Replicated.
     private var nextInLog: Int64 = 0

@@ -33,7 +33,8 @@ import Base
         item.connection = connection
     }
 
-    /// Runs the following commands as part of this item: the entry's next one, or that of a blocked command.
+    /// Sets the item that the following commands belong to: the entry's next item, or the item of a blocked command being
+    /// retried.
     @inline(__always)
     mutating func setItem(_ item: StateMachine.Item) { self.item = item }
 

@@ -17,7 +17,7 @@
         selected = Unmanaged.passUnretained(keyspaces[number])
     }
 
-    /// SWAPDB. The selected number stays, so it may name the other keyspace afterwards.
+    /// Swaps two keyspaces (SWAPDB). The selected number is unchanged, so it may refer to the other keyspace afterwards.
     mutating func swap(_ first: Int, _ second: Int) {
         keyspaces.swapAt(first, second)
         select(selectedNumber)

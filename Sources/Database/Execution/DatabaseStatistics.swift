@@ -2,7 +2,7 @@
 package struct DatabaseStatistics: Sendable {
     /// Reads that found their key.
     package var hits: UInt64 = 0
-    /// Reads that did not.
+    /// Reads that did not find their key.
     package var misses: UInt64 = 0
     /// Keys removed by expiry.
     package var expiredKeys: UInt64 = 0

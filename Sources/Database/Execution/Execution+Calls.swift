@@ -58,7 +58,7 @@ extension Execution {
         if isObserved, let number = keyspaces.firstIndex(where: { $0 === keyspace }) { observeChange(ofAll: number) }
     }
 
-    /// Called after a log item and after expiry: retries blocked commands and stores which watches broke.
+    /// Called after a log item and after expiry: retries blocked commands and stores which watches were invalidated.
     func settle() {
         if waiters.hasReady { serveWaiters() }
         if changeTracker.observers.contains(.watches) { storeBrokenWatches() }

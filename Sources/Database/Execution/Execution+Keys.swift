@@ -49,7 +49,7 @@ extension Execution {
         word.equalsIgnoringCase("async") || word.equalsIgnoringCase("sync")
     }
 
-    /// Drops all keys of a database.
+    /// Removes all keys of a database.
     package func flush(_ keyspace: Keyspace) {
         // A client-side cache may also hold the fact that a key is absent.
         if changeTracker.observers.contains(.caches) { deliveries.changedAll() }
@@ -74,7 +74,7 @@ extension Execution {
         swapPendingDeliveries(first, second)
     }
 
-    /// Seconds since the key was last used, as far as this node knows.
+    /// Seconds since the key was last accessed, according to this node's usage data.
     package func idleSeconds(_ entry: StoredKey) -> Int64 { Int64(usage.idleSeconds(of: entry, at: observedTime)) }
 
     /// Replies to a HELP subcommand, adding Redis's usual first and last lines.

@@ -25,7 +25,7 @@ extension Execution {
         statistics.expiredFields += UInt64(removed)
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
         changeTracker.countChange()
-        // A watch compares the visible fields, and these were already invisible.
+        // Don't invalidate watches: a watch compares only visible fields, and the expired fields were already hidden.
         let isWatched: Bool = changeTracker.observers.contains(.watches)
         changeTracker.set(.watches, isActive: false)
         deliveries.withoutClient { noteChange(key, in: keyspace) }

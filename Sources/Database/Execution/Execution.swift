@@ -17,15 +17,15 @@ import RESP
 
     // MARK: the running command
 
-    /// The name is at index 0, and a subcommand's name at 1.
+    /// The command's arguments. The name is at index 0, and a subcommand's name at 1.
     package internal(set) var arguments: Arguments.Views
-    /// Discards everything on nodes that don't have the client's connection.
+    /// The command's reply. It discards its output on nodes that don't have the client's connection.
     package internal(set) var reply: ReplyWriter
     package internal(set) unowned(unsafe) var command: Command
     @usableFromInline package var origin: CommandOrigin = CommandOrigin()
-    /// Seeded by the log entry or, for a read, by the reading node.
+    /// The random generator. The log entry seeds it; for a read, the reading node does.
     package var random = RandomGenerator(seed: 0)
-    /// For the decimal text of numbers and other short-lived bytes.
+    /// A buffer for short-lived bytes, such as the decimal text of a number.
     package let scratch = ByteBuffer()
     var blocking: BlockingState = BlockingState()
     var onceCapture: OnceCapture = OnceCapture()
@@ -177,11 +177,11 @@ import RESP
         return keyspace.count - due
     }
 
-    /// What `read` and `write` found.
+    /// The result of opening a key with `read` or `write`.
     package enum Found<Value> {
         case value(Value)
         case absent
-        /// The key holds another type. The error has been replied.
+        /// The key holds another type. The WRONGTYPE error is already in the reply.
         case wrongType
     }
 
@@ -240,7 +240,7 @@ import RESP
             wrongType()
             return true
         }
-        // Nil: nothing was changed.
+        // Nil if `body` changed nothing.
         let isEmpty: Bool? = selected._withUnsafeGuaranteedRef { keyspace in
             keyspace.openUnretained(entry)._withUnsafeGuaranteedRef { collection in
                 let value = unsafeDowncast(collection, to: type)

@@ -7,7 +7,7 @@
     let openValues: OpenValues
     /// The open point-in-time views of the state.
     let openViews: OpenViews
-    /// The same two without reference counting, for the end of every command.
+    /// Unmanaged references to `openValues` and `openViews`, which avoid reference counting at the end of every command.
     private let valuesReference: Unmanaged<OpenValues>
     private let viewsReference: Unmanaged<OpenViews>
 

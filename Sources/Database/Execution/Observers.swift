@@ -8,6 +8,6 @@ struct Observers: OptionSet {
     static let watches = Observers(rawValue: 2)
     /// This node's clients that use client-side caching. Not replicated.
     static let caches = Observers(rawValue: 4)
-    /// A checker (`ChangeAudit`).
+    /// A test checker (`ChangeAudit`).
     static let audit = Observers(rawValue: 8)
 }

@@ -22,7 +22,7 @@
         table = table.at(version)
     }
 
-    /// Takes the parameters whose change needs no further work.
+    /// Sets the parameters that need no follow-up work when they change.
     mutating func setLimits(_ values: ClusterParameter.Values) {
         (collections, notified, scripts) = (values.collections, values.notified, values.scripts)
     }
@@ -30,7 +30,7 @@
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }
     mutating func setHistory(_ limits: HistoryLimits) { history = limits }
 
-    /// `usage` must record accesses in the way that the eviction policy reads them.
+    /// Sets the memory parameters, and makes `usage` record accesses in the format that the eviction policy reads.
     mutating func setMemory(_ parameters: MemoryParameters, usage: KeyUsage) {
         memory = parameters
         usage.follow(parameters)
@@ -43,7 +43,7 @@
 
 extension Execution {
     @inlinable @inline(__always) package var clusterVersion: ClusterVersion { configuration.version }
-    /// The commands of that version.
+    /// The commands available in the current cluster version.
     @inline(__always) package var table: CommandTable { configuration.table }
     /// The sizes at which collections leave their compact encoding.
     @inlinable @inline(__always) package var limits: CollectionLimits { configuration.collections }

@@ -18,7 +18,7 @@ package struct ArgumentSyntax: Equatable, Sendable {
     package var isMultiple = false
     /// Whether its keyword is repeated too.
     package var repeatsToken = false
-    /// The parts of a block, the alternatives of a choice.
+    /// The parts of a block, or the alternatives of a choice.
     package var arguments: [ArgumentSyntax] = []
 
     /// Parses a syntax text in the notation of `SyntaxParsing`.

@@ -3,7 +3,7 @@ import RESP
 
 /// The replies of COMMAND, made from the table. Nodes call it for the local command and its subcommands.
 package enum CommandIntrospection {
-    /// Answers COMMAND or one of its subcommands; false when `command` is another one.
+    /// Replies to COMMAND or one of its subcommands. Returns false for any other command.
     package static func reply(
         _ command: Command, _ arguments: Arguments, table: CommandTable, _ reply: ReplyWriter
     ) -> Bool {
@@ -34,7 +34,7 @@ package enum CommandIntrospection {
         }
     }
 
-    /// A command by its full name, "config|get" included.
+    /// Looks up a command by its full name, such as "get" or "config|get".
     package static func find(_ name: ByteView, _ table: CommandTable) -> Command? {
         guard let bar = name.firstIndex(of: UInt8(ascii: "|")) else { return table.find(name) }
         guard let container = table.find(name.slice(0, bar)), !container.definition.hidesSubcommands else { return nil }
@@ -112,7 +112,7 @@ package enum CommandIntrospection {
         }
     }
 
-    /// The rest of a specification for keys that Redis's forms can't find.
+    /// Writes the rest of a key specification of type `unknown`, for keys that Redis's search types can't locate.
     private static func describeUnknown(_ reply: ReplyWriter) {
         reply.bulk("unknown")
         reply.bulk("spec")

@@ -51,8 +51,8 @@ extension StoredKey {
     /// The estimated size of a copy of the value.
     package var estimatedBytes: Int { isString ? stringCount : collection.estimatedBytes }
 
-    /// What the budget gets back when the key is overwritten or deleted: for a string, what SET or INCR was charged. A collection
-    /// would have to be walked, so the leader's next measurement accounts for it.
+    /// The bytes credited to the budget when the key is overwritten or deleted. For a string, this is what SET or INCR was
+    /// charged. For a collection it is 0, because sizing it needs a full scan; the leader's next measurement accounts for it.
     @inline(__always)
     var creditBytes: Int {
         if !isString { return 0 }

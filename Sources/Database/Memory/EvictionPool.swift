@@ -101,7 +101,7 @@ package struct EvictionPool {
 
     /// Higher for a key that should be evicted sooner. A candidate whose score has fallen was used since it was sampled.
     private static func score(_ entry: StoredKey, _ execution: Execution, at time: WallTime) -> Int {
-        // Among equals, the key that was written longer ago goes first.
+        // On a tie, evict the key with the older write first.
         let age: Int = Int(min(execution.changes &- entry.version, (1 << 24) - 1))
         return switch execution.memory.policy {
         case .allKeysLRU, .volatileLRU:

@@ -22,7 +22,7 @@ extension Execution {
         if command.growthFactor != 0 && clusterVersion >= .fourth { budget.charged &+= cost(of: command, arguments) }
     }
 
-    /// Charges growth that is never refused, because it is small.
+    /// Charges growth that is too small to need an admission check.
     @inline(__always)
     package func charge(bytes: Int) { credit(-bytes) }
 
@@ -33,7 +33,8 @@ extension Execution {
     @inline(__always)
     func credit(_ bytes: Int) { if clusterVersion >= .fourth { budget.charged &-= bytes } }
 
-    /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). False after `OOM` was replied.
+    /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). Returns false after replying with
+    /// `OOM`.
     package func admitsGrowth() -> Bool {
         if !budget.isExhausted || isInScript && scripting.memory.ignoresMaxmemory { return true }
         return !refuse(budget.refusal, reply)
@@ -49,7 +50,7 @@ extension Execution {
         return true
     }
 
-    /// Whether the budget refuses a command before it starts; if so, the error is replied.
+    /// Returns true after replying with `OOM` if the budget refuses a command before it starts.
     @inline(never)
     func refuses(_ command: Command, _ arguments: Arguments.Views, forMemory reply: ReplyWriter) -> Bool {
         command.growthFactor != 0 && refuses(command, cost: cost(of: command, arguments), reply)
@@ -63,7 +64,7 @@ extension Execution {
 
     private func refusal(of command: Command, cost: Int) -> String? {
         if budget.maxmemoryRemaining <= 0 { return MemoryBudget.maxmemoryError }
-        // Workers that drain a queue free memory.
+        // Allow commands that move an element: workers use them to drain a queue, which frees memory.
         if command.movesElement { return nil }
         if budget.nodeRemaining <= 0 { return budget.nodeError(needed: nil) }
         return cost > max(Execution.smallGrowthBytes, budget.nodeRemaining) ? budget.nodeError(needed: cost) : nil
@@ -147,9 +148,10 @@ extension Execution {
         return max(small, min(maxmemory, budget.nodeRemaining))
     }
 
-    /// Charges growth that the arguments don't show, before anything is written. False after `OOM` was replied.
+    /// Charges growth that can't be computed from the arguments. Call it before writing anything. Returns false after replying
+    /// with `OOM`.
     ///
-    /// - Parameter bytes: must depend on the content of the data alone (`CollectionValue.estimatedBytes`).
+    /// - Parameter bytes: must depend only on the content of the data (`CollectionValue.estimatedBytes`).
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
         if clusterVersion < .fourth { return true }
         let bytes: Int = bytes()
@@ -164,7 +166,8 @@ extension Execution {
             + "\(MemoryBudget.text(growthBytesMax)) are available; it was not executed."
     }
 
-    /// Reserves what it takes to change a string in place and extend it to `byteCount` bytes. False after `OOM` was replied.
+    /// Reserves the memory to change a string in place and extend it to `byteCount` bytes. Returns false after replying with
+    /// `OOM`.
     @inline(__always)
     package func reserve(growing entry: StoredKey?, to byteCount: Int) -> Bool {
         let count: Int = entry?.stringCount ?? 0
@@ -172,14 +175,14 @@ extension Execution {
         return byteCount <= count || reserve(byteCount - count)
     }
 
-    /// A string that outgrows its allocation, or that a state file is still reading, is copied with a quarter to spare. Whether that
-    /// happens differs between replicas, so the copy must always fit.
+    /// Whether there is memory to copy a string with 25% spare capacity. A string is copied when it outgrows its allocation or
+    /// while a state file is still reading it. That differs between replicas, so the copy must always fit.
     private func allowsCopy(of byteCount: Int) -> Bool {
         let (needed, free) = (byteCount + byteCount / 4, 2 * budget.workBytes + max(0, budget.nodeRemaining))
         return needed <= free || !refuse(workError(needed: needed, available: free), reply)
     }
 
-    /// Whether the running command may use this much temporary memory. False after `OOM` was replied.
+    /// Whether the running command may use this much temporary memory. Returns false after replying with `OOM`.
     package func allowsWork(_ bytes: @autoclosure () -> Int) -> Bool {
         if budget.workBytes == MemoryBudget.unlimited { return true }
         let bytes: Int = bytes()
@@ -194,7 +197,8 @@ extension Execution {
     /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
     package var isReplyReplicated: Bool { !isRead && (isInScript || isOnceRunning) }
 
-    /// Ends a part of the reply that was built in a buffer of its own under `budget.workBytes`. False after `OOM` was replied.
+    /// Whether a part of the reply, built in its own buffer, stayed within `budget.workBytes`. Removes the buffer's limit.
+    /// Returns false after replying with `OOM`.
     package func fits(_ part: ByteBuffer) -> Bool {
         if !part.endLimit() { return true }
         reply.error(text: Execution.replyTooLarge(limit: budget.workBytes, wasExecuted: false))
@@ -209,14 +213,14 @@ extension Execution {
 
     // MARK: parameters
 
-    /// Sets the parameters. The old ceiling means nothing under a new limit or policy.
+    /// Sets the memory parameters. A new limit or policy invalidates the `maxmemory` ceiling, so the ceiling is reset.
     func setMemoryParameters(_ parameters: MemoryParameters) {
         let isNewLimit: Bool = parameters.limit != memory.limit || parameters.policy != memory.policy
         configuration.setMemory(parameters, usage: usage)
         if isNewLimit { assumeNoData() }
     }
 
-    /// Sets the most generous ceiling that can be right, until the leader has measured.
+    /// Sets the `maxmemory` ceiling as if the databases were empty. It holds until the leader's next measurement.
     func assumeNoData() {
         let emptyBytes: Int = keyspaces.count * Subtable.byteCount
         let isUnlimited: Bool = memory.limit == 0 || memory.limit >= MemoryBudget.unlimited / 2

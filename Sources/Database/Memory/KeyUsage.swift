@@ -1,7 +1,7 @@
 import Base
 
-/// Maintains the 24 bits of LRU or LFU data in each key (`StoredKey.usage`). They are local to the node and decide nothing while
-/// an entry is applied; the leader reads them to choose keys to evict.
+/// Maintains the 24 bits of LRU or LFU data in each key (`StoredKey.usage`). They are local to the node and never affect how an
+/// entry is applied; the leader reads them to choose keys to evict.
 ///
 /// Under an LFU policy they hold the minute of the last use (16 bits) and a logarithmic counter (8 bits), as Redis documents it.
 /// Otherwise they hold the second of the last use.
@@ -15,7 +15,7 @@ package final class KeyUsage {
     private static let initialCount: UInt32 = 5
     /// Bytes of one queued read: database, hash of the key, usage.
     private static let readBytes: Int = 13
-    /// Further reads are not reported until the queue was taken.
+    /// The size limit of the read queue. When it is full, further reads are not reported until `takeReads` empties it.
     package static let queueBytesMax: Int = 8192 * readBytes
 
     private var parameters: MemoryParameters = MemoryParameters()
@@ -31,7 +31,7 @@ package final class KeyUsage {
     static func second(_ time: WallTime) -> UInt32 { UInt32(truncatingIfNeeded: time.microseconds / 1_000_000) & 0xFF_FFFF }
     private static func minute(_ time: WallTime) -> UInt32 { UInt32(truncatingIfNeeded: time.microseconds / 60_000_000) & 0xFFFF }
 
-    /// The usage of a key that is written at `time`.
+    /// The usage bits for a key that is written at `time`.
     @inline(__always)
     static func stamp(at time: WallTime, policy: EvictionPolicy) -> UInt32 {
         policy.isLFU ? frequencyMark | minute(time) << 8 | initialCount : second(time)
@@ -87,7 +87,7 @@ package final class KeyUsage {
         return seconds >= 0xFF_FF00 ? 0 : Int(seconds)
     }
 
-    /// Sets what RESTORE was given, if the policy keeps that kind of usage.
+    /// Applies RESTORE's IDLETIME or FREQ option, whichever the eviction policy uses.
     package func set(idleSeconds: Int64?, frequency: Int64?, of entry: StoredKey, at time: WallTime) {
         if parameters.policy.isLFU {
             if let frequency { entry.usage = KeyUsage.minute(time) << 8 | UInt32(frequency) }
@@ -106,7 +106,8 @@ package final class KeyUsage {
         reads.truncate(to: 0)
     }
 
-    /// Takes over another node's reads where they make a key hotter. False if the bytes are malformed.
+    /// Merges another node's reads: keeps the more recent (LRU) or more frequent (LFU) usage. Returns false if the bytes are
+    /// malformed.
     package func merge(_ bytes: ByteView, into execution: Execution, at time: WallTime) -> Bool {
         if bytes.count % KeyUsage.readBytes != 0 || bytes.count > KeyUsage.queueBytesMax { return false }
         let minute: UInt32 = KeyUsage.minute(time)

@@ -20,7 +20,7 @@ package struct MemoryBudget: Equatable, Sendable {
     package var nodeCeiling: Int = MemoryBudget.unlimited
     /// Temporary memory that one command may use: a Lua heap, an intermediate result, a reply that every node builds.
     package var workBytes: Int = MemoryBudget.unlimited
-    /// The node that sets `nodeCeiling`, its memory limit and what it uses, for error messages.
+    /// The node that determines `nodeCeiling`, with its memory limit and usage, for error messages.
     package var node: Int = 0
     package var nodeLimitBytes: Int = 0
     package var nodeUsedBytes: Int = 0
@@ -57,7 +57,7 @@ package struct MemoryBudget: Equatable, Sendable {
         "OOM node \(node) uses \(MemoryBudget.text(nodeUsedBytes)) of its \(MemoryBudget.text(nodeLimitBytes)) memory limit"
     }
 
-    /// An amount for messages, rounded up.
+    /// Formats a byte count for error messages, rounded up to KiB or MiB.
     package static func text(_ bytes: Int) -> String {
         bytes >= 10 << 20 ? "\((bytes - 1) >> 20 + 1) MiB" : bytes > 0 ? "\((bytes - 1) >> 10 + 1) KiB" : "0 KiB"
     }
@@ -71,7 +71,7 @@ package struct MemoryBudget: Equatable, Sendable {
     ]
     private static let range: ClosedRange<Int> = -unlimited...unlimited
 
-    /// The budget is stored among the parameters. No cluster version lets a client set them.
+    /// The budget's fields are stored as cluster parameters, but clients can't set them in any cluster version.
     static let parameters: [ClusterParameter] = fields.map { name, path in
         ClusterParameter(
             name: name, range: Int64(range.lowerBound)...Int64(range.upperBound), version: ClusterVersion(rawValue: .max)
@@ -81,10 +81,10 @@ package struct MemoryBudget: Equatable, Sendable {
         }
     }
 
-    /// What the leader decides, as the numbers of `InternalCommand.memoryBudget`: everything except `charged`.
+    /// The fields that the leader sets (all except `charged`), encoded as the arguments of `InternalCommand.memoryBudget`.
     package var grant: [UInt64] { MemoryBudget.fields.dropLast().map { UInt64(truncatingIfNeeded: self[keyPath: $0.path]) } }
 
-    /// Takes over what `grant` encoded; ignores anything else.
+    /// Applies numbers encoded by `grant`. Ignores them if their count or range is wrong.
     mutating func take(grant: ArraySlice<UInt64>) {
         let values: [Int] = grant.map { Int(truncatingIfNeeded: $0) }
         guard values.count == MemoryBudget.fields.count - 1, values.allSatisfy(MemoryBudget.range.contains) else { return }

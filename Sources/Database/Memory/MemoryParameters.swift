@@ -4,7 +4,7 @@ import Base
 package enum EvictionPolicy: Int, CaseIterable, Sendable {
     case noEviction, allKeysLRU, allKeysLFU, allKeysRandom, volatileLRU, volatileLFU, volatileRandom, volatileTTL
 
-    /// Redis's name.
+    /// The policy's name in `maxmemory-policy`.
     package var name: StaticString {
         switch self {
         case .noEviction: "noeviction"

@@ -2,7 +2,7 @@
 struct ScriptMemory {
     /// Whether the script has `allow-oom` or has written already. It then ignores `maxmemory`, so that it stays atomic.
     private(set) var ignoresMaxmemory: Bool = false
-    /// What the script's calls keep in memory until it ends.
+    /// The bytes that the script's calls keep in memory until the script ends.
     private(set) var heldBytes: Int = 0
 
     mutating func begin(allowsOOM: Bool) {

@@ -8,18 +8,18 @@ extension StateMachine {
 
     private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }
 
-    /// `InternalCommand.memoryBudget`.
+    /// Applies `InternalCommand.memoryBudget`.
     func applyMemoryBudget(_ numbers: [UInt64]) {
         guard numbers.count > 3, isCurrent(term: numbers[0]) else { return }
         let ceiling: Int = execution.budget.maxmemoryCeiling
         execution.budget.take(grant: numbers.dropFirst(3))
-        // CONFIG SET may have been in flight when the leader measured.
+        // Keep the old ceiling if CONFIG SET changed the limit or policy after the leader measured.
         if numbers[1] != UInt64(execution.memory.limit) || numbers[2] != UInt64(execution.memory.policy.rawValue) {
             execution.budget.maxmemoryCeiling = ceiling
         }
     }
 
-    /// `InternalCommand.evict`.
+    /// Applies `InternalCommand.evict`.
     func applyEvictions() {
         guard arguments.count == 3, arguments[1].count == 8, isCurrent(term: arguments[1].integer(at: 0, as: UInt64.self)),
             arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts

@@ -29,7 +29,7 @@ import Base
     /// Newly created keys.
     @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }
 
-    /// What `A` stands for.
+    /// The event classes that the letter `A` stands for.
     static let all: KeyspaceEventKinds = [
         .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module,
     ]

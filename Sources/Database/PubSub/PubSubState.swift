@@ -15,6 +15,6 @@ struct PubSubState {
 }
 
 extension Execution {
-    /// Read-only: subscribing and unsubscribing must change the system keys too.
+    /// The subscription index. It is read-only here, because subscribing and unsubscribing must also update the system keys.
     package var subscriptions: SubscriptionIndex { @inline(__always) _read { yield pubSub.subscriptions } }
 }

@@ -6,9 +6,9 @@ import Base
 package struct SubscriptionIndex {
     /// The subscriptions of one client.
     private struct ClientSubscriptions {
-        /// By `Topic.number`.
+        /// The client's topics, by `Topic.number`.
         var topics: [UInt64: Topic] = [:]
-        /// By `TopicKind`: channels, patterns, shard channels.
+        /// The number of its subscriptions of each `TopicKind`.
         var counts = SubscriptionCounts()
     }
 
@@ -131,11 +131,11 @@ package struct SubscriptionIndex {
 
 /// One count per `TopicKind`.
 package struct SubscriptionCounts: Equatable, Sendable {
-    /// Channels of PUBLISH.
+    /// Ordinary channels (SUBSCRIBE).
     package var channels = 0
-    /// Patterns.
+    /// Patterns (PSUBSCRIBE).
     package var patterns = 0
-    /// Channels of SPUBLISH.
+    /// Shard channels (SSUBSCRIBE).
     package var shards = 0
 
     /// All counts are zero.

@@ -2,11 +2,11 @@ import Base
 
 /// What a client can subscribe to. Raw values are part of the state file format.
 package enum TopicKind: UInt8, CaseIterable, Sendable {
-    /// A channel of PUBLISH, by its name.
+    /// An ordinary channel (SUBSCRIBE).
     case channel = 1
-    /// All channels of PUBLISH that a pattern matches.
+    /// A pattern that matches ordinary channels (PSUBSCRIBE).
     case pattern = 2
-    /// A channel of SPUBLISH.
+    /// A shard channel (SSUBSCRIBE).
     case shard = 3
 }
 
@@ -15,11 +15,11 @@ package final class Topic {
     let kind: TopicKind
     let name: [UInt8]
     let hash: UInt64
-    /// Unique within its `SubscriptionIndex`.
+    /// A number that identifies the topic within its `SubscriptionIndex`.
     let number: UInt64
     /// The subscribers, sorted so that those of one node incarnation are adjacent.
     private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
-    /// The number of subscribers on each node that has any, in the order of the nodes.
+    /// The number of subscribers on each node that has any, sorted by node id.
     private var counts: [(node: NodeID, count: Int)] = []
     /// The next topic with the same hash.
     var next: Topic?

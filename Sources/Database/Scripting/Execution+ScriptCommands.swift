@@ -3,7 +3,7 @@ import RESP
 
 /// The node on which a script runs as a read. No other node runs that script, so it may see node-local information.
 package protocol ScriptNode: AnyObject {
-    /// Answers a command that only reports (INFO, COMMAND, …); false for any other.
+    /// Replies to an informational command (INFO, COMMAND, …). Returns false for any other command.
     func answerScript(_ command: Command, _ arguments: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool
 }
 
@@ -18,7 +18,7 @@ extension Execution {
         return table.resolve(arguments)
     }
 
-    /// CLUSTER had no subcommands, and there was no SENTINEL.
+    /// The table that scripts see before cluster version 3, when CLUSTER had no subcommands and SENTINEL did not exist.
     private static let beforeThirdVersion = CommandTable(families: [
         [CommandDefinition("cluster", arity: -2, [.noScript], group: .cluster, since: "3.0.0", complexity: "", summary: "")]
     ])

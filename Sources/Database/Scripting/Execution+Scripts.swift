@@ -60,7 +60,8 @@ package struct ScriptCache {
         }?.key
     }
 
-    /// Whether a script is halfway to its eviction. Reads are not in the log, so a node reports them only from then on.
+    /// Whether a script is at least halfway to eviction. Reads bypass the log, so a node proposes `InternalCommand.scriptUsed`
+    /// for a read only once this is true.
     func isAging(_ hash: @autoclosure () -> [UInt8]?) -> Bool {
         guard evaluatedCount > ScriptCache.evaluatedMax / 2, let last = hash().flatMap({ evaluated[$0] }) else { return false }
         return additions - last.additions >= ScriptCache.evaluatedMax / 2 && last.sequence != newestSequence

@@ -2,10 +2,10 @@ import Base
 
 /// SHA-1 (FIPS 180-4), which Redis uses to name scripts. Not for security purposes.
 package enum SHA1 {
-    /// Bytes of a hash.
+    /// The size of a hash in bytes.
     package static let byteCount = 20
 
-    /// The hash of some bytes.
+    /// Computes the SHA-1 hash of `bytes`.
     package static func hash(_ bytes: ByteView) -> [UInt8] {
         var state: (UInt32, UInt32, UInt32, UInt32, UInt32) = (
             0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0
@@ -13,7 +13,7 @@ package enum SHA1 {
         let whole = bytes.count / 64 * 64
         withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 80) { words in
             for block in stride(from: 0, to: whole, by: 64) { add(bytes.slice(block, 64), &state, words) }
-            // The rest, a one bit, zeros, and the number of bits.
+            // The final blocks: the remaining bytes, a 1 bit, zero padding, and the message length in bits.
             var tail = bytes.dropFirst(whole).array
             tail.append(0x80)
             while tail.count % 64 != 56 { tail.append(0) }
@@ -54,7 +54,7 @@ package enum SHA1 {
 
     private static func rotate(_ word: UInt32, _ bits: UInt32) -> UInt32 { word << bits | word >> (32 - bits) }
 
-    /// A hash in lower-case hexadecimal digits.
+    /// Encodes a hash as lower-case hexadecimal digits.
     package static func digits(of hash: [UInt8]) -> [UInt8] {
         var digits: [UInt8] = []
         for byte in hash {

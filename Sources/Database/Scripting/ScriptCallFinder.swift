@@ -2,8 +2,9 @@ import Base
 
 /// Searches a script's source for calls of node-specific commands, such as `redis.call('MEMORY', 'USAGE', key)`.
 ///
-/// The result only selects the route that a node tries first, so it may be wrong in either direction: a script that writes goes
-/// through the log after all, and a script with a computed command name gets an error there.
+/// The result only selects the route that a node tries first, so it may be wrong in either direction. After a false positive, a
+/// script that writes still goes through the log. After a false negative (a computed command name), the script goes through the
+/// log, where the call gets an error.
 package enum ScriptCallFinder {
     /// The flags that select a script's route: the declared ones, or `inspectsNode`.
     package static func routingFlags(of source: ByteView, _ header: ScriptHeader, _ table: CommandTable) -> ScriptFlags {

@@ -12,13 +12,13 @@ package struct ScriptFlags: OptionSet {
     /// Never declared: the script has no shebang, and its source calls a node-specific command (`ScriptCallFinder`).
     package static let inspectsNode = ScriptFlags(rawValue: 128)
 
-    /// The names, in the order that FUNCTION LIST shows. Those about stale data and slots have no effect: no node serves stale
-    /// data, and each has all slots.
+    /// The names, in the order that FUNCTION LIST shows. The last three flags have no effect: no node serves stale data, and
+    /// every node has all slots.
     package static let names: [(flag: ScriptFlags, name: String)] = [
         (.noWrites, "no-writes"), (.allowOOM, "allow-oom"), (ScriptFlags(rawValue: 4), "allow-stale"),
         (ScriptFlags(rawValue: 8), "no-cluster"), (ScriptFlags(rawValue: 16), "allow-cross-slot-keys"),
     ]
 
-    /// The flag of a name; nil if there is none.
+    /// Looks up a flag by name; nil if the name is unknown.
     package static func named(_ name: String) -> ScriptFlags? { names.first { $0.name == name }?.flag }
 }

@@ -22,11 +22,11 @@ package struct ScriptQuota {
     var instructionsPerQuota: Int?
     /// The running script's number within its entry.
     private(set) var script: UInt64 = 0
-    /// How many quotas it may use.
+    /// How many quotas the running script may use.
     private(set) var quotaCount: UInt64 = 1
-    /// How many instructions it may use; unlimited if it needs no decisions.
+    /// How many instructions the running script may use; `Int.max` if it needs no decisions.
     package private(set) var allowed = Int.max
-    /// Whether it has used them up and waits for a decision.
+    /// Whether the script has used all `allowed` instructions and is waiting for a decision.
     package var awaitsDecision = false
     /// The most recently killed scripts. Not replicated.
     private(set) var ended: [StateMachine.LoggedScript] = []
@@ -114,7 +114,7 @@ extension StateMachine {
     /// Whether a decision killed this script. Only recent scripts are remembered.
     package func hasEnded(_ script: LoggedScript) -> Bool { execution.scripting.quota.ended.contains(script) }
 
-    /// The suspended script, if it is in the log.
+    /// The suspended script; nil if there is none or it runs as a read.
     package var loggedScript: LoggedScript? {
         guard isScriptSuspended, let open else { return nil }
         return LoggedScript(entry: open.index, number: execution.scripting.quota.script)

@@ -7,7 +7,7 @@ package protocol ScriptRunner: AnyObject {
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool
     /// Releases a compiled script.
     func dropCompiled(_ hash: [UInt8])
-    /// The routing flags of a script (`ScriptCallFinder`), if EVALSHA has already found it by these digits.
+    /// The routing flags of a script (`ScriptCallFinder`); nil unless EVALSHA has already run it with this hexadecimal hash.
     func flags(ofCalled digits: ByteView) -> ScriptFlags?
     /// The declared flags of a function; nil if it does not exist.
     func flags(ofFunction name: ByteView) -> ScriptFlags?
@@ -18,7 +18,7 @@ package protocol ScriptRunner: AnyObject {
 
     /// Whether a script or function is running or suspended.
     var isRunning: Bool { get }
-    /// Whether it is a function.
+    /// Whether the running script is a function (FCALL).
     var isFunctionRunning: Bool { get }
     /// The running function's name, or the running script's hash.
     var runningName: [UInt8]? { get }
@@ -44,7 +44,8 @@ package protocol ScriptRunner: AnyObject {
 }
 
 extension Execution {
-    /// Returns the runner before possibly slow work. It is created on first use, so a store without scripts never has one.
+    /// Returns the script runner, after calling `ScriptMeter.willWork` because slow work may follow. The runner is created on
+    /// first use, so a store without scripts never has one.
     package func preparedRunner() -> any ScriptRunner {
         scripting.meter.willWork?()
         if let runner = scripting.runner { return runner }

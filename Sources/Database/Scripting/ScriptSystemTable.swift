@@ -1,6 +1,6 @@
 import Base
 
-/// Scripts and libraries of functions (`Execution+Scripts`).
+/// The system keys of cached scripts and function libraries (`ScriptCache`).
 struct ScriptSystemTable: SystemTable {
     static let kind = SystemKeyKind.script
 

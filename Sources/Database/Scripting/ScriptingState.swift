@@ -5,19 +5,19 @@ import Base
     package var cache: ScriptCache = ScriptCache()
     /// Created on first use (`Execution.preparedRunner`).
     package private(set) var runner: (any ScriptRunner)?
-    /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
+    /// The time slice: how many instructions scripts may run before they are suspended. Not replicated; no result depends on it.
     package var slice: Int = .max
     @usableFromInline package var meter: ScriptMeter = ScriptMeter()
     package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
     var suspension: Suspension = Suspension()
 
-    /// Without a runner, the next script creates one and compiles its source again.
+    /// Sets or drops the runner. After a drop, the next script creates a new runner and is compiled again.
     mutating func setRunner(_ runner: (any ScriptRunner)?) { self.runner = runner }
 }
 
 extension Execution {
-    /// Where a command's body charges its work to the script that called it.
+    /// The meter on which a command's body charges its work to the calling script.
     @inlinable package var scriptMeter: ScriptMeter {
         @inline(__always) _read { yield scripting.meter }
         @inline(__always) _modify { yield &scripting.meter }
@@ -26,6 +26,6 @@ extension Execution {
     /// Whether a script is suspended, and with it the command that runs it.
     @inline(__always) package var isSuspended: Bool { scripting.suspension.isSuspended }
 
-    /// Suspends the running command. Its callers leave their remaining work with `afterScriptEnds`.
+    /// Suspends the running command. Its callers register their remaining work with `afterScriptEnds`.
     package func suspend() { scripting.suspension.suspend() }
 }

@@ -10,8 +10,8 @@ extension StateMachine {
         return command.kind == .scriptLoad || command.runsScript && flags(command, arguments)?.contains(.noWrites) == true
     }
 
-    /// Whether a scripting command must be refused while disk space is low. A script may grow the data unless its flags say
-    /// otherwise.
+    /// Whether a scripting command must be refused while disk space is low. A script may grow the data unless it declares
+    /// `no-writes` or `allow-oom`.
     package func scriptMayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
         if !command.runsScript { return command.kind == .scriptLoad }
         return flags(command, arguments)?.isDisjoint(with: [.noWrites, .allowOOM]) ?? true
@@ -23,8 +23,8 @@ extension StateMachine {
         flags(command, arguments)?.isDisjoint(with: clusterVersion >= .fifth ? [.noWrites, .inspectsNode] : .noWrites) == true
     }
 
-    /// Whether the script that has just run as a read stopped at its first write, without a reply. It must then go through the log.
-    /// Discards what the attempt has caused.
+    /// Whether the script that has just run as a read stopped at its first write, without a reply. It must then go through the
+    /// log. Discards the attempt's events and deliveries.
     package func takeAbandonedScript() -> Bool {
         guard execution.scripting.runner?.takeAbandonedRun() == true else { return false }
         execution.events.removeAll()
@@ -34,11 +34,11 @@ extension StateMachine {
 
     /// Where a script runs after it has waited for a read index.
     package enum ScriptRoute {
-        /// It runs only on this node, or is not found.
+        /// The script runs only on this node, or fails because it is not found.
         case read
         /// It runs only on this node, after the script cache of all nodes is updated (`scriptCacheUpdate`).
         case readAfterCaching
-        /// It goes through the log after all.
+        /// The script must go through the log.
         case log
     }
 
@@ -82,7 +82,7 @@ extension StateMachine {
         return ScriptHeader.read(source, into: &header) == nil ? ScriptCallFinder.routingFlags(of: source, header, table) : []
     }
 
-    /// `InternalCommand.cacheScript`: caches a source as EVAL does, if it compiles.
+    /// Applies `InternalCommand.cacheScript`: caches a source as EVAL does, if it compiles.
     func applyCacheScript() {
         guard clusterVersion >= .third, arguments.count == 2 else { return }
         let (source, discardingWriter) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
@@ -92,7 +92,7 @@ extension StateMachine {
         execution.withinSlice {}
     }
 
-    /// `InternalCommand.scriptUsed`.
+    /// Applies `InternalCommand.scriptUsed`: postpones the script's eviction.
     func takeScriptUse() {
         guard arguments.count == 2, let hash = SHA1.hash(digits: arguments[1]) else { return }
         execution.noteScriptUse(hash)
@@ -107,7 +107,7 @@ extension StateMachine {
         if execution.scripting.cache.libraryCount > 0 { _ = execution.preparedRunner().loadFunctions() }
     }
 
-    /// Whether a script is suspended, and not just a command that has compiled something.
+    /// Whether a running script is suspended. False if a command is suspended only because compiling used up the time slice.
     package var isScriptSuspended: Bool { isSuspended && execution.scripting.runner?.isRunning == true }
 
     /// The INFO fields for scripts and functions.

@@ -1,16 +1,16 @@
 import Base
 
-/// Whether a script is suspended, and the work that is left for when it has ended.
+/// Whether a script is suspended, and the continuations to run when it finishes.
 struct Suspension {
     typealias Continuation = () -> Void
 
     private(set) var isSuspended: Bool = false
-    /// Innermost caller first.
+    /// The callers' remaining work, innermost caller first.
     private var continuations: [Continuation] = []
 
     mutating func suspend() { isSuspended = true }
 
-    /// The continuations stay until the script has ended: it may be suspended again.
+    /// Clears the suspended flag. The continuations stay until the script finishes, because it may be suspended again.
     mutating func resume() { isSuspended = false }
 
     mutating func append(_ continuation: @escaping Continuation) {

@@ -93,7 +93,8 @@ extension Execution {
             memory: memory, budget: budget)
     }
 
-    /// Changes the parameters, with all that follows from a change. Only the leader's internal commands set the memory budget.
+    /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal
+    /// commands set.
     package func setParameters(_ values: ClusterParameter.Values) {
         if access.parameters != values.access { deliveries.accessChanged() }
         access.parameters = values.access

@@ -10,15 +10,15 @@ package enum FirstReleaseRules {
     /// The newest `CommandBatch` format that these rules apply to.
     static let entryFormat: UInt8 = 2
 
-    /// XREAD and XREADGROUP answered this instead of blocking. XREADGROUP had created its consumer by then.
+    /// The error that XREAD and XREADGROUP returned instead of blocking. XREADGROUP had already created its consumer.
     package static let blockError: StaticString = "ERR BLOCK is not supported yet"
 
-    /// Whether KV.SET-PARAMETER knew the parameter.
+    /// Whether that release's KV.SET-PARAMETER accepted the parameter.
     package static func hasParameter(_ name: ByteView) -> Bool { ClusterParameter.named(name)?.isAlwaysSerialized == true }
 
     // MARK: streams
 
-    /// `StreamValue.advance(_:to:)`, which kept counting across trimmed and deleted entries.
+    /// That release's `StreamValue.advance(_:to:)`, which kept counting across trimmed and deleted entries.
     package static func advance(_ group: StreamGroup, to id: StreamID, in stream: StreamValue) {
         let position = stream.position
         let hasTombstone =
@@ -31,7 +31,7 @@ package enum FirstReleaseRules {
         group.lastID = id
     }
 
-    /// `StreamValue.entriesAdded(upTo:)`, which also answered for an ID before a deleted entry.
+    /// That release's `StreamValue.entriesAdded(upTo:)`, which also returned a count for an ID before a deleted entry.
     static func entriesAdded(upTo id: StreamID, in stream: StreamValue) -> Int64? {
         let position = stream.position
         let added = Int64(bitPattern: position.entriesAdded)
@@ -45,10 +45,10 @@ package enum FirstReleaseRules {
 
     // MARK: RESTORE
 
-    /// Whether RESTORE took a payload of this RDB version.
+    /// Whether that release's RESTORE accepted a payload of this RDB version.
     package static func restores(version: UInt16) -> Bool { version <= 12 }
 
-    /// Whether RESTORE knew this RDB type.
+    /// Whether that release's RESTORE supported this RDB type.
     static func restores(type byte: UInt8) -> Bool { byte <= 21 || byte == 24 || byte == 25 }
 }
 

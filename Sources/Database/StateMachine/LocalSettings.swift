@@ -1,6 +1,6 @@
 import Base
 
-/// What one node wants to hear from its state machine. These settings are not replicated, and no reply or state depends on them.
+/// A node's settings for what its state machine reports to it. They are not replicated, and no reply or state depends on them.
 package struct LocalSettings {
     /// The node incarnation whose connections get `Deliveries`.
     let localIncarnation: (owner: NodeID, incarnation: Incarnation)
@@ -12,7 +12,7 @@ package struct LocalSettings {
     package init(owner: NodeID, incarnation: Incarnation) { localIncarnation = (owner, incarnation) }
 }
 
-// Other modules can change what is local to a state machine only through these methods and `scriptSlice`.
+// Other modules can change a state machine's node-local settings only through these methods and `scriptSlice`.
 extension StateMachine {
     package func configure(_ settings: LocalSettings) {
         execution.deliveries.localIncarnation = settings.localIncarnation
@@ -26,6 +26,6 @@ extension StateMachine {
         execution.scripting.meter.isLongRunning = isLongRunning
     }
 
-    /// CONFIG RESETSTAT.
+    /// Resets this node's counters (CONFIG RESETSTAT).
     package func resetStatistics() { execution.statistics = DatabaseStatistics() }
 }

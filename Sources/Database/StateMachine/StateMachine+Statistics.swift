@@ -38,7 +38,7 @@ extension StateMachine {
         execution.indexes.watches.checkInvariants()
     }
 
-    /// Whether this node has a partly applied large command.
+    /// Whether the given node has a partly applied large command.
     package func hasFragments(of node: NodeID) -> Bool { fragments.partials.contains { $0.owner == node } }
 
     /// The digest of all replicated state except the keys.
@@ -84,7 +84,7 @@ extension Keyspace {
         return sum
     }
 
-    /// The digest of a value. A string's does not depend on how it is encoded.
+    /// The digest of a value. A string's digest does not depend on its encoding.
     package func content(_ entry: StoredKey, _ number: ByteBuffer) -> Digest {
         if !entry.isString { return entry.collection.digest(seed: seed) }
         guard let integer = entry.integer else { return Digest(entry.bytes, seed: seed) }

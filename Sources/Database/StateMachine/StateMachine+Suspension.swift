@@ -1,13 +1,13 @@
 import Base
 
-/// A script that uses up its instruction quota is suspended, together with its log item or read. Until it finishes, nothing else
-/// is executed, read or serialized (docs/internals/scripting.md).
+/// A script that uses up its time slice or its instruction quota is suspended, together with its log item or read. Until it
+/// finishes, nothing else is executed, read or serialized (docs/internals/scripting.md).
 extension StateMachine {
     /// Whether a command is suspended.
     @inline(__always)
     package var isSuspended: Bool { execution.isSuspended }
 
-    /// The instruction quota that all scripts share until it is set again.
+    /// The time slice: the number of instructions that all scripts together may run until it is set again.
     package var scriptSlice: Int {
         get { execution.scripting.slice }
         set { execution.scripting.slice = newValue }

@@ -36,8 +36,8 @@ extension StateMachine {
         for keyspace in execution.databases { keyspace.removeAll() }
     }
 
-    /// For tests of the digest check: adds a key without a log entry, as a bug or faulty RAM would. False if that can't be done
-    /// now.
+    /// For tests of the digest check: adds a key without a log entry, as a bug or faulty RAM would. Returns false if that can't
+    /// be done now.
     package func corrupt(key: ByteView, database: Int) -> Bool {
         if open != nil || isSuspended || openViews > 0 || changes == 0 { return false }
         let stamp = ChangeStamp(version: changes, usage: 0)

@@ -29,7 +29,7 @@ package final class StateMachine {
         }
     }
 
-    /// The entry that is being applied.
+    /// The entry that is being applied, and the position of the next item in it.
     struct OpenEntry {
         var index: LogIndex
         var term: Term
@@ -237,8 +237,8 @@ package final class StateMachine {
         if execution.isObserved { execution.settle() }
     }
 
-    /// Whether the current item is a single write command: not a script, a transaction, a logged read or one that
-    /// `claimsEntries`.
+    /// Whether the current item is a single write command. False for a script, a transaction, a logged read, and a command with
+    /// the trait `claimsEntries`.
     package var isPlainWrite: Bool {
         resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && !$0.claimsEntries && $0.scope(of: arguments) == .write }
             ?? false

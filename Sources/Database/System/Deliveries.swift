@@ -3,8 +3,8 @@ import RESP
 
 /// Output of commands other than the caller's reply: replies to unblocked clients, pub/sub messages, invalidations.
 ///
-/// The node drains it after each item and writes to its own connections, the *audience*. None of this is replicated. Without an
-/// audience (during recovery, in checkers and tools) nothing is collected.
+/// The node drains it after each item and writes to its own connections. None of this is replicated. While `localIncarnation` is
+/// nil (during recovery, in checkers and tools), nothing is collected.
 package final class Deliveries {
     package enum Delivery {
         /// The reply to a blocked command, as a range of `bytes`, and the id of its pending delivery (0 for none).
@@ -24,7 +24,7 @@ package final class Deliveries {
         case changedKey(Range<Int>, by: UInt64?)
         /// All keys of a database have changed.
         case changedAll
-        /// Users have changed, or a parameter of access control.
+        /// Users or access control parameters have changed.
         case accessChanged
         /// A client was denied permission: an index into `denials`.
         case denied(Int)
@@ -40,9 +40,9 @@ package final class Deliveries {
     package let bytes = ByteBuffer()
     package private(set) var connections: [UInt64] = []
     package private(set) var denials: [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
-    /// Other nodes whose clients have deliveries. The leader tells them at once that the entry is committed.
+    /// Other nodes whose clients have deliveries. The leader notifies them at once that the entry is committed.
     package private(set) var nodesToNotify: [NodeID] = []
-    /// Nodes known to have clients with client-side caching. They need every commit at once. Not replicated.
+    /// Nodes known to have clients with client-side caching. The leader notifies them of every commit at once. Not replicated.
     package private(set) var trackingNodes: [NodeID] = []
 
     /// The connection whose blocked command is being retried (`Delivery.changedKey`).
@@ -64,7 +64,8 @@ package final class Deliveries {
     /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local. `body` returns the id
     /// of its pending delivery, or 0.
     ///
-    /// - Parameter bytesMax: the reply is replaced with an error if more than this is waiting for other clients. Only for reads.
+    /// - Parameter bytesMax: if the queued deliveries already exceed this size, the reply is replaced with an error. Only for
+    ///   read commands.
     func reply(to client: ClientReference, version: RESPVersion, bytesMax: Int = .max, _ body: (ReplyWriter) -> UInt64) {
         let isHere = isLocal(client)
         note(nodeToNotify: client.owner)

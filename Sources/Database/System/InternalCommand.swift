@@ -22,7 +22,7 @@ package enum InternalCommand: UInt8, Sendable {
     case unwatched = 32
     /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
     case keysMissed = 48
-    /// Whether the sender has clients with client-side caching (1 or 0), and so needs every commit at once.
+    /// Whether the sender has clients with client-side caching (1 or 0), and so must learn of every commit at once.
     case hasTrackingClients = 49
     /// Names a connection that is about to subscribe. Arguments: its id (UInt64) and the name.
     case subscriberNamed = 64
@@ -31,7 +31,8 @@ package enum InternalCommand: UInt8, Sendable {
     case contactLost = 65
     /// The named clients of the sender's current incarnation have received all pub/sub messages up to this sequence number.
     case subscribersCaughtUp = 66
-    /// Caches for EVALSHA the source of a script that the sender is about to run as a read. Since cluster version 3.
+    /// Adds a script that the sender is about to run as a read to the script cache. Argument: its source. Since cluster version
+    /// 3.
     case cacheScript = 79
     /// Extends a script's instruction quota (`ScriptQuota`). Arguments: its entry's index, its number within the entry, and the
     /// total number of quotas. Since cluster version 3, like the next case.
@@ -51,17 +52,18 @@ package enum InternalCommand: UInt8, Sendable {
     case firstUsers = 112
     /// ACL LOAD: replaces all users. The only internal command that a client waits for.
     case usersLoaded = 113
-    /// The leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`. Since version 4, like the next
-    /// case.
+    /// Sets the memory budget. Arguments: the leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`.
+    /// Since version 4, like the next case.
     case memoryBudget = 128
-    /// The leader's term (UInt64), and the keys to evict (`EvictedKey` each).
+    /// Evicts keys. Arguments: the leader's term (UInt64) and the keys (`EvictedKey` each).
     case evict = 129
-    /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
+    /// Keeps TIME monotonic between reads and writes. Argument: a time (UInt64, microseconds) later than any that TIME has
+    /// returned in the sender's reads. Since version 4.
     case readTime = 184
     /// Every replica computes the digest of its state after this entry. Arguments: the voters' ids. Since version 4, like the
     /// next case.
     case digestRequested = 168
-    /// The sender's digest: the index of the entry that requested it, the high half, the low half.
+    /// Reports the sender's digest. Arguments: the index of the entry that requested it, and the digest's high and low halves.
     case digestComputed = 169
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
@@ -137,7 +139,7 @@ extension StateMachine {
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
-        // The node compares digests, outside of the state that they describe.
+        // The node handles these itself: digests are not part of the replicated state.
         case .digestRequested, .digestComputed: return
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,
             .contactLost,

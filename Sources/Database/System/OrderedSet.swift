@@ -44,7 +44,7 @@ package struct OrderedSet<Element: Comparable>: Sequence {
 
     package func contains(_ element: Element) -> Bool { first(skipping: { $0 < element }) == element }
 
-    /// The first element for which `isBefore` is false. It must be true of a prefix of the set and of nothing else.
+    /// The first element for which `isBefore` is false. `isBefore` must be true for a prefix of the set and false for the rest.
     package func first(skipping isBefore: (Element) -> Bool) -> Element? { element(at: position(skipping: isBefore)) }
 
     /// The elements from `first(skipping:)` on.
@@ -66,7 +66,7 @@ package struct OrderedSet<Element: Comparable>: Sequence {
         return true
     }
 
-    /// Returns the lower half of a page that had to be split.
+    /// Inserts an element into a page. If the page overflows, splits it and returns the lower half.
     private static func insert(_ element: Element, at index: Int, into page: inout [Element]) -> [Element]? {
         page.insert(element, at: index)
         if page.count <= pageCountMax { return nil }

@@ -1,7 +1,7 @@
 import RESP
 
-/// The in-memory indexes of the system keys, and the buffers with which their records are written and read. Each `SystemTable`
-/// rebuilds its index when a state is loaded. The two indexes that are values are in `PubSubState`.
+/// The in-memory indexes of the system keys, and the buffers for encoding and decoding those keys. Each `SystemTable` rebuilds
+/// its index when a state is loaded. The subscription and history indexes are value types and live in `PubSubState`.
 struct SystemIndexes {
     let waiters: WaiterIndex
     let pendingDeliveries: PendingDeliveries = PendingDeliveries()

@@ -12,7 +12,7 @@ struct SystemKeyEncoder {
     private let pendingDeliveryValue: ByteBuffer = ByteBuffer(capacity: 256)
     private let historyValue: ByteBuffer = ByteBuffer(capacity: 64)
 
-    /// The key in the system keyspace; valid until the next call.
+    /// Builds the full key in the system keyspace: the kind, then the name. Valid until the next call.
     func key(_ kind: SystemKeyKind, _ name: ByteView) -> ByteView {
         fullKey.removeAll()
         fullKey.append(byte: kind.rawValue)
@@ -20,14 +20,14 @@ struct SystemKeyEncoder {
         return fullKey.view
     }
 
-    /// A name that is a number; valid until the next call.
+    /// Encodes a number as a name. Valid until the next call.
     func number(_ number: UInt64) -> ByteView {
         numberName.removeAll()
         numberName.append(integer: number.bigEndian)
         return numberName.view
     }
 
-    /// An empty buffer for a value; in use until the next call for the same kind.
+    /// Returns an empty buffer for a value. The next call for the same kind reuses it.
     func emptyBuffer(for value: Value) -> ByteBuffer {
         let buffer: ByteBuffer =
             switch value {

@@ -12,8 +12,8 @@ protocol SystemTable: SendableMetatype {
 
     // MARK: loading
 
-    /// Creates a validator for one loaded state. Even crafted input with a correct digest must give an error or a working
-    /// machine.
+    /// Creates a validator for one loaded state. Even crafted input with a correct digest must give either an error or a working
+    /// state machine.
     init()
     /// Whether a key is well-formed, so that `index` and the commands can rely on it.
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool

@@ -1,6 +1,6 @@
 /// The version of the rules by which a cluster applies its log. It is replicated state, so all nodes agree on it.
 ///
-/// A release that adds to the log format, or changes the effect of entries, adds a version. The version takes effect at a
+/// A release that adds to the log format, or changes the effect of entries, adds a version. The version takes effect at an
 /// `InternalCommand.clusterVersion` entry, which the leader proposes once every member supports it. So nodes can be upgraded one
 /// at a time, and earlier entries always keep their meaning.
 @frozen @usableFromInline
@@ -11,7 +11,7 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
 
     /// The initial version of every cluster, and the version of clusters that predate versioning.
     @inlinable package static var first: Self { Self(rawValue: 1) }
-    /// Scripts may call blocking commands, pending deliveries follow SWAPDB and survive FLUSHDB, and small corrections
+    /// Scripts may call blocking commands, and pending deliveries follow SWAPDB and survive FLUSHDB. Also includes small fixes
     /// (docs/internals/stored-formats.md).
     @inlinable package static var second: Self { Self(rawValue: 2) }
     /// The additions to the log format in the releases after a0aa9dd.

@@ -19,9 +19,10 @@ package final class Command: Sendable {
     package let kind: CommandKind
     /// The kind of a subcommand's container; `.other` for a top-level command.
     package let containerKind: CommandKind
-    /// Where it is executed. Use `scope(of:)` when the arguments are known.
+    /// Where the command is executed. Use `scope(of:)` when the arguments are known.
     package let scope: CommandScope
-    /// `.short` for a command without a body. Use `repliesWithStoredData(_:)` when the arguments are known.
+    /// How long the reply can be; `.short` for a command without a body. Use `repliesWithStoredData(_:)` when the arguments are
+    /// known.
     package let replySize: ReplySize
     /// Whether the reply may differ between nodes (`ReplySource.nodeSpecific`).
     package let isNodeSpecific: Bool
@@ -105,8 +106,8 @@ package final class Command: Sendable {
 
     // MARK: keys
 
-    /// Index of the first key (0: no keys), of the last (negative: from the end), and the step, as COMMAND INFO has them: the keys
-    /// that a single range can describe.
+    /// The key positions in COMMAND INFO: the index of the first key (0: no keys), the index of the last (negative: from the
+    /// end), and the step. Covers only the keys that a single range can describe.
     package var keyRange: (first: Int, last: Int, step: Int) {
         var range: (first: Int, last: Int, step: Int)?
         for specification in definition.keys {

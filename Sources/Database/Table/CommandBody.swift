@@ -21,7 +21,8 @@ package enum CommandScope: UInt8, Sendable {
 /// The function that executes a command.
 package typealias CommandFunction = @Sendable (Execution) -> Void
 
-/// The implementation of a data command, with the facts about it that no flag implies. None of them has a default.
+/// The implementation of a data command, with the properties that its flags don't imply. Each must be declared: none has a
+/// default.
 package struct CommandBody: Sendable {
     let function: CommandFunction
     let scope: CommandScope
@@ -56,8 +57,8 @@ package enum ReplySize: UInt8, Sendable {
 package enum ReplySource: UInt8, Sendable {
     /// Only the replicated state, the arguments, and the time and random numbers of `Execution`.
     case replicated
-    /// Also on facts that differ between nodes, such as access times or allocation sizes. Such a read is refused where its reply could
-    /// become replicated state: in a script that goes through the log, and in KV.ONCE.
+    /// Also on values that differ between nodes, such as access times or allocation sizes. Such a read is refused where its reply
+    /// could become replicated state: in a script that goes through the log, and in KV.ONCE.
     case nodeSpecific
 }
 
@@ -80,7 +81,7 @@ package enum CommandWork: UInt8, Sendable {
     case intersectionCount
     /// The size of the first source key, times the number of source keys.
     case firstKey
-    /// As `firstKey`, but nothing when the reply says that nothing was copied.
+    /// As `firstKey`, but zero if the reply shows that nothing was copied.
     case copy
     /// As `firstKey`, but less with LIMIT and a BY pattern that turns sorting off.
     case sort

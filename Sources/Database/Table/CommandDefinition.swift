@@ -102,7 +102,8 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let noScriptInVersion1: CommandTraits = CommandTraits(rawValue: 1 << 2)
     /// Meant for tests or for other servers: `syscmd` in COMMAND DOCS.
     package static let system: CommandTraits = CommandTraits(rawValue: 1 << 3)
-    /// A write that replies with entries that stay in the stream. Unlike a pop's, its reply may be dropped when memory is short.
+    /// A write whose reply holds entries that stay in the stream. Unlike the reply of a pop, it may be dropped when memory is
+    /// short.
     package static let claimsEntries: CommandTraits = CommandTraits(rawValue: 1 << 4)
 }
 

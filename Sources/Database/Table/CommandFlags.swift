@@ -1,4 +1,4 @@
-/// What COMMAND INFO says about a command, by Redis's names. `movableKeys` is derived from the key specifications.
+/// The command flags that COMMAND INFO reports, with Redis's names. `movableKeys` is derived from the key specifications.
 @frozen @usableFromInline
 package struct CommandFlags: OptionSet, Sendable {
     @usableFromInline package typealias Element = Self
@@ -32,13 +32,13 @@ package struct CommandFlags: OptionSet, Sendable {
     @inlinable package static var skipMonitor: Self { Self(rawValue: 1 << 9) }
     /// Not in the slow log.
     @inlinable package static var skipSlowLog: Self { Self(rawValue: 1 << 10) }
-    /// For cluster redirection.
+    /// Implies ASKING in Redis Cluster.
     @inlinable package static var asking: Self { Self(rawValue: 1 << 11) }
     /// Takes constant or logarithmic time.
     @inlinable package static var fast: Self { Self(rawValue: 1 << 12) }
     /// Allowed before authentication.
     @inlinable package static var noAuth: Self { Self(rawValue: 1 << 13) }
-    /// May replicate though it only reads.
+    /// May be replicated although it is not a write command.
     @inlinable package static var mayReplicate: Self { Self(rawValue: 1 << 14) }
     /// The keys can't be found from first, last and step alone.
     @inlinable package static var movableKeys: Self { Self(rawValue: 1 << 15) }
@@ -48,10 +48,10 @@ package struct CommandFlags: OptionSet, Sendable {
     @inlinable package static var allowBusy: Self { Self(rawValue: 1 << 17) }
     /// Keys are optional, and not checked for the slot.
     @inlinable package static var noMandatoryKeys: Self { Self(rawValue: 1 << 18) }
-    /// Does not queue when the client is in asynchronous loading.
+    /// Redis refuses it while a replica loads a new data set in the background.
     @inlinable package static var noAsyncLoading: Self { Self(rawValue: 1 << 19) }
 
-    /// The names, in the order in which Redis replies them.
+    /// The flag names, in the order in which Redis lists them.
     static let names: [(CommandFlags, StaticString)] = [
         (.write, "write"), (.readonly, "readonly"), (.denyOOM, "denyoom"), (.admin, "admin"), (.pubsub, "pubsub"),
         (.noScript, "noscript"), (.blocking, "blocking"), (.loading, "loading"), (.stale, "stale"),
@@ -61,7 +61,7 @@ package struct CommandFlags: OptionSet, Sendable {
     ]
 }
 
-/// The categories of access control, by Redis's names.
+/// The ACL categories, with Redis's names.
 @frozen @usableFromInline
 package struct CommandCategories: OptionSet, Sendable {
     @usableFromInline package typealias Element = Self
@@ -95,7 +95,7 @@ package struct CommandCategories: OptionSet, Sendable {
     @inlinable package static var transaction: Self { Self(rawValue: 1 << 19) }
     @inlinable package static var scripting: Self { Self(rawValue: 1 << 20) }
 
-    /// The names, in the order in which Redis replies them.
+    /// The category names, in the order in which Redis lists them.
     package static let names: [(CommandCategories, StaticString)] = [
         (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.set, "set"), (.sortedSet, "sortedset"), (.list, "list"),
         (.hash, "hash"), (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
@@ -104,14 +104,14 @@ package struct CommandCategories: OptionSet, Sendable {
         (.scripting, "scripting"),
     ]
 
-    /// A category by its name.
+    /// Looks up a category by name.
     package static func named(_ name: String) -> CommandCategories? {
         for (category, own) in names where own.description == name { return category }
         return nil
     }
 }
 
-/// The groups of commands, by the names of COMMAND DOCS.
+/// The command groups, named as in COMMAND DOCS.
 package enum CommandGroup: String, Sendable {
     case string, list, set, hash, stream, bitmap, hyperloglog, geo, generic, connection, server, transactions, pubsub
     case scripting, cluster, sentinel

@@ -7,16 +7,16 @@ package enum CommandResolution {
     case command(Command)
     /// No such command.
     case unknownCommand
-    /// A container without this subcommand.
+    /// The container command exists, but the subcommand does not.
     case unknownSubcommand(container: Command)
-    /// The command is known, the number of arguments is wrong.
+    /// A known command with the wrong number of arguments.
     case wrongArgumentCount(Command)
 }
 
 /// The table of all implemented commands.
 ///
-/// Lookup is case-insensitive and doesn't allocate. It uses an open-addressed table over the packed, lower-cased
-/// bytes (names have at most 24).
+/// Lookup is case-insensitive and doesn't allocate. It uses an open-addressed table over the packed, lower-cased bytes of names
+/// up to 24 bytes long.
 package final class CommandTable: Sendable {
     /// Commands without their subcommands, in the order of their families.
     package let commands: [Command]
@@ -31,7 +31,8 @@ package final class CommandTable: Sendable {
     /// Creates the script runner for a state machine that uses this table.
     let makeScriptRunner: @Sendable (Execution) -> any ScriptRunner
     private let makeFirstUsers: @Sendable (CommandTable) -> Users
-    /// The maps of each version that lacks some commands, by its number. Made once: every state that is loaded or read back needs some.
+    /// The name maps of the older cluster versions that lack some commands, indexed by version number. They are built once,
+    /// because every state that is loaded or verified needs them.
     private let earlier: [Maps]
 
     private typealias Maps = (commands: NameMap, subcommands: [NameMap?])
@@ -76,7 +77,7 @@ package final class CommandTable: Sendable {
         makeFirstUsers = table.makeFirstUsers
     }
 
-    /// The commands of all versions.
+    /// The complete table, with the commands of all cluster versions.
     package var all: CommandTable { whole ?? self }
 
     /// This table, restricted to the commands of a cluster version.
@@ -91,7 +92,7 @@ package final class CommandTable: Sendable {
     /// Looks up a top-level command or container by name.
     package func find(_ name: ByteView) -> Command? { map.find(name).map { commands[$0] } }
 
-    /// The subcommand of a container.
+    /// Looks up a subcommand of a container.
     package func find(_ name: ByteView, in container: Command) -> Command? {
         guard let map = subcommandMaps[container.index], let found = map.find(name) else { return nil }
         return container.subcommands[found]
@@ -125,7 +126,7 @@ package final class CommandTable: Sendable {
         return command._withUnsafeGuaranteedRef { $0.accepts(argumentCount: arguments.count) } ? command : nil
     }
 
-    /// Writes the error for a request that is not a command; false when it is one.
+    /// Replies with the error for a failed lookup. Returns false, without a reply, if the lookup succeeded.
     @discardableResult
     package func replyError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
         switch resolution {

@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// What a command does with a key, by the names of COMMAND GETKEYSANDFLAGS.
+/// How a command accesses a key, named as in COMMAND GETKEYSANDFLAGS.
 package struct KeyFlags: OptionSet, Sendable {
     package let rawValue: UInt16
     package init(rawValue: UInt16) { self.rawValue = rawValue }
@@ -31,7 +31,7 @@ package struct KeyFlags: OptionSet, Sendable {
     /// The access flags depend on the arguments.
     package static let variableFlags = KeyFlags(rawValue: 1 << 10)
 
-    /// The names, in the order in which Redis replies them.
+    /// The flag names, in the order in which Redis lists them.
     static let names: [(KeyFlags, StaticString)] = [
         (.readWrite, "RW"), (.readOnly, "RO"), (.overwrite, "OW"), (.removes, "RM"), (.access, "access"),
         (.update, "update"), (.insert, "insert"), (.delete, "delete"), (.notKey, "not_key"), (.incomplete, "incomplete"),
@@ -39,9 +39,9 @@ package struct KeyFlags: OptionSet, Sendable {
     ]
 }
 
-/// Where some of a command's keys are (key specifications of Redis 7).
+/// Describes where some of a command's keys are among its arguments (a Redis 7 key specification).
 package struct KeySpecification: Sendable {
-    /// How the first argument of interest is found.
+    /// Where the search for keys begins (`begin_search` in Redis).
     package enum Begin: Sendable, Equatable {
         /// At an index; the command's name is at 0.
         case index(Int)
@@ -52,12 +52,12 @@ package struct KeySpecification: Sendable {
         /// come from the data.
         case unknown(option: String?, values: [String: Int])
     }
-    /// How keys are found from there.
+    /// How keys are found from that position (`find_keys` in Redis).
     package enum Find: Sendable, Equatable {
-        /// From the first to `last` (relative; negative counts from the end of the arguments) in steps. A limit of n takes
-        /// the first nth part of what follows.
+        /// Every `step`th argument from the first to `last`, which is relative to the first or, if negative, to the end of the
+        /// arguments. A `limit` of n uses only the first 1/n of the remaining arguments.
         case range(last: Int, step: Int, limit: Int)
-        /// The positions of the key count and of the first key, both relative.
+        /// A key count followed by keys. `at` and `first` give the positions of the count and the first key, relative to `Begin`.
         case count(at: Int, first: Int, step: Int)
     }
     package var flags: KeyFlags

@@ -1,7 +1,7 @@
-/// The version of Redis whose commands and replies are the target; clients and scripts choose features by it.
+/// The Redis version whose commands and replies Coracle matches. Clients and scripts use it to detect features.
 package enum RedisVersion {
-    /// As HELLO and INFO report it.
+    /// The version string in HELLO and INFO.
     package static let text = "7.2.4"
-    /// As scripts compare it: a byte for each part.
+    /// The version number that scripts see, with one byte each for major, minor and patch.
     package static let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
 }

@@ -5,7 +5,7 @@ import Base
 struct ScriptCallFilter {
     private static let lowerCaseBits: UInt32 = 0x2020_2020
 
-    /// Those of EVAL and FCALL, which their variants share. No name has the prefix 0.
+    /// The prefixes of EVAL and FCALL, which their variants share. 0 if there is no such command; it matches no name.
     private let first: UInt32
     private let second: UInt32
 

@@ -10,7 +10,7 @@ import RESP
 ///     Digest of the command | UInt64 sequence | UInt8 form | the reply, or its length
 extension Execution {
     static let onceIDBytesMax = 128
-    /// A longer reply is sent once but not stored.
+    /// The maximum size of a stored reply. A longer reply is sent once but not stored.
     static let onceReplyBytesMax = 1 << 20
     static let onceHeadBytes = 25
 
@@ -55,7 +55,7 @@ extension Execution {
         if repeatReply(of: sent, reply) { return }
         if refuses(inner, commandArguments.views, forMemory: reply) { return }
         let outer = reply
-        // Nothing runs, and the client is expected to load the script and try again.
+        // If the script is missing, reply with the error but don't store it: the client will load the script and retry.
         if clusterVersion >= .third && isScriptMissing(inner, commandArguments) {
             return call(inner, commandArguments.views, reply: outer)
         }
@@ -67,7 +67,7 @@ extension Execution {
         id.isEmpty || id.count > onceIDBytesMax ? "ERR the id of KV.ONCE has 1 to 128 bytes; nothing was executed" : nil
     }
 
-    /// Runs `body` and stores its reply under the id. A command that blocks has no reply yet, and comes here again when it is
+    /// Runs `body` and stores its reply under the id. A command that blocks has no reply yet, so this is called again when it is
     /// retried.
     func once(_ once: OnceID, _ outer: ReplyWriter, _ body: (ReplyWriter) -> Void) {
         let writer: ReplyWriter = onceCapture.restart(item.version, at: clusterVersion)
@@ -160,7 +160,7 @@ extension Execution {
         Digest(high: record.integer(at: 0, as: UInt64.self), low: record.integer(at: 8, as: UInt64.self))
     }
 
-    /// The user among whose ids this one is looked up; nil while all users share their ids.
+    /// The user whose ids are searched for this id; nil before cluster version 4, when all users share their ids.
     private func scope(of once: OnceID) -> UInt64? { clusterVersion >= .fourth ? once.user : nil }
 
     /// Stores the captured reply under the id.

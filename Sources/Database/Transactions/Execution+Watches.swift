@@ -140,7 +140,7 @@ extension Execution {
 
     // MARK: for CLIENT LIST
 
-    /// How many keys a client watches; nil when one has changed.
+    /// The number of keys that a client watches; nil if one of them has changed.
     package func watchedKeys(of client: ClientReference) -> Int? {
         guard let watcher = indexes.watches.watcher(client) else { return 0 }
         return watcher.isBroken ? nil : watcher.keys.count

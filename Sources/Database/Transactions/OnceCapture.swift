@@ -5,7 +5,7 @@ import RESP
 struct OnceCapture {
     /// The arguments of the inner command.
     let arguments: Arguments = Arguments()
-    /// The id whose command is running.
+    /// The id of the running KV.ONCE command.
     private(set) var running: OnceID?
     private(set) var form: Execution.OnceForm = .shaped
     private let buffer: ByteBuffer = ByteBuffer(capacity: 64)
@@ -22,7 +22,7 @@ struct OnceCapture {
         return clusterVersion < .second ? ReplyWriter(buffer, version: version) : ReplyWriter(versionNeutralIn: buffer)
     }
 
-    /// Call after `restart`, before the command runs.
+    /// Starts capturing. Call it after `restart`, before the command runs.
     mutating func begin(_ once: OnceID, changes: UInt64, replyBytesMax: Int) {
         running = once
         changesWithoutEffect = changes
@@ -30,7 +30,7 @@ struct OnceCapture {
         buffer.limitGrowth(to: replyBytesMax)
     }
 
-    /// Returns whether the reply exceeded its limit, and so is incomplete.
+    /// Stops capturing. Returns true if the reply exceeded its limit, and so is incomplete.
     mutating func end() -> Bool {
         running = nil
         return buffer.endLimit()

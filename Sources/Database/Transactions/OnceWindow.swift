@@ -8,7 +8,7 @@ struct OnceID: Equatable {
     var user: UInt64
 }
 
-/// How many KV.ONCE replies are remembered for one user, and for how long. At a limit the oldest reply is forgotten.
+/// How many KV.ONCE replies are stored per user, and for how long. At a limit the oldest reply is evicted.
 struct OnceLimits: Equatable {
     var replies = 100_000
     /// The total size of ids and replies.

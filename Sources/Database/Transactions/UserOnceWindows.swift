@@ -1,9 +1,10 @@
 import Base
 
-/// The remembered KV.ONCE replies of each user, oldest first: the index of the system keys of kind `userOnceReply`.
+/// The in-memory index of the system keys of kind `userOnceReply`: each user's stored KV.ONCE replies, oldest first.
 ///
-/// Each user has a window of the full size (`OnceLimits`). All windows together may hold `windowsMax` times as much. Beyond that
-/// the user who holds the most loses replies, so a user never loses one while it holds less than an equal share of the total.
+/// Each user has a window of the full size (`OnceLimits`). All windows together may hold `windowsMax` times as much. Beyond that,
+/// replies are evicted from the user that holds the most. So a user below an equal share of the total never loses a reply to
+/// another user.
 struct UserOnceWindows {
     static let windowsMax: Int = 4
     /// The name of a system key is the user's tag (a digest of the name), followed by the id.
@@ -17,7 +18,7 @@ struct UserOnceWindows {
         static func < (a: Place, b: Place) -> Bool { a.user != b.user ? a.user < b.user : a.sequence < b.sequence }
     }
 
-    /// How much of one resource each user holds.
+    /// How much of one resource (replies or bytes) each user holds.
     private struct Tally {
         private struct Holder: Comparable {
             let amount: Int
@@ -40,7 +41,7 @@ struct UserOnceWindows {
             total += change
         }
 
-        /// The user who must give up a reply after `user` has added one; nil if all limits hold.
+        /// The user whose oldest reply must be evicted after `user` has added one; nil if no limit is exceeded.
         func userOverLimit(of limit: Int, after user: UInt64) -> UInt64? {
             if amounts[user] ?? 0 > limit { return user }
             return total > limit * UserOnceWindows.windowsMax ? ranking.last?.user : nil
@@ -70,7 +71,7 @@ struct UserOnceWindows {
         bytes.add(-(key.count - UserOnceWindows.tagBytes + valueBytes), to: user)
     }
 
-    /// The next reply to remove after the reply `key` was added; nil if all limits hold.
+    /// The next reply to remove after the reply `key` was added; nil if no limit is exceeded.
     func excess(over limits: OnceLimits, after key: ByteView) -> [UInt8]? {
         let writer = UserOnceWindows.user(of: key)
         let user =

@@ -40,7 +40,7 @@ final class WatchTable {
     private(set) var clients: OrderedSet<ClientReference> = OrderedSet()
     /// The intact watchers of a key, by the hash of its name and database. Other keys may have the same hash.
     private var byKey: [UInt64: OrderedSet<Link>] = [:]
-    /// Those that broke since the last `takeBroken`.
+    /// The watchers whose watch broke since the last `takeBroken`.
     private var broken: [Watcher] = []
     /// The total size of all watched keys' names.
     private(set) var byteCount = 0

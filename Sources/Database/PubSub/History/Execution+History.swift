@@ -138,7 +138,7 @@ extension Execution {
         pubSub.history.rest(channel)
     }
 
-    /// Forgets the oldest empty ("resting") channels while they exceed their limits.
+    /// Evicts the oldest empty channels while their number or total size exceeds the limit.
     private func evictEmptyChannels() {
         let before = pubSub.history.evictedThrough
         for _ in 0...HistoryLimits.removedPerMessage {

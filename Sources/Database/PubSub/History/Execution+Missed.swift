@@ -14,7 +14,7 @@ package struct MissedMessages {
 }
 
 extension Execution {
-    /// The channel of gap messages. Each names a channel that lost messages and the offset of its next message.
+    /// The channel for gap messages. A gap message names a channel whose messages the subscriber lost, and the next offset.
     static let gapChannel: StaticString = "__kv__:gap"
 
     private struct FoundMessage {

@@ -9,7 +9,7 @@ package struct HistoryLimits: Equatable {
 
     package var isOff: Bool { messages == 0 || bytes == 0 || seconds == 0 }
 
-    /// Whether a named subscriber continues where the last one of its name left.
+    /// Whether a named subscriber resumes from the position of the previous subscriber with that name.
     var resumes: Bool { resumesByName && !isOff }
 
     static let resumeParameter: ClusterParameter = ClusterParameter(
@@ -32,7 +32,7 @@ package struct HistoryLimits: Equatable {
     /// The maximum bytes replayed to a resuming subscriber. Older messages are reported as a gap.
     static let returnBytesMax = 8 << 20
 
-    /// A departure is kept for this long, or for `seconds` if that is longer.
+    /// How long a departure (a disconnected named subscriber's position) is kept. `seconds` applies instead if it is longer.
     static let departureSeconds = 3600
     /// The maximum number of stored departures.
     static let departuresMax = 65_536

@@ -48,7 +48,7 @@ struct MessageHistory {
     private(set) var emptyChannelBytes = 0
     /// The stored size of all messages, plus `HistoryLimits.messageOverhead` for each.
     private(set) var byteCount = 0
-    /// The highest sequence number of any forgotten channel.
+    /// The highest sequence number of any channel that was evicted from the history.
     var evictedThrough: UInt64 = 0
 
     init(seed: UInt64) { self.seed = seed }

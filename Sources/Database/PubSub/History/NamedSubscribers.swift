@@ -55,7 +55,7 @@ final class NamedSubscribers {
         }
     }
 
-    /// A subscription as its system key describes it; nil if there is none or the client has no name.
+    /// Reads a subscription from its system key; nil if it does not exist or the client has no name.
     private func member(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution)
         -> NamedSubscriptions.Member?
     {
@@ -186,7 +186,7 @@ final class NamedSubscribers {
         _ execution: Execution
     ) {
         guard let own = member(kind, topic, client, execution) else { unreachable("a subscription has a system key") }
-        // If its missed messages were sent only later, the client has none of them: it is still where it was to resume.
+        // If the client failed before it received its replay, its position is still the one that it resumed from.
         let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
         var others = index.cohorts(beside: own)
         // Subscribers on unreachable nodes may or may not be gone, so both they and the next new client resume from here.
@@ -204,7 +204,7 @@ final class NamedSubscribers {
         setCompleteSince(kind, topic, late.client, sequence, execution)
     }
 
-    /// Forgets where named subscribers left. After a time without resuming, these positions would repeat messages.
+    /// Deletes all departures when resuming is turned off. If it is turned on again, stale positions would replay old messages.
     func removeDepartures(_ execution: Execution) {
         var keys: [[UInt8]] = []
         execution.forEachSystemKey(.departure) { key, _, _ in keys.append(key.array) }

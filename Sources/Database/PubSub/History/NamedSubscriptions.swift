@@ -2,8 +2,9 @@ import Base
 
 /// The subscriptions of named clients, grouped by topic, client name and node incarnation.
 ///
-/// When a named subscriber comes or goes, the state machine asks about the other subscribers of that name. Thousands of clients may share one name, so
-/// each question is a search here and never a scan. Topic and name numbers differ between nodes; they only separate the groups.
+/// When a named client subscribes or disconnects, the state machine looks up the other subscribers with that name. Thousands of
+/// clients may share one name, so each lookup is a search in an ordered set, never a scan. Topic and name numbers differ between
+/// nodes; they only separate the groups.
 struct NamedSubscriptions {
     /// The subscriptions to one topic by the clients of one name on one incarnation of a node.
     struct Cohort: Comparable {
@@ -24,7 +25,7 @@ struct NamedSubscriptions {
         /// The client gets every message after this sequence number.
         let since: UInt64
         let connection: UInt64
-        /// When its missed messages were sent; nil if it subscribed before it had a name.
+        /// The sequence number at which its missed messages were sent; nil if it subscribed before it had a name.
         let sent: UInt64?
 
         var client: ClientReference {
@@ -51,7 +52,7 @@ struct NamedSubscriptions {
         unconfirmed.remove(member)
     }
 
-    /// The cohorts with the topic and name of `member` that have a member other than it, in the order of their nodes.
+    /// The cohorts with the same topic and name as `member`, sorted by node. A cohort that contains only `member` is left out.
     func cohorts(beside member: Member) -> [Cohort] {
         let start = Cohort(topic: member.cohort.topic, name: member.cohort.name, owner: NodeID(0), incarnation: Incarnation(0))
         var found: [Cohort] = []
@@ -67,16 +68,18 @@ struct NamedSubscriptions {
         return found
     }
 
-    /// The member of a cohort, other than `member`, whose messages begin soonest after `sequence`.
+    /// The cohort's member with the lowest `since` above `sequence`, excluding `member`.
     func first(in cohort: Cohort, after sequence: UInt64, beside member: Member) -> Member? {
         var found = members.first(skipping: { $0.cohort < cohort || $0.cohort == cohort && $0.since <= sequence })
         if found == member { found = members.first(skipping: { $0 <= member }) }
         return found?.cohort == cohort ? found : nil
     }
 
-    /// The sequence number up to which all members of a cohort have their messages, if their node has delivered everything up to `sequence`.
+    /// The sequence number up to which all members of a cohort have their messages, if their node has delivered everything up to
+    /// `sequence`.
     ///
-    /// A member whose missed messages were sent later than that is still at its `since`. For one cohort `sequence` never decreases.
+    /// A member whose replay was sent after `sequence` has its messages only up to its `since`. For a given cohort, `sequence`
+    /// must never decrease between calls.
     mutating func deliveredToAll(in cohort: Cohort, by sequence: UInt64) -> UInt64 {
         while let first = unconfirmed.first(skipping: { $0.cohort < cohort }), first.cohort == cohort, first.since <= sequence {
             if let sent = first.sent, sent >= sequence { return first.since }

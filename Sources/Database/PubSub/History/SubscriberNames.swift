@@ -3,7 +3,7 @@ import Base
 /// The names of subscribers: the in-memory index of the system keys of kind `subscriberName`.
 struct SubscriberNames {
     private var names: [ClientReference: [UInt8]] = [:]
-    /// For each name in use, a number that stands for it on this node, and how many clients have it.
+    /// For each name in use, a node-local number that identifies it, and the number of clients with that name.
     private var uses: [[UInt8]: (number: UInt64, count: Int)] = [:]
     private var lastNumber: UInt64 = 0
 
@@ -34,8 +34,8 @@ struct SubscriberNames {
 /// The delivery progress of a node incarnation that has named subscribers.
 struct DeliveryProgress {
     var incarnation: Incarnation
-    /// Its subscribers have received all messages up to here. The node reports this periodically, because it can't be asked after
-    /// a crash.
+    /// Its subscribers have received all messages up to this sequence number. The node reports this periodically, because it
+    /// can't be asked after a crash.
     var sequence: UInt64
     /// When a peer lost contact with the node, in milliseconds since 1970; 0 if none did.
     var unreachableSince: Int64 = 0
