@@ -42,7 +42,7 @@ package func administer(_ arguments: [String]) -> Int32 {
     }
 }
 
-/// The word after `cluster`, if it is a common subcommand of Redis's CLUSTER, which `kvctl cluster` hides.
+/// The word after `cluster`, if it is a common subcommand of Redis's CLUSTER, which `kvctl cluster` shadows.
 private func redisClusterSubcommand(in arguments: [String]) -> String? {
     guard let index = arguments.firstIndex(of: "cluster"), index + 1 < arguments.count else { return nil }
     let names: [String] = ["info", "nodes", "slots", "shards", "myid", "keyslot"]

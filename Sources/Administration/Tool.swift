@@ -5,7 +5,7 @@ import Transfer
 
 /// The declaration of every command.
 package enum Tool {
-    /// What a command does.
+    /// The action that a parsed command line selects.
     package enum Action: Sendable {
         case up, status, down, kill, pause, resume, start, addNode, removeNode
         case listMembers, addMember, removeMember, replaceMember
@@ -68,20 +68,20 @@ package enum Tool {
     static let version: String = Version.line(program: "kvctl")
     static let dataDefault = "./data"
 
-    // For all commands.
+    // Options for all commands.
     static let data = Option("data", default: dataDefault, placeholder: "directory", help: "Data directory of the local cluster.")
     static let server = Option<ServerList>(
         "server", short: "s", placeholder: "host:port",
         help: "Connect to this server instead of the local cluster. With a comma-separated list, use the first that responds.")
     static let json = Flag("json", help: "Print the output as JSON.")
 
-    // For single Redis commands.
+    // Options for single Redis commands.
     static let raw = Flag("raw", help: "Print replies without types or quotes (the default in a pipe).")
     static let formatted = Flag("no-raw", help: "Print replies with their types (the default on a terminal).")
     static let three = Flag("resp3", short: "3", help: "Use the RESP3 protocol.")
     static let line = RestOfLine("command", help: "A Redis command and its arguments.")
 
-    // For clusters.
+    // Options for the cluster commands.
     static let nodes = Option(
         "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
@@ -115,20 +115,20 @@ package enum Tool {
     static let to = Option<Int>(
         "to", placeholder: "node", help: "ID of the new leader. (default: the most up-to-date node)")
 
-    // For members.
+    // Options for the member commands.
     static let memberAddress = Argument<Address>("address", help: "Peer address of the new node, as host:port.")
     static let voterWait = Option<Int>(
         "wait", placeholder: "seconds", help: "Wait this long for the new node to become a voter, and show its progress.",
         problem: { (seconds: Int) in seconds < 0 || seconds > 86_400 ? "0 to 86400 seconds" : nil })
 
-    // For logs.
+    // Options for `log inspect`.
     static let directory = Argument<String>("directory", help: "A node's data directory, such as ./data/node-1.")
     static let brief = Flag("brief", help: "Print only segments and damaged or unused records.")
     static let commandsOnly = Flag("commands", help: "Print only the commands, one per line, with their log index and time.")
     static let fromIndex = Option<UInt64>("from-index", placeholder: "index", help: "Skip the entries before this index.")
     static let full = Flag("full", help: "Don't shorten long arguments and argument lists.")
 
-    // For snapshots.
+    // Options for the snapshot commands.
     static let snapshotDirectory = Argument<String>("directory", help: "The snapshot directory.")
     static let from = Option<Int>("node", help: "ID of the node that starts the snapshot. (default: the first that responds)")
     static let strict = Flag(
@@ -159,14 +159,14 @@ package enum Tool {
             "Finish with the parts received so far after this time. (default: 10 s plus twice the estimated time to write and verify the data)",
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
-    // For RDB files.
+    // Options for importing and exporting RDB files.
     static let rdbFile = Argument<String>("file", help: "Path of the Redis RDB file.")
     static let replace = Flag("replace", help: "Overwrite existing keys (import) or an existing output file (export, diagram).")
     static let skipUnsupported = Flag(
         "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
 
-    // For benchmarks.
+    // Options for benchmarks.
     static let workload = Option(
         "workload", default: Workload.set, placeholder: "name",
         help: "Requests to send: set, get, incr, mixed, or transaction (MULTI, five SETs, EXEC).")

@@ -73,7 +73,7 @@ package struct DeclarationDescription: Sendable {
     /// True for options and flags, false for positional arguments.
     var isNamed: Bool { kind == .option || kind == .flag }
 
-    /// Whether `word` is its long or short name.
+    /// Whether `word` is the declaration's long or short name.
     func isCalled(_ word: String) -> Bool { isNamed && (word == "--" + name || word == short.map { "-\($0)" }) }
 
     /// The form used in messages: "--port <port>", "<node>".
@@ -172,7 +172,7 @@ package struct RestOfLine: Declaration {
 /// way.
 package struct UnusedOption: Sendable {
     let name: String
-    /// Nil if the option is ignored.
+    /// Why the option is rejected. Nil if the option is ignored.
     let reason: String?
 
     /// Giving the option is an error.
@@ -190,6 +190,7 @@ package struct UnusedOption: Sendable {
 
 /// The parsed values of one invocation, looked up by their declarations.
 package struct Values: Sendable {
+    /// The unparsed values. The key is "--name" for an option or flag, and the plain name for a positional argument.
     var words: [String: [String]] = [:]
 
     /// The option's value, or its default. The option must have a default or be required.

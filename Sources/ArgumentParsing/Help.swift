@@ -3,7 +3,7 @@ enum Help {
     static let width = 80
     static let column = 26
 
-    /// "kvctl cluster up".
+    /// The full command name, such as "kvctl cluster up".
     static func title<Action>(_ path: [ToolCommand<Action>]) -> String { path.map { $0.name }.joined(separator: " ") }
 
     /// The options and flags that the last command of `path` uses, grouped by the declaring command, outermost first.
@@ -14,7 +14,7 @@ enum Help {
         }
     }
 
-    /// "kvctl cluster up [--nodes <nodes>] <name>".
+    /// The usage line, such as "kvctl cluster up [--nodes <nodes>] <name>".
     static func usage<Action>(_ path: [ToolCommand<Action>]) -> String {
         let command = path[path.count - 1]
         var parts = [title(path)]

@@ -24,7 +24,7 @@ enum MarkdownReference {
     private static func description<Action>(of path: [ToolCommand<Action>], builtIn: [(String, String)] = []) -> [String] {
         let command: ToolCommand<Action> = path[path.count - 1]
         var blocks: [String] = [escaped(command.abstract), "```\n\(Help.usage(path))\n```"] + paragraphs(command.discussion)
-        // Groups have no section of their own, so their options are listed with each of their commands.
+        // Command groups have no section of their own, so their options are listed with each of their commands.
         let declarations: [DeclarationDescription] = (path.count == 1 ? path[...] : path.dropFirst()).flatMap(\.declarations)
         let rows: [String] = declarations.map(row) + builtIn.map { "| `\($0.0)` | | \(escaped($0.1)) |" }
         if !rows.isEmpty {

@@ -86,7 +86,7 @@ struct Parsing<Action: Sendable> {
         values.words[declared.kind == .option ? "--" + declared.name : declared.name] != nil
     }
 
-    /// `tool help sub command`.
+    /// Handles `tool help sub command`: returns the help of the command that the remaining words name.
     private mutating func helpOnRest() throws(Interruption) -> String {
         while let word = words.popFirst() {
             guard let found = current.subcommands.first(where: { $0.name == word }) else {
@@ -120,7 +120,7 @@ struct Parsing<Action: Sendable> {
         values.words[key, default: []].append(word)
     }
 
-    /// `--name`, `--name value`, `--name=value`, `-n`, `-n value`.
+    /// Parses an option or flag: `--name`, `--name value`, `--name=value`, `-n` or `-n value`.
     private mutating func named(_ word: String) throws(Interruption) {
         let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         let given = parts[0]
@@ -149,7 +149,7 @@ struct Parsing<Action: Sendable> {
     }
 }
 
-/// ". Did you mean '…'?" when one of `known` is close to `word`, else nothing.
+/// Returns ". Did you mean '…'?" if one of `known` is close to `word`, otherwise an empty string.
 package func suggestion(for word: String, among known: [String]) -> String {
     let mine = Array(word.utf8)
     var best: (name: String, distance: Int)?

@@ -10,7 +10,7 @@ package enum Invocation<Action: Sendable>: Sendable {
 
 /// An invalid command line or configuration file.
 package struct UsageError: Error, Equatable, Sendable {
-    /// One line, without a full stop.
+    /// The error message: one line, without a full stop.
     package var message: String
     /// The command's usage line; empty if the error is in the configuration file.
     package var usage: String
@@ -35,11 +35,11 @@ package struct ToolCommand<Action: Sendable>: Sendable {
     /// Inherited options that this command rejects or ignores.
     var unusedOptions: [UnusedOption]
     var subcommands: [ToolCommand]
-    /// nil for a command that only groups others.
+    /// The command's action. Nil for a command that only groups subcommands.
     var action: Action?
     /// The fallback for a word that is not a subcommand. That word and all following ones become the `RestOfLine`.
     var otherwise: (rest: String, action: Action)?
-    /// Whether help leaves it out.
+    /// Whether the command is left out of the help.
     var isHidden = false
     var installation: Installation?
 

@@ -31,7 +31,7 @@ package final class Connection {
     private var parser = ReplyParser()
     private var hasReplied: Bool = false
 
-    /// A server that has never replied may be listening for peers or HTTP on this port.
+    /// A hint for error messages. If the server has never replied, this may be its peer or HTTP port.
     private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
     /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.

@@ -81,10 +81,10 @@ package func printable(_ text: String) -> String {
         .joined()
 }
 
-/// "1 entry", "1,234 entries".
+/// A count with its singular or plural noun: "1 entry", "1,234 entries".
 package func counted(_ count: Int, _ one: String, _ many: String) -> String {
     "\(grouped(Double(count))) \(count == 1 ? one : many)"
 }
 
-/// "1 key", "1,234 keys".
+/// A count with a noun whose plural ends in "s": "1 key", "1,234 keys".
 package func counted(_ count: Int, _ what: String) -> String { counted(count, what, what + "s") }

@@ -60,7 +60,7 @@ package struct ProgressBar {
         bar(title, done, of: total) + "\(grouped(Double(keys))) keys"
     }
 
-    /// The same for bytes: "fetching [###---]  50 %  1.0 MiB of 2.0 MiB".
+    /// The line's text for a byte count: "fetching [###---]  50 %  1.0 MiB of 2.0 MiB".
     package static func line(_ title: String, bytes done: Int, of total: Int) -> String {
         bar(title, done, of: total) + "\(byteSize(Int64(done))) of \(byteSize(Int64(total)))"
     }

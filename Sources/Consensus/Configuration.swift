@@ -20,7 +20,7 @@ package struct Configuration: Equatable, Sendable {
     /// Enough for a host name and a port.
     package static let addressBytesMax = 255
 
-    /// A configuration. `voters` must not be empty; a learner must not be a voter.
+    /// Creates a configuration. `voters` must not be empty; a learner must not be a voter.
     package init(
         voters: [NodeID], outgoing: [NodeID] = [], learners: [NodeID] = [], addresses: [NodeID: String] = [:],
         newestID: NodeID = NodeID(0)

@@ -66,6 +66,7 @@ package struct Message: Equatable, Sendable {
         }
     }
 
+    /// The paper's AppendEntries request.
     package struct Append: Equatable, Sendable {
         package var previousIndex: LogIndex
         package var previousTerm: Term
@@ -103,7 +104,7 @@ package struct Message: Equatable, Sendable {
     }
 
     package struct Heartbeat: Equatable, Sendable {
-        /// At most the follower's match index, so that it never commits what it may not have.
+        /// At most the follower's match index, so that the follower never commits an entry that it may not have.
         package var commitIndex: LogIndex
         package var readRound: UInt64
         package init(commitIndex: LogIndex, readRound: UInt64) {

@@ -31,12 +31,12 @@ package struct Progress: Sendable {
 
     // MARK: On the leader
     package internal(set) var state = State.probe
-    /// Everything through here is durable at the peer and equal to the leader's log.
+    /// The log through this index is durable on the peer and equal to the leader's log.
     package internal(set) var matchIndex = LogIndex.zero
     /// The peer has acknowledged something on the current link. Until then `matchIndex` may be too high, because the peer may
     /// have lost data.
     var isMatchConfirmed = false
-    /// The next entry to send; above `matchIndex` always.
+    /// The index of the next entry to send. Always above `matchIndex`.
     package internal(set) var nextIndex: LogIndex
     /// Oldest first, at most `RaftOptions.inFlightMax`. Empty unless replicating.
     var inFlight: [InFlight] = []
@@ -48,7 +48,7 @@ package struct Progress: Sendable {
     var lastBusy = Instant(nanoseconds: 0)
     /// When the leader last sent the peer a message that resets its election timer.
     var lastSent = Instant(nanoseconds: 0)
-    /// Smoothed time from an append to its acknowledgement, the peer's sync included.
+    /// The smoothed time from an append to its acknowledgement, including the peer's fsync.
     var smoothedLatency = Progress.initialLatency
     /// Entries for this peer are being read from disk.
     var isLoading = false

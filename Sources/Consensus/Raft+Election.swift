@@ -33,7 +33,7 @@ extension Raft {
         }
     }
 
-    /// Whether this member's vote, for itself or another, is not durable yet. That election has not had its chance.
+    /// Whether this member's vote, for itself or another candidate, is not durable yet. If so, the election can still succeed.
     private var isWritingVote: Bool {
         vote != nil && leader == nil && mustWait(through: role == .candidate ? log.lastIndex : .zero)
     }

@@ -58,16 +58,16 @@ extension Raft {
         if sequence == 0 {
             release(message)
         } else {
-            // Promises are released in order, so none waits for an earlier write than its predecessor.
+            // Deferred messages are released in order, so none may wait for an earlier write than its predecessor.
             let latest = deferredMessages.last?.sequence ?? 0
             deferredMessages.append(DeferredMessage(sequence: max(sequence, latest), message: message))
         }
     }
 
-    /// Whether a promise about the log up to `index` has to wait.
+    /// Whether a message that relies on the term, the vote and the log through `index` must wait for a write.
     func mustWait(through index: LogIndex) -> Bool { sequenceNeeded(through: index) != 0 }
 
-    /// Releases a promised message.
+    /// Releases a message whose required state is durable.
     private mutating func release(_ message: Message) {
         check(message.term == term && savedHardState.term == term, "a message that waited for the disk has the persisted term")
         switch message.body {

@@ -47,9 +47,9 @@ extension Raft {
         for position in progress.indices { sendWithoutEntries(to: position) }
     }
 
-    /// A non-voter does not campaign, but it still refuses its vote to a candidate that needs it and has an older log. So it must
-    /// not get an entry that could make its log newer than a quorum's: neither its own removal, nor any entry from a leader that
-    /// has not committed yet.
+    /// Whether the leader must withhold entries from this peer. A non-voter does not campaign, but it still refuses its vote to a
+    /// candidate that needs it and has an older log. So it must not get an entry that could make its log newer than a quorum's:
+    /// neither its own removal, nor any entry from a leader that has not committed yet.
     func getsNoEntries(_ position: Int) -> Bool {
         if progress[position].isLeaving { return true }
         return !canServe && !configuration.isVoter(progress[position].peer)
@@ -230,7 +230,7 @@ extension Raft {
             .init(peer: progress[position].peer, from: progress[position].nextIndex, bytesMax: options.appendBytesMax))
     }
 
-    /// The entries that `effects.loads` asked for, contiguous from its `from`.
+    /// Passes in the entries that `effects.loads` asked for. They are contiguous and start at the load's `from` index.
     package mutating func loaded(for peer: NodeID, entries: [Entry], now: Now) {
         advance(now)
         guard let position = position(of: peer) else { return }

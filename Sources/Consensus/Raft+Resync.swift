@@ -46,8 +46,8 @@ extension Raft {
         pending.messages.insert(Message(from: options.id, to: peer, term: term, body: .resyncStatus(isResyncing: true)), at: 0)
     }
 
-    /// On a new link, assume that the peer is healthy. A resyncing peer says otherwise in its first message, so only what it
-    /// acknowledges from now on may count.
+    /// On a new link, assume that the peer is healthy. A resyncing peer reports its data loss in its first message, so only what
+    /// it acknowledges from now on may count.
     mutating func resetResyncStatus(of position: Int) {
         guard progress[position].isResyncing else { return }
         progress[position].isResyncing = false

@@ -26,14 +26,14 @@ extension Raft {
         framesToNeeded = 0
     }
 
-    /// Puts the voters in order: these first, then the others.
+    /// Ranks the voters: those in `first`, then the others.
     mutating func rankVoters(first: [NodeID]) {
         let voters = progress.indices.filter { configuration.isVoter(progress[$0].peer) }
         preference = first.compactMap { peer in voters.first { progress[$0].peer == peer } }
         preference += voters.filter { !preference.contains($0) }
     }
 
-    /// Chooses the needed peers for this turn.
+    /// Chooses the "needed" peers for this turn: those that get each append immediately.
     mutating func chooseNeeded() {
         let isThrifty = options.thrifty && !configuration.isJoint && configuration.isVoter(options.id)
         let needed = isThrifty ? configuration.voters.count / 2 : preference.count

@@ -11,7 +11,7 @@ package struct Raft: Sendable {
     var configurations: ConfigurationHistory
 
     // MARK: Persistent state (paper, Figure 2)
-    /// The newest term that this member knows of. Never goes back.
+    /// The newest term that this member has seen. It never decreases.
     package internal(set) var term: Term
     /// The candidate that this member voted for in `term`.
     package internal(set) var vote: NodeID?
@@ -21,13 +21,13 @@ package struct Raft: Sendable {
     package internal(set) var role = Role.follower
     /// The leader of `term`, when known.
     package internal(set) var leader: NodeID?
-    /// Known to be committed. Never goes back, never beyond `lastIndex`.
+    /// The highest index known to be committed. It never decreases and never exceeds `lastIndex`.
     package internal(set) var commitIndex: LogIndex
     /// The last entry that the caller reported as applied.
     package internal(set) var appliedIndex: LogIndex
     /// The last entry that was returned in `effects.committed`. Lies between `appliedIndex` and `commitIndex`.
     var emittedIndex: LogIndex
-    /// The other members, by id, and those whose removal is not applied yet.
+    /// The progress of each peer, ascending by id. It includes peers whose removal is not applied yet.
     var progress: [Progress]
 
     // MARK: The latest time and random bits from the caller
@@ -37,7 +37,7 @@ package struct Raft: Sendable {
 
     // MARK: Elections
     var electionDeadline: Instant
-    /// When the known leader was heard last.
+    /// When this member last heard from the known leader.
     var leaderHeard: Instant
     /// The link to the known leader was lost, and the leader has not been heard since.
     var leaderChannelLost = false
@@ -51,6 +51,7 @@ package struct Raft: Sendable {
     var isTransferCampaign = false
     /// This member lost data and is resyncing (`Raft+Resync`).
     package internal(set) var isResyncing: Bool
+    /// Until this time, the member neither votes nor campaigns (`withhold`).
     var votesWithheldUntil = Instant(nanoseconds: 0)
     /// Until this time, acknowledgements are not sent. `withheldIndex` keeps the highest index that would have been acknowledged.
     var acknowledgementsWithheldUntil = Instant(nanoseconds: 0)
@@ -62,16 +63,17 @@ package struct Raft: Sendable {
     // MARK: Durability (`Raft+Persistence`)
     /// The hard state of the latest write.
     var savedHardState: HardState
-    /// The last entry of the log that was handed out for writing.
+    /// The last log entry that was passed to the caller for writing.
     var writtenIndex: LogIndex
-    /// The newest write handed out, the newest known to be durable, and the newest that held a hard state.
+    /// The sequence numbers of the newest issued write, the newest durable write, and the newest write with a hard state.
     var lastSequence: UInt64 = 0
     var durableSequence: UInt64 = 0
     var hardStateSequence: UInt64 = 0
-    /// When the write `hardStateSequence` was handed out.
+    /// When the write `hardStateSequence` was issued.
     var hardStateWrittenAt = Instant(nanoseconds: 0)
-    /// Writes handed out and not yet durable, oldest first.
+    /// The writes that were issued and are not durable yet, oldest first.
     var writes: [Write] = []
+    /// The last log entry that is durable on this member's disk.
     package internal(set) var durableIndex: LogIndex
     /// Messages that wait for a write, in order.
     var deferredMessages: [DeferredMessage] = []
@@ -86,9 +88,9 @@ package struct Raft: Sendable {
     var leaderCheckAt = Instant.never
     /// Payload bytes of the entries above `commitIndex`.
     var uncommittedBytes = 0
-    /// Positions in `progress` of the voters, those preferred for a majority first (`Raft+Thrift`).
+    /// The voters' positions in `progress`, with those preferred for a quorum first (`Raft+Thrift`).
     var preference: [Int] = []
-    /// Appends with entries that went to needed peers.
+    /// The number of appends with entries that were sent to needed peers (`Progress.isNeeded`).
     var framesToNeeded: UInt64 = 0
     /// The leadership transfer in progress.
     var transfer: Transfer?
@@ -96,7 +98,7 @@ package struct Raft: Sendable {
     // MARK: Reads (`Raft+Read`)
     var reads = ReadQueue()
 
-    /// What the next `drain` hands out.
+    /// The effects that the next `drain` returns.
     var pending = RaftEffects()
 
     /// Creates a member from its recovered state, as a follower without a known leader.
@@ -173,8 +175,8 @@ package struct Raft: Sendable {
     /// Reports that the link to `peer` was lost (`isConnected` is false) or reopened. Messages in flight on the old link count as
     /// lost.
     ///
-    /// A follower that loses its leader's channel campaigns after 5 to 30 ms, by PreVote; those that still hear the leader
-    /// refuse it.
+    /// A follower that loses its link to the leader starts a PreVote after 5 to 30 ms. Members that still hear the leader refuse
+    /// it.
     package mutating func peerReset(_ peer: NodeID, isConnected: Bool, now: Now, random: UInt64) {
         advance(now, random: random)
         // A leader that is not in this member's configuration yet must be told too.
@@ -213,6 +215,7 @@ package struct Raft: Sendable {
 
     // MARK: Helpers
 
+    /// Shrinks the entry cache to its limits. Only entries that are both applied and durable are evicted.
     private mutating func evictEntries() {
         var done = min(appliedIndex, durableIndex)
         log.evict(through: done, bytesMax: options.cacheBytesMax)
@@ -236,7 +239,7 @@ package struct Raft: Sendable {
         check(condition(), message())
     }
 
-    /// Where `peer` is in `progress`.
+    /// The position of `peer` in `progress`.
     func position(of peer: NodeID) -> Int? { progress.position(of: peer) }
 
     mutating func send(_ body: Message.Body, to peer: NodeID) {
@@ -261,7 +264,7 @@ package struct Raft: Sendable {
         commitIndex = index
     }
 
-    /// Hands out the newly committed entries. Those above `durableIndex` are durable on a quorum of other members.
+    /// Emits the newly committed entries. Those above `durableIndex` are durable on a quorum of other members.
     private mutating func emitCommitted() {
         guard emittedIndex < commitIndex else { return }
         guard let entries = log.entries(from: emittedIndex.next, through: commitIndex) else {

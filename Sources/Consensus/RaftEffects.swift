@@ -9,9 +9,9 @@ import Base
 ///    durable. Only then does `Raft` release the votes and acknowledgements that depend on it.
 /// 3. `committed` is applied in order.
 package struct RaftEffects: Sendable {
-    /// May be sent at once.
+    /// Messages that may be sent immediately.
     package var messages: [Message] = []
-    /// What must become durable, or nil.
+    /// The hard state and entries to write to disk, or nil.
     package var persist: Persist?
     /// Newly committed entries, contiguous. The caller applies them and then calls `Raft.applied(through:)`.
     package var committed: [Entry] = []
@@ -23,12 +23,12 @@ package struct RaftEffects: Sendable {
     /// Peers whose next entries are no longer in the log cache. The caller reads the entries from disk and calls
     /// `Raft.loaded(for:entries:)` or `Raft.loadFailed(for:)`.
     package var loads: [Load] = []
-    /// State files that the leader offers instead of entries. The caller fetches any file that covers as much, and calls
-    /// `Raft.installed` or `Raft.installFailed`.
+    /// State files that the leader offers instead of entries. The caller fetches any file that covers at least the offered index,
+    /// and calls `Raft.installed` or `Raft.installFailed`.
     package var installs: [Install] = []
     /// Role, term or known leader changed since the last drain.
     package var statusChanged = false
-    /// Leadership of this node began in this drain (its empty entry is in `persist`).
+    /// This node became the leader since the last drain. Its no-op entry is in `persist`.
     package var becameLeader = false
     /// `Raft.configuration` or `Raft.peerIDs` changed. The caller calls `Raft.peerReset` for each new peer once its link is open.
     package var membersChanged = false
@@ -39,7 +39,7 @@ package struct RaftEffects: Sendable {
 
     package init() {}
 
-    /// Empties everything and keeps the memory.
+    /// Clears all effects and keeps the arrays' capacity.
     package mutating func removeAll() {
         messages.clear()
         persist = nil
@@ -55,7 +55,7 @@ package struct RaftEffects: Sendable {
         conflictingCommit = nil
     }
 
-    /// One ordered write. In the stream: the hard state first, then the entries.
+    /// One ordered write. The hard state goes into the WAL first, followed by the entries.
     package struct Persist: Equatable, Sendable {
         /// Writes are numbered consecutively from 1 within an incarnation.
         package var sequence: UInt64
@@ -64,7 +64,7 @@ package struct RaftEffects: Sendable {
         /// New entries, contiguous. The first one may lie at or below the last index written before: then the log from there
         /// on is replaced (paper, Figure 2, AppendEntries step 3).
         package var entries: [Entry]
-        /// The commit index known now: a hint for recovery, which may apply up to it at once.
+        /// The current commit index. It is a hint for recovery, which may apply the entries through it immediately.
         package var commitHint: LogIndex
         package init(sequence: UInt64, hardState: HardState?, entries: [Entry], commitHint: LogIndex) {
             self.sequence = sequence
@@ -91,7 +91,7 @@ package struct RaftEffects: Sendable {
     package struct Install: Equatable, Sendable {
         package var from: NodeID
         package var index: LogIndex
-        /// Of the entry at `index`.
+        /// The term of the entry at `index`.
         package var term: Term
         package init(from: NodeID, index: LogIndex, term: Term) {
             self.from = from
@@ -100,7 +100,7 @@ package struct RaftEffects: Sendable {
         }
     }
 
-    /// A peer that needs entries from `from` on, `bytesMax` at most (one entry at least).
+    /// A request to read entries for `peer` from disk, starting at `from`: at most `bytesMax` bytes, but at least one entry.
     package struct Load: Equatable, Sendable {
         package var peer: NodeID
         package var from: LogIndex

@@ -166,7 +166,7 @@ package struct RaftLog: Sendable {
         }
     }
 
-    /// Drops cached entries from the front, up to `limit` at most, until they cost `bytesMax` or less.
+    /// Evicts the oldest cached entries until the cache uses at most `bytesMax`. Never evicts an entry after `limit`.
     mutating func evict(through limit: LogIndex, bytesMax: Int) {
         guard cachedBytes > bytesMax else { return }
         var first = firstCachedIndex

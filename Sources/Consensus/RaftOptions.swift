@@ -2,7 +2,7 @@ import Base
 
 /// The fixed settings of a `Raft`.
 package struct RaftOptions: Sendable {
-    /// This member.
+    /// The id of this member.
     package var id: NodeID
     /// A follower campaigns after hearing no leader for a random time in this range (paper, section 5.2). The minimum is also how
     /// long a member refuses to vote after hearing from a leader (thesis, section 4.2.3). The maximum is how long a leader stays
@@ -34,10 +34,10 @@ package struct RaftOptions: Sendable {
     /// Bytes of entries cached for lagging peers. Entries that are not yet committed, durable and applied stay cached beyond this
     /// limit.
     package var cacheBytesMax = 64 << 20
-    /// Of those, the bytes that no peer is known to need, kept for the next leader's first appends. It is small so that new
-    /// entries reuse memory that is still in the CPU cache.
+    /// The part of the cache that may hold entries that no peer is known to need. They serve the next leader's first appends. It
+    /// is small so that new entries reuse memory that is still in the CPU cache.
     package var spareCacheBytesMax = 2 << 20
-    /// Payload bytes appended and not yet committed above which `propose` answers `.overloaded`.
+    /// `propose` returns `.overloaded` if the uncommitted payload bytes would exceed this limit.
     package var uncommittedBytesMax = 64 << 20
 
     package init(id: NodeID) { self.id = id }

@@ -56,7 +56,7 @@ package struct RecoveredState: Sendable {
     package var tail: [Entry] = []
     /// The newest commit hint on disk. Entries up to it are committed.
     package var commitHint = LogIndex.zero
-    /// What the state machine has applied already.
+    /// The last index that the state machine has already applied.
     package var appliedIndex = LogIndex.zero
     /// The configurations in the log and in the state file before it, ascending.
     package var configurations: [LoggedConfiguration] = []
@@ -69,7 +69,7 @@ package struct RecoveredState: Sendable {
 package struct PeerStatus: Equatable, Sendable {
     package var peer: NodeID
     package var state: Progress.State
-    /// Everything through here is durable at the peer and equal to the leader's log.
+    /// The log through this index is durable on the peer and equal to the leader's log.
     package var matchIndex: LogIndex
     /// The next entry to send.
     package var nextIndex: LogIndex

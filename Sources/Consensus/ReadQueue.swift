@@ -22,6 +22,7 @@ struct ReadQueue: Sendable {
     var index = LogIndex.zero
     /// When the leader also asks the peers that thrifty replication skipped.
     var askAllAt = Instant.never
+    /// Whether the current round asks all voters, and not only the needed ones.
     var askedAll = false
 
     // MARK: On a follower

@@ -13,4 +13,4 @@
 // nodes send each other) and `SnapshotManifest` (how the initiator combines the parts). `Node` supplies the states and frames,
 // and `Restoration` turns a snapshot into the state of a new cluster.
 //
-// In type and property names, a "run" is an incarnation: one lifetime of a node's process.
+// An incarnation is one lifetime of a node's process.

@@ -32,7 +32,7 @@ struct OpenSnapshot: Sendable {
 
 /// This node's part of a snapshot, while it is being built.
 struct LocalPart: Sendable {
-    /// One for each participant but this node, ascending.
+    /// One source for each other participant, ascending by node id.
     var sources: [Source] = []
     var outgoing: [OutgoingChannel] = []
     /// Replies to clients are being held for this part.

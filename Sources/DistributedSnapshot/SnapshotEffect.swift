@@ -20,7 +20,7 @@ package enum SnapshotEffect: Equatable, Sendable {
     /// The snapshot has ended for this node. After `aborted` or `unknown` its files are useless, and an unfinished write may
     /// stop.
     case ended(SnapshotID, SnapshotOutcome)
-    /// For the operator's log.
+    /// A message for the node's log output.
     case log(String)
 }
 

@@ -203,7 +203,7 @@ extension SnapshotReport {
 }
 
 extension PartSummary {
-    /// Channels that a report may list: every member with its newest and its last closed channels.
+    /// The most channels that a report may list. It allows for each member's current and recently closed channels.
     static let channelsMax = SnapshotOptions.membersMax * 64
 
     func encode(into buffer: ByteBuffer) {

@@ -25,6 +25,7 @@ package struct SnapshotMarker: Equatable, Sendable {
 
     package struct Member: Equatable, Sendable {
         package var nodeIncarnation: NodeIncarnation
+        /// Whether the node is asked for a part. Otherwise it only forwards the markers.
         package var isParticipant: Bool
     }
 
@@ -42,7 +43,7 @@ package struct SnapshotMarker: Equatable, Sendable {
 package struct SnapshotOpening: Equatable, Sendable {
     /// Channels to a peer are numbered consecutively from 1 within the sender's incarnation.
     package var channel: UInt64
-    /// The sender's colour at this moment.
+    /// The sender's colour (see `SnapshotID`) when the channel opened.
     package var colour: SnapshotID
     /// The sender, or a node that it heard from, has forgotten snapshots up to this id. It has no part in any of them that it
     /// does not list.

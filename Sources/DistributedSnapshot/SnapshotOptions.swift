@@ -1,6 +1,6 @@
 import Base
 
-/// Limits and identity of a `SnapshotParticipant`. Times are nanoseconds, sizes bytes.
+/// Limits and identity of a `SnapshotParticipant`. Sizes are in bytes.
 package struct SnapshotOptions: Sendable {
     /// This node and its incarnation.
     package var node: NodeID
@@ -11,7 +11,7 @@ package struct SnapshotOptions: Sendable {
     package var openMax = 64
     /// How many ended snapshots are remembered individually. For older ones only the largest id is kept.
     package var endedMax = 64
-    /// Members that a marker may name.
+    /// The most members that a marker may list.
     package static let membersMax = 64
     /// Bytes recorded on one channel for one snapshot. Beyond it the channel's content is dropped and marked as truncated.
     package var channelBytesMax: UInt64 = 64 << 20

@@ -57,7 +57,7 @@ extension SnapshotParticipant {
         }
         guard let position = open.firstIndex(where: { $0.id == marker.id }), let source = awaitedSource(of: peer, in: position)
         else { return }
-        // An ended marker does not say whether the sender recorded its state.
+        // An ended marker does not show whether the sender recorded its state.
         if marker.isEnded { return endSource(source, of: position, .unknown) }
         if !isOpening, let last = open[position].part?.sources[source].channels.indices.last {
             open[position].part?.sources[source].channels[last].isEndedByMarker = true
@@ -81,9 +81,9 @@ extension SnapshotParticipant {
 
     // MARK: Adopting
 
-    /// Handles the first news of a snapshot. In one step, the node records its state if it takes part, adopts the colour and
-    /// forwards the marker (docs/design.md, 7.1). A node without a part also forwards the marker. Otherwise a message that
-    /// depends on another node's state after the cut could overtake the snapshot through this node.
+    /// Handles the first marker that this node sees of a snapshot. In one step, the node records its state if it takes part,
+    /// adopts the colour and forwards the marker (docs/design.md, 7.1). A node without a part also forwards the marker. Otherwise
+    /// a message that depends on another node's state after the cut could overtake the snapshot through this node.
     mutating func adopt(_ marker: SnapshotMarker, isOwn: Bool, allowsPartial: Bool = true) {
         check(!ended.contains(marker.id) && !open.contains { $0.id == marker.id }, "a snapshot is opened once")
         check(marker.isEnded || marker.id > floor, "a snapshot that may have ended is not reopened")

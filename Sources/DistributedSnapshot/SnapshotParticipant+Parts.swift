@@ -142,7 +142,7 @@ extension SnapshotParticipant {
         broadcast(.end(id, outcome))
     }
 
-    // MARK: The end
+    // MARK: Ending a snapshot
 
     /// Ends a snapshot on this node.
     mutating func close(_ id: SnapshotID, _ outcome: SnapshotOutcome) {

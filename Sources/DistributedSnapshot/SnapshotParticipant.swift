@@ -74,7 +74,8 @@ package struct SnapshotParticipant: Sendable {
 
     // MARK: Begin and end
 
-    /// Begins a snapshot: records, and sends the markers (Chandy and Lamport, 1985, section 3.1, the marker-sending rule).
+    /// Begins a snapshot: records the local state and sends the markers (Chandy and Lamport, 1985, section 3.1, the
+    /// marker-sending rule).
     package mutating func initiate(_ request: SnapshotRequest, now: Now) throws(SnapshotRefusal) -> SnapshotID {
         advance(now.instant)
         if request.participants.isEmpty { throw .noParticipants }
@@ -156,7 +157,7 @@ package struct SnapshotParticipant: Sendable {
         for peer in peers where peer.outgoing != nil { effects.append(.send(to: peer.node, payload: payload)) }
     }
 
-    /// What must hold after every step.
+    /// Checks the invariants that must hold after every step.
     func checkInvariants() {
         check(
             open.count <= options.openMax && ended.count <= options.endedMax, "the lists of open and ended snapshots are bounded")

@@ -22,7 +22,7 @@ struct SnapshotPeer: Sendable {
         let incarnation: Incarnation
         /// The peer's number for the channel. Nil until its opening arrives.
         var number: UInt64?
-        /// The peer's colour as its opening and markers on this channel say.
+        /// The peer's colour, according to its opening and its markers on this channel.
         var colour = SnapshotID.none
         /// Frames delivered.
         var delivered: UInt64 = 0

@@ -4,7 +4,7 @@ import Base
 package enum ChannelEnd: UInt8, Sendable {
     /// The snapshot's marker came on the channel.
     case marker = 1
-    /// The channel was reset, and the next channel's opening said that the sender had recorded its state. Frames sent but not
+    /// The channel was reset, and the next channel's opening showed that the sender had recorded its state. Frames sent but not
     /// received are lost.
     case opening = 2
     /// The sender restarted and its old channels are closed, so no more frames can arrive.
@@ -14,7 +14,7 @@ package enum ChannelEnd: UInt8, Sendable {
     /// The sender no longer knows whether it recorded. The content is not exact.
     case unknown = 5
 
-    /// Whether what was recorded is all that was in flight.
+    /// Whether the recording holds every frame that was in flight.
     package var isExact: Bool { self == .marker || self == .opening || self == .restarted }
 }
 
@@ -25,12 +25,12 @@ package struct IncomingChannel: Equatable, Sendable {
     package var number: UInt64
     /// Frames delivered before this node recorded its state.
     package var delivered: UInt64
-    /// Frames and bytes recorded: in flight in the cut. Counted even when the content is truncated.
+    /// The number and total size of the frames that were in flight in the cut. They are counted even if the content is truncated.
     package var inFlight: UInt64 = 0
     package var inFlightBytes: UInt64 = 0
     /// The checksum of the content.
     package var checksum: UInt32 = 0
-    /// The marker came on this very channel.
+    /// The marker arrived on this channel, and not on a later one from the same sender.
     package var isEndedByMarker = false
     /// A limit was exceeded and the content dropped.
     package var isTruncated = false
@@ -50,7 +50,7 @@ package struct IncomingSource: Equatable, Sendable {
     package var end: ChannelEnd
 }
 
-/// What a participant tells the initiator of its part.
+/// The summary of a part, which a participant reports to the initiator.
 package struct PartSummary: Equatable, Sendable {
     /// The digest of the local state, as computed by the caller.
     package var stateDigest: UInt64
@@ -114,7 +114,7 @@ package struct SnapshotPart: Equatable, Sendable {
     /// Empty if truncated.
     package var contents: [[UInt8]]
 
-    /// The frames of one content.
+    /// Splits one element of `contents` into its frames.
     package static func frames(of content: [UInt8]) -> [[UInt8]] {
         var frames: [[UInt8]] = []
         content.withView { view in

@@ -17,7 +17,7 @@ package final class BlockWriter: @unchecked Sendable {
     /// Whether new files are opened with O_DIRECT. Becomes false if the file system refuses.
     package private(set) var isDirect: Bool
     private let steps: FileSteps
-    /// The last files written to, newest last.
+    /// The most recently written files, newest last.
     private var openFiles: [OpenFile] = []
     private static let openFilesMax = 4
 

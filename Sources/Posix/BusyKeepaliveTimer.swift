@@ -4,8 +4,8 @@ import Synchronization
 
 /// Calls a function periodically on its own thread while the event loop is busy (docs/decisions/0057-pulses.md).
 package final class BusyKeepaliveTimer {
-    /// Created by the loop's thread, which must not touch anything that `beat` uses from `begin` until `end` returns. Runs only
-    /// under the lock.
+    /// The periodic call. The event loop's thread creates it, and must not touch anything that `beat` uses from `begin` until
+    /// `end` returns. `beat` runs only under the lock.
     private struct Job: @unchecked Sendable {
         var since: Instant
         var beat: () -> Void
@@ -55,6 +55,6 @@ package final class BusyKeepaliveTimer {
         check(isTaken, "an idle thread accepts a job")
     }
 
-    /// Stops the beats and returns whether there was one since `begin`. None is running afterwards.
+    /// Stops calling `beat`, and returns whether it was called since `begin`. No call is running after this returns.
     package func end() -> Bool { shared.state.withLock { $0.job.take()?.hasFired ?? false } }
 }

@@ -4,9 +4,9 @@ import Storage
 
 /// Damaged files are moved aside and never removed, because they may hold the only copy of some data.
 extension DataDirectory {
-    /// The subdirectory for them. There is only one: a disk that damages files a second time needs an operator.
+    /// The subdirectory for damaged files. There is only one: a disk that damages files a second time needs an operator.
     package static let damagedName = "damaged"
-    /// Its name until all files have been moved.
+    /// The subdirectory's temporary name, used until all files have been moved.
     private static let movingName = "damaged.moving"
 
     /// Whether files were moved aside and the operator has not removed them.

@@ -102,7 +102,7 @@ package final class DataDirectory: RecoverySource {
             if count <= 0 { break }
             text += chunk[..<count]
         }
-        // "1: FLOCK  ADVISORY  WRITE 4711 fe:01:131142 0 EOF": process, device, file.
+        // A line holds the pid and then device:inode, as in "1: FLOCK  ADVISORY  WRITE 4711 fe:01:131142 0 EOF".
         let holders = String(decoding: text, as: UTF8.self).split(separator: "\n").compactMap { line -> (Int32, Substring)? in
             let words = line.split(separator: " ")
             guard words.count > 5, words[1] == "FLOCK", words[5].hasSuffix(":\(status.st_ino)") else { return nil }
@@ -159,6 +159,6 @@ package final class DataDirectory: RecoverySource {
         try reader.read(name, offset: offset, count: count, into: buffer)
     }
 
-    /// Closes what recovery left open.
+    /// Closes the file that recovery left open.
     package func endRecovery() { reader.close() }
 }

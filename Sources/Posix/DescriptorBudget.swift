@@ -10,7 +10,7 @@ package struct DescriptorBudget: Equatable, Sendable {
     /// Descriptors for listeners, peers, their handshakes and HTTP, which clients can't take.
     package static let otherSocketsReserved: Int = 160
 
-    /// How many clients fit.
+    /// The number of client connections that the budget allows.
     package let clients: Int
     /// Every socket has a descriptor below this number.
     package let socketCeiling: Int32

@@ -5,7 +5,7 @@ import Glibc
 package enum Directories {
     package struct Entry: Equatable, Sendable {
         package var name: String
-        /// A regular file.
+        /// Whether the entry is a regular file.
         package var isFile: Bool
     }
 

@@ -12,7 +12,7 @@ package final class DirectoryReader: RecoverySource {
     /// How far ahead of the reads the kernel is asked to read, in bytes.
     private static let readAheadBytes = 8 << 20
 
-    /// Borrowed; the caller closes it.
+    /// The directory's descriptor. It is borrowed, so the caller closes it.
     private let directory: Int32
     private let path: String
     private let steps: FileSteps

@@ -7,9 +7,11 @@ import Base
 struct DiskModeChooser {
     /// Whether writes run inline now.
     private(set) var isInline: Bool
+    /// The operator chose a mode other than `auto`, so latencies never change it.
     private let isFixed: Bool
     /// One bit for each of the last 32 writes, set if it was slow.
     private var slow: UInt32 = 0
+    /// The number of writes until the mode may change again.
     private var untilDecision = 32
 
     /// A write that takes longer is slow.

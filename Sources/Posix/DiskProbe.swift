@@ -47,8 +47,9 @@ package enum DiskProbe {
         }
     }
 
-    /// Whether the thread sleeps in every one of a few submissions. Unlike a time, that depends neither on the disk's speed nor on the machine's
-    /// load. A single submission may sleep on any file system, for example to journal the modification time.
+    /// Whether the thread sleeps in every one of a few submissions. Unlike a latency measurement, that depends neither on the
+    /// disk's speed nor on the machine's load. A single submission may sleep on any file system, for example to journal the
+    /// modification time.
     private static func submissionBlocks(_ writer: BlockWriter, _ block: DiskBlock) throws(DiskFailure) -> Bool {
         guard let descriptor = try writer.descriptorForDirectWrites(name),
             let notifier = try? Mailbox<Int>(capacity: 1, isWatched: true),

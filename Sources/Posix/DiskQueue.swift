@@ -10,9 +10,9 @@ package enum DiskMode: String, Sendable, CaseIterable {
     case auto
     /// With io_submit, while the event loop continues; needs direct I/O. Falls back to `thread` if io_submit blocks.
     case async
-    /// By the event loop, at the end of its turn.
+    /// The event loop writes at the end of its turn, and waits for the write.
     case inline
-    /// By the disk thread.
+    /// The disk thread writes.
     case thread
 }
 
@@ -33,7 +33,7 @@ package final class DiskQueue {
         package var refusal: String?
     }
 
-    /// A thread's result.
+    /// The result of a job on the disk thread or the file thread.
     enum Report: Sendable {
         case wrote(number: UInt64, time: Nanoseconds)
         case changedNames(number: UInt64)
@@ -55,6 +55,7 @@ package final class DiskQueue {
     private let reports: Mailbox<Report>
     private let diskThread: WorkerThread<DiskJob>
     private let fileThread: WorkerThread<FileJob>
+    /// The submitted operations. Those from `firstWaiting` on have not started yet.
     private var waiting: [DiskOperation] = []
     private var firstWaiting = 0
     /// Unfinished writes on the disk thread.

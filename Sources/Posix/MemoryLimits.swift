@@ -6,11 +6,11 @@ import Glibc
 package struct MemoryLimits: Sendable {
     package struct Measurement: Equatable, Sendable {
         package var residentBytes: Int = 0
-        /// What is left under RLIMIT_AS and RLIMIT_DATA, or under the override.
+        /// The bytes left under RLIMIT_AS and RLIMIT_DATA, or under the override.
         package var privateFreeBytes: Int?
-        /// What is left of the RAM or in a cgroup, whichever is less.
+        /// The available RAM or the bytes left under a cgroup limit, whichever is less.
         package var sharedFreeBytes: Int?
-        /// The same for all processes that share that RAM or cgroup.
+        /// Identifies that RAM or cgroup. All processes that share it get the same value.
         package var pool: UInt64 = 0
 
         /// The most that the process can use if nothing else grows; nil if there is no known limit.
@@ -28,7 +28,7 @@ package struct MemoryLimits: Sendable {
 
     private let override: Int?
     private let root: String
-    /// The cgroups with this process in them, innermost first.
+    /// The cgroups that contain this process, innermost first.
     private var controllers: [Controller] = []
     private let bootID: String
 
@@ -89,7 +89,7 @@ package struct MemoryLimits: Sendable {
         func number(_ name: String) -> Int? {
             MemoryLimits.read("\(controller.directory)/\(name)").flatMap { Int($0.prefix { $0 != "\n" }) }
         }
-        // Version 2 says "max" for no limit, version 1 a number near 2^63.
+        // For "no limit", cgroup v2 reports "max" and cgroup v1 reports a number near 2^63.
         guard let limit = number(controller.limit), limit < 1 << 60, let usage = number(controller.usage) else { return nil }
         let statistics: String? = MemoryLimits.read("\(controller.directory)/memory.stat")
         let cache: Int = controller.cache.reduce(0) { $0 + (MemoryLimits.field($1, statistics) ?? 0) }

@@ -3,15 +3,15 @@ import Glibc
 
 /// Operating system errors at start-up. Each description is one line for the operator: what failed, why, and what to do.
 package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A text is not an address, or a name can't be resolved.
+    /// The text is not a valid address, or its host name can't be resolved.
     case address(text: String, reason: String)
-    /// An address can't be listened on.
+    /// Listening on an address failed.
     case listen(address: String, code: Int32)
-    /// None of a server's addresses can be connected to.
+    /// Connecting failed for every address of a server.
     case connect([Refusal])
     /// The data directory, or something in it, can't be used.
     case directory(path: String, operation: String, code: Int32)
-    /// Another process has the data directory.
+    /// Another process holds the data directory's lock.
     case directoryInUse(path: String, process: Int32?)
     /// The data directory's identity is missing, damaged or does not match.
     case identity(path: String, reason: String)
@@ -59,7 +59,7 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
 private let raiseDescriptorLimit: String =
     "raise the limit of open files (ulimit -n, LimitNOFILE or the system's fs.file-max) and start the node again"
 
-/// What to do when a data directory can't be used.
+/// Advice for the operator when a data directory can't be used.
 private func directoryAdvice(_ code: Int32) -> String {
     switch code {
     case EACCES, EPERM, EROFS: "make it writable for this user, or choose another directory with --data"
@@ -104,7 +104,7 @@ package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible 
     }
 }
 
-/// What to do about an error that is known only by its `errorText`; nil unless file descriptors ran out.
+/// Advice for an error that is known only by its `errorText`. Nil unless the process ran out of file descriptors.
 package func descriptorAdvice(for reason: String) -> String? {
     reason == errorText(EMFILE) || reason == errorText(ENFILE) ? raiseDescriptorLimit : nil
 }

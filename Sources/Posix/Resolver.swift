@@ -18,7 +18,7 @@ package final class Resolver {
 
     private let thread: WorkerThread<Request>
     private let answers: Mailbox<Answer>
-    /// The most pending requests.
+    /// The maximum number of pending requests.
     private static let capacity = 16
 
     /// Signalled when there is an answer.

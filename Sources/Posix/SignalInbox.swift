@@ -7,7 +7,7 @@ package final class SignalInbox {
     package struct Signals: Equatable {
         /// SIGTERM and SIGINT.
         package var stops = 0
-        /// SIGHUP: a terminal was closed, or a log file was moved away.
+        /// SIGHUP: a terminal was closed, or a log file was rotated.
         package var hangUps = 0
 
         package init(stops: Int = 0, hangUps: Int = 0) { (self.stops, self.hangUps) = (stops, hangUps) }

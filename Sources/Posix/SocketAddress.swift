@@ -137,7 +137,8 @@ package struct SocketAddress: Sendable {
         }
     }
 
-    /// The address that a system call such as `accept4` or `getsockname` fills in; nil when it fails.
+    /// Runs a system call that fills in an address, such as `accept4` or `getsockname`. Returns the call's result and the
+    /// address.
     package static func filled(by call: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32) -> (
         Int32, SocketAddress
     ) {

@@ -4,6 +4,7 @@ import Glibc
 /// The file of a Unix socket that this process has bound. It outlives the socket unless it is removed.
 package struct UnixSocketFile: Sendable {
     private let path: String
+    /// The file's device and inode numbers, to detect that another process has replaced it.
     private let identity: [UInt64]?
 
     /// Binds a socket to `path`, replacing the file that a crashed process has left there.
@@ -27,7 +28,7 @@ package struct UnixSocketFile: Sendable {
         return (file, socket)
     }
 
-    /// Finds what would prevent `bind`, other than a running listener. Changes nothing.
+    /// Checks for problems that would make `bind` fail, other than a running listener. Changes nothing.
     ///
     /// - Throws: `system`.
     @discardableResult
@@ -78,7 +79,7 @@ extension SocketAddress {
         self.init(storage: storage, length: socklen_t(length))
     }
 
-    /// Empty for the client's end of a connection.
+    /// The path of a Unix socket. Empty for the client's end of a connection.
     var unixPath: String {
         withUnsafeBytes(of: storage) { bytes in
             String(decoding: bytes.prefix(Int(length)).dropFirst(SocketAddress.pathOffset).prefix { $0 != 0 }, as: UTF8.self)

@@ -3,8 +3,8 @@ import Base
 /// The arguments of one command: views into bytes that the caller owns. They are stored as offsets, so the owner may move the
 /// bytes when more input arrives.
 ///
-/// Reused: one instance serves every command of a thread, and allocates only when a command has more arguments than any
-/// before it. Filled by `RequestParser`, or by a decoder of another encoding through `removeAll(over:)` and
+/// The list is reused: one instance serves every command of a thread, and allocates only when a command has more arguments than
+/// any before it. Filled by `RequestParser`, or by a decoder of another encoding through `removeAll(over:)` and
 /// `append(offset:count:)`. The views are valid as long as the bytes under them.
 @usableFromInline
 package final class Arguments {
@@ -109,7 +109,8 @@ package final class Arguments {
         state.pointee.count = 0
     }
 
-    /// Adds the `count` bytes at `offset` of the base as the next argument. They need to be in the base only when it is read.
+    /// Adds the `count` bytes at `offset` of the base as the next argument. The base need not contain them until the argument is
+    /// read.
     @inlinable
     package func append(offset: Int, count length: Int) {
         check(offset >= 0 && length >= 0, "an argument is within the input buffer")
@@ -134,8 +135,8 @@ package final class Arguments {
         }
     }
 
-    /// Swaps the lists (not the bases) of two instances, in constant time: how a parser keeps the first part of a command
-    /// with many arguments until the rest arrives.
+    /// Swaps the argument lists, but not the bases, of two instances in constant time. The parser uses this to keep the first
+    /// part of a command with many arguments until the rest arrives.
     func exchangeSlots(with other: Arguments) {
         let mine = state.pointee
         let theirs = other.state.pointee

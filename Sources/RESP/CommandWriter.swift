@@ -1,21 +1,21 @@
 import Base
 
-/// Writes requests as arrays of bulk strings: what a client sends.
+/// Writes a client's requests as arrays of bulk strings.
 package struct CommandWriter {
-    /// Where requests go.
+    /// The output buffer.
     package let buffer: ByteBuffer
 
-    /// A writer at the end of `buffer`.
+    /// Creates a writer that appends to `buffer`.
     package init(_ buffer: ByteBuffer) { self.buffer = buffer }
 
-    /// Begins a command of `count` arguments, its name included; as many calls of `argument` must follow.
+    /// Begins a command with `count` arguments, including its name. Exactly `count` calls of `argument` must follow.
     package func begin(_ count: Int) {
         check(count > 0, "a command has a name")
         let space = buffer.reserve(24)
         buffer.commit(header(space, 0, UInt8(ascii: "*"), UInt64(count)))
     }
 
-    /// The next argument. Its bytes must not point into the output buffer.
+    /// Writes the next argument. Its bytes must not point into the output buffer.
     package func argument(_ bytes: ByteView) {
         let space = buffer.reserve(bytes.count + 26)
         let start = header(space, 0, UInt8(ascii: "$"), UInt64(bytes.count))
@@ -24,28 +24,28 @@ package struct CommandWriter {
         buffer.commit(start + bytes.count + 2)
     }
 
-    /// The next argument from a literal.
+    /// Writes a string literal as the next argument.
     package func argument(_ text: StaticString) { argument(ByteView(text)) }
 
-    /// The next argument from a text.
+    /// Writes a string as the next argument.
     package func argument(text: String) {
         var copy = text
         copy.withUTF8 { argument(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
-    /// A whole command.
+    /// Writes a whole command from strings.
     package func command(_ arguments: [String]) {
         begin(arguments.count)
         for word in arguments { argument(text: word) }
     }
 
-    /// A whole command of any bytes.
+    /// Writes a whole command from binary arguments.
     package func command(_ arguments: [[UInt8]]) {
         begin(arguments.count)
         for word in arguments { word.withView { argument($0) } }
     }
 
-    /// A command that was parsed.
+    /// Writes a parsed command.
     package func command(_ arguments: Arguments) {
         begin(arguments.count)
         for index in 0..<arguments.count { argument(arguments[index]) }

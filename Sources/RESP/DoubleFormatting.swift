@@ -1,15 +1,15 @@
 import Base
 
-/// The text of a double as Redis 7.2 replies it: the shortest digits that read back to the same number, integers up to
-/// 2^62 without an exponent, "inf", "-inf", "nan", "-0".
+/// Formats a double as Redis 7.2 does in replies: the shortest digits that parse back to the same number, integers up to 2^62
+/// without an exponent, "inf", "-inf", "nan", "-0".
 ///
-/// The digits are the standard library's (shortest, and nearest among the shortest: the same everywhere); the layout follows
-/// Redis's `d2string`: plain digits while the decimal exponent is small, `1e+20` beyond.
+/// The digits come from the standard library, which picks the nearest of the shortest forms on every platform. The layout follows
+/// Redis's `d2string`: plain digits for a small decimal exponent, otherwise the form `1e+20`.
 package func formatDouble(_ value: Double) -> String {
     if value.isNaN { return "nan" }
     if value.isInfinite { return value < 0 ? "-inf" : "inf" }
     if value == 0 { return value.sign == .minus ? "-0" : "0" }
-    // Converting there and back drops the fraction. (`rounded` would need libm, which pure modules don't link.)
+    // Converting to an integer and back drops the fraction. (`rounded` would need libm, which pure modules don't link.)
     if value.magnitude <= 0x1p62 && Double(Int64(value)) == value { return String(Int64(value)) }
     let (digits, exponent) = shortestDigits(value.magnitude)
     let text = layOut(digits, exponent: exponent)
@@ -41,7 +41,7 @@ private func shortestDigits(_ value: Double) -> (digits: [UInt8], exponent: Int)
     return (digits, exponent)
 }
 
-/// Redis's choice between plain and scientific notation, for digits whose last one stands for `10^exponent`.
+/// Chooses plain or scientific notation as Redis does. The last digit has the place value `10^exponent`.
 private func layOut(_ digits: [UInt8], exponent: Int) -> String {
     let leading = exponent + digits.count - 1
     let size = leading.magnitude

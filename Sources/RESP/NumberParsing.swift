@@ -1,7 +1,7 @@
 import Base
 
 /// Reads a whole view as a signed 64-bit integer, as Redis does everywhere: no spaces, no plus sign, no leading zeros, no "-0",
-/// nothing after the digits. nil for anything else, also when out of range.
+/// nothing after the digits. Returns nil for any other text, and for a number that is out of range.
 package func parseInteger(_ text: ByteView) -> Int64? {
     let negative = !text.isEmpty && text[0] == ASCII.minus
     guard let magnitude = parseUnsigned(negative ? text.dropFirst(1) : text) else { return nil }
@@ -32,8 +32,8 @@ package func parseUnsigned(_ text: ByteView) -> UInt64? {
 }
 
 /// Reads a whole view as a floating-point number, as Redis reads scores and increments: C's `strtod` without leading spaces and
-/// without "nan". So "inf", "-Infinity", "+5", ".5", "5.", "1e5" and "0x1p3" are numbers; what overflows, or underflows to zero,
-/// is not. Correctly rounded, the same bits on every platform.
+/// without "nan". So "inf", "-Infinity", "+5", ".5", "5.", "1e5" and "0x1p3" are numbers; a value that overflows, or underflows
+/// to zero, is not. The result is correctly rounded and identical on every platform.
 package func parseDouble(_ text: ByteView) -> Double? {
     if text.isEmpty || text.count > doubleBytesMax { return nil }
     var position = 0
@@ -53,12 +53,12 @@ package func parseDouble(_ text: ByteView) -> Double? {
     return negative ? -magnitude : magnitude
 }
 
-/// Longest text of a number that is looked at, in bytes (the shortest text never needs more than 24).
+/// The longest text that `parseDouble` accepts, in bytes. The shortest form of a double never needs more than 24.
 private let doubleBytesMax = 5 << 10
 
-/// The parts of a number's text: digits, with the power of the base that the last one stands for.
+/// The digits of a number's text, and the position of its point.
 private struct Digits {
-    /// The first significant digits as a number, at most `kept` of them.
+    /// The digits as an integer. It may wrap around, so it is valid only if `significant` is small enough.
     var mantissa: UInt64 = 0
     /// Significant digits seen: leading zeros don't count.
     var significant = 0
@@ -89,7 +89,8 @@ private struct Digits {
     }
 }
 
-/// An optional exponent, which must reach to the end; saturates far beyond every double's range. nil when malformed.
+/// Parses an optional exponent, which must extend to the end of the text. The value saturates far beyond the range of a double.
+/// Returns nil if it is malformed.
 private func parseExponent(_ text: ByteView, marker: UInt8) -> Int? {
     if text.isEmpty { return 0 }
     if lowercased(text[0]) != marker { return nil }
@@ -107,13 +108,13 @@ private func parseExponent(_ text: ByteView, marker: UInt8) -> Int? {
     return negative ? -value : value
 }
 
-/// 10 to the 0 … 22: all the powers of ten that a double holds exactly.
+/// 10^0 to 10^22: all the powers of ten that a double represents exactly.
 private let exactPowersOfTen: InlineArray<23, Double> = [
     1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21,
     1e22,
 ]
 
-/// 10 to the 0 … 19: all that fit 64 bits.
+/// 10^0 to 10^19: all the powers of ten that fit in 64 bits.
 private let integerPowersOfTen: InlineArray<20, UInt64> = [
     1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000, 100_000_000_000,
     1_000_000_000_000, 10_000_000_000_000, 100_000_000_000_000, 1_000_000_000_000_000, 10_000_000_000_000_000,
@@ -126,7 +127,7 @@ private func parseDecimal(_ text: ByteView) -> Double? {
     if digits.significant == 0 { return 0 }
     let exponent = written - digits.fraction
     if digits.significant <= 19 {
-        // Both factors exact, so one correctly rounded operation gives the correctly rounded result (Clinger, 1990).
+        // Both factors are exact, so one correctly rounded operation gives the correctly rounded result (Clinger, 1990).
         if digits.mantissa <= 1 << 53 && exponent >= -22 && exponent <= 22 {
             let mantissa = Double(digits.mantissa)
             return exponent < 0 ? mantissa / exactPowersOfTen[-exponent] : mantissa * exactPowersOfTen[exponent]
@@ -155,7 +156,7 @@ private func parseHexadecimal(_ text: ByteView) -> Double? {
     return rounded(prefix: "0x", text.slice(0, digits.end), separator: "p", exponent: written - 4 * digits.fraction)
 }
 
-/// Leaves the rounding to the standard library, in one plain form: digits, exponent. nil when out of range.
+/// Rewrites the number as plain digits and an exponent, and lets the standard library round it. Returns nil if out of range.
 private func rounded(prefix: String, _ digits: ByteView, separator: String, exponent: Int) -> Double? {
     var plain = prefix
     for index in 0..<digits.count where digits[index] != ASCII.point {

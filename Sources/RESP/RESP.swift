@@ -1,19 +1,19 @@
 // RESP: the Redis serialization protocol, versions 2 and 3, for both ends of a connection.
 //
-// Owns the incremental request parser with its limits, the list of arguments that it fills, the writer of replies, the parser of
-// replies (for clients, tests and the simulator), the writer of requests, and the conversions between numbers and text exactly as
-// Redis formats them.
+// This module has the incremental request parser with its limits, the list of arguments that it fills, the writer of replies, the
+// parser of replies (for clients, tests and the simulator), the writer of requests, and the conversions between numbers and text
+// exactly as Redis formats them.
 //
 // It never touches a socket, never knows a command's name, and never allocates per request once its buffers are
 // warm: arguments are views into the connection's input, replies are written into the connection's output.
 //
-// Bytes from clients are hostile: whatever does not fit a rule or a limit ends as a `ProtocolError` with the text that Redis
-// gives, never as a trap. The same bytes give the same commands however they are split across reads.
+// Client input is untrusted. Input that breaks a rule or a limit causes a `ProtocolError` with Redis's error text, never a trap.
+// The same bytes give the same commands however they are split across reads.
 //
 // Start with `RequestParser` (bytes to `Arguments`), then `ReplyWriter`. `Reply` and `ReplyParser` are the client's
 // side. Sources: the protocol specification (redis.io/docs/reference/protocol-spec), and the behaviour of Redis 7.2.
 
-/// The protocol version that a connection speaks: 2 until it says `HELLO 3`.
+/// The protocol version of a connection. It is 2 until the client sends `HELLO 3`.
 package enum RESPVersion: UInt8, Sendable {
     /// RESP2: simple strings, errors, integers, bulk strings and arrays.
     case two = 2

@@ -8,15 +8,15 @@ package indirect enum Reply: Equatable, Sendable {
     case error([UInt8])
     /// `:`: an integer.
     case integer(Int64)
-    /// `$`: any bytes.
+    /// `$`: a binary-safe string.
     case bulk([UInt8])
     /// `_`, and RESP2's `$-1` and `*-1`.
     case null
     /// `*`: an array.
     case array([Reply])
-    /// `%`: a map, in the order it came.
+    /// `%`: a map, in the order received.
     case map([Pair])
-    /// `~`: a set, in the order it came.
+    /// `~`: a set, in the order received.
     case set([Reply])
     /// `>`: an out-of-band push message.
     case push([Reply])
@@ -26,7 +26,7 @@ package indirect enum Reply: Equatable, Sendable {
     case boolean(Bool)
     /// `(`: an integer of any size, as digits.
     case bigNumber([UInt8])
-    /// `=`: text with the three letters of its format.
+    /// `=`: text with its three-letter format tag.
     case verbatim(format: [UInt8], [UInt8])
     /// `|`: attributes of the reply that follows.
     case attributed([Pair], Reply)
@@ -53,7 +53,7 @@ package indirect enum Reply: Equatable, Sendable {
     /// Whether this is an error.
     package var isError: Bool { if case .error = self { true } else { false } }
 
-    /// The elements of an array, set or push message; keys and values in turn for a map, as RESP2 has it. nil for others.
+    /// The elements of an array, set or push message. For a map, alternating keys and values as in RESP2. Nil for other replies.
     package var elements: [Reply]? {
         switch self {
         case .array(let elements), .set(let elements), .push(let elements): elements

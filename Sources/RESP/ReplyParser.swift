@@ -2,22 +2,22 @@ import Base
 
 /// Limits on the replies that a client accepts.
 package struct ReplyLimits: Sendable, Equatable {
-    /// Bytes of one string.
+    /// The maximum size of one string, in bytes.
     package var bulkBytesMax = 512 << 20
-    /// Bytes of a line: a status, an error, a number.
+    /// The maximum size of a line (a status, an error or a number), in bytes.
     package var lineBytesMax = 1 << 20
-    /// Elements of one aggregate.
+    /// The maximum number of elements in one aggregate.
     package var elementsMax = 64 << 20
-    /// Aggregates inside aggregates.
+    /// The maximum nesting depth of aggregates.
     package var depthMax = 64
 
-    /// Wide limits, for a server that is trusted to a degree.
+    /// The defaults are generous, for a server that is mostly trusted.
     package init() {}
 }
 
-/// Why bytes are not a reply.
+/// Why the input is not a valid reply.
 package enum ReplyError: Error, Equatable, Sendable {
-    /// A reply starts with a byte that no type has.
+    /// A reply starts with an unknown type byte.
     case unknownType(UInt8)
     /// A length is not a number, or negative where it must not be.
     case invalidLength
@@ -28,7 +28,7 @@ package enum ReplyError: Error, Equatable, Sendable {
     /// Streamed strings and aggregates (`$?`, `*?`) are not supported; no Redis command replies with them.
     case streamed
 
-    /// One line for the operator.
+    /// A one-line error message for the operator.
     package var text: String {
         switch self {
         case .unknownType(let byte): "the server's reply starts with byte \(byte), which is no RESP type (is this a Redis port?)"
@@ -40,7 +40,7 @@ package enum ReplyError: Error, Equatable, Sendable {
     }
 }
 
-/// What `ReplyParser.next` found.
+/// The result of `ReplyParser.next`.
 package enum ReplyOutcome: Equatable, Sendable {
     /// A whole reply. The caller drops `consumed` bytes.
     case reply(Reply, consumed: Int)
@@ -51,12 +51,12 @@ package enum ReplyOutcome: Equatable, Sendable {
     case failure(ReplyError)
 }
 
-/// An incremental parser for RESP2 and RESP3 replies. Elements of an unfinished aggregate are kept, so nothing is parsed twice
-/// but the last string.
+/// An incremental parser for RESP2 and RESP3 replies. Elements of an unfinished aggregate are kept, so only the last, incomplete
+/// string is parsed again.
 package struct ReplyParser {
     /// The limits on the input.
     package var limits: ReplyLimits
-    /// Aggregates that have begun, outermost first.
+    /// The unfinished aggregates, outermost first.
     private var open: [Aggregate] = []
     private var failure: ReplyError?
 
@@ -69,7 +69,7 @@ package struct ReplyParser {
     }
 
     private enum Step {
-        /// A value without parts.
+        /// A value that is not an aggregate.
         case value(Reply)
         case aggregate(type: UInt8, count: Int)
         case incomplete(need: Int)
@@ -78,7 +78,7 @@ package struct ReplyParser {
     /// A parser at the start of a connection.
     package init(limits: ReplyLimits = ReplyLimits()) { self.limits = limits }
 
-    /// Reads on at the front of `input`. After a failure every further call fails alike.
+    /// Continues parsing at the front of `input`. After a failure, every further call returns the same failure.
     package mutating func next(in input: ByteView) -> ReplyOutcome {
         if let failure { return .failure(failure) }
         var position = 0
@@ -106,7 +106,8 @@ package struct ReplyParser {
         }
     }
 
-    /// Adds a finished value to the innermost aggregate, and closes those that are full; the whole reply, or nil.
+    /// Adds a finished value to the innermost aggregate, and closes the aggregates that are full. Returns the reply once it is
+    /// complete, otherwise nil.
     private mutating func fold(_ value: Reply) -> Reply? {
         var value = value
         while let last = open.indices.last {
@@ -133,7 +134,7 @@ package struct ReplyParser {
         }
     }
 
-    /// Reads one value without parts, or the header of an aggregate, and moves `position` past it.
+    /// Reads one non-aggregate value, or the header of an aggregate, and moves `position` past it.
     private func step(_ input: ByteView, _ position: inout Int) throws(ReplyError) -> Step {
         let rest = input.dropFirst(position)
         if rest.isEmpty { return .incomplete(need: 1) }
@@ -171,7 +172,7 @@ package struct ReplyParser {
 
     private static func isType(_ byte: UInt8) -> Bool { ByteView("+-:$*_%~>,#(=!|").firstIndex(of: byte) != nil }
 
-    /// A string with its length before it: bulk, verbatim, long error.
+    /// Reads a length-prefixed string: a bulk string, a verbatim string or a bulk error.
     private func string(
         _ type: UInt8, _ line: ByteView, _ rest: ByteView, _ start: Int, _ position: inout Int
     ) throws(ReplyError) -> Step {
@@ -195,7 +196,7 @@ package struct ReplyParser {
         }
     }
 
-    /// A length; -1 for "null".
+    /// Parses a length. -1 means null.
     private func length(_ line: ByteView) throws(ReplyError) -> Int {
         if line.count == 1 && line[0] == UInt8(ascii: "?") { throw .streamed }
         guard let value = parseInteger(line), value >= -1 else { throw .invalidLength }
@@ -203,7 +204,7 @@ package struct ReplyParser {
         return Int(value)
     }
 
-    /// A value that is one line.
+    /// Parses a single-line value.
     private static func scalar(_ type: UInt8, _ line: ByteView) throws(ReplyError) -> Reply {
         switch type {
         case UInt8(ascii: "+"): return .simple(line.array)

@@ -1,20 +1,20 @@
 import Base
 
-/// Finds where replies end without building them: for load generators and proxies. Understands what `ReplyParser` does, checks
-/// less, and keeps two numbers between calls.
+/// Finds where replies end without building them, for load generators and proxies. It accepts the same types as `ReplyParser`,
+/// but validates less and keeps only two fields of state between calls.
 package struct ReplyScanner {
-    /// Values still to come of the reply that has begun; 0 between replies.
+    /// The number of values that the current reply still lacks. 0 between replies.
     private var pending = 0
-    /// Whether the reply that has begun is an error.
+    /// Whether the current reply is an error.
     private var beganAsError = false
 
     /// What was found at the front of the input.
     package enum Outcome: Equatable, Sendable {
-        /// The end of a reply; `isError` says whether it is an error itself (not whether one is inside).
+        /// A reply ends here. `isError` is true only for a top-level error, not for one inside an aggregate.
         case reply(consumed: Int, isError: Bool)
         /// The reply is incomplete. The caller drops `consumed` bytes and calls again with more.
         case incomplete(consumed: Int)
-        /// Not a reply.
+        /// The input is not a valid reply.
         case failure(ReplyError)
     }
 

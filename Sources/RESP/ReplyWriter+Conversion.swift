@@ -2,8 +2,8 @@ import Base
 
 // Converts stored replies from one RESP version to the other.
 extension ReplyWriter {
-    /// Writes whole replies of this store that were written in `origin`. Numbers, nulls and the kinds of aggregates become what they are in
-    /// this writer's protocol; how elements are nested stays as it was.
+    /// Writes complete replies that this server encoded in the RESP version `origin`. Numbers, nulls and aggregate types are
+    /// converted to this writer's version. The nesting of elements is unchanged.
     package func replies(_ bytes: ByteView, from origin: RESPVersion) {
         if discards { return }
         if origin == version { return preformatted(bytes) }
@@ -17,7 +17,7 @@ extension ReplyWriter {
 
     private func convert(_ bytes: ByteView, hasTypeMarks: Bool) {
         var offset = 0
-        // The remaining parts of a marked aggregate. Marked aggregates don't nest.
+        // The remaining elements of an aggregate with a type mark (see `isVersionNeutral`). Marked aggregates don't nest.
         var parts = 0
         while offset < bytes.count {
             guard let end = bytes.firstIndex(of: ASCII.carriageReturn, from: offset) else {

@@ -7,7 +7,7 @@ extension ReplyWriter {
     package struct DeferredLength {
         fileprivate enum Kind { case array, map, set, keyed }
         fileprivate let kind: Kind
-        /// Bytes from the front of the buffer.
+        /// The aggregate's byte offset from the front of the buffer.
         fileprivate let offset: Int
     }
 
@@ -17,17 +17,17 @@ extension ReplyWriter {
     /// Begins a map; keys and values follow, then `end` with the number of pairs.
     package func beginMap() -> DeferredLength { DeferredLength(kind: .map, offset: buffer.count) }
 
-    /// Begins a map each of whose keys `keyed()` begins; `end` has their number.
+    /// Begins a map in which each entry starts with `keyed()`. Pass the number of entries to `end`.
     package func beginKeyed() -> DeferredLength { DeferredLength(kind: .keyed, offset: buffer.count) }
 
     /// Begins a set; elements follow, then `end`.
     package func beginSet() -> DeferredLength { DeferredLength(kind: .set, offset: buffer.count) }
 
-    /// Puts the header before what was written since `begun`.
+    /// Inserts the aggregate's header before the elements written since `begun`.
     ///
     /// - Parameters:
-    ///   - begun: what `beginArray` (or map, set) returned.
-    ///   - count: elements, or pairs of a map.
+    ///   - begun: the result of `beginArray`, `beginMap`, `beginKeyed` or `beginSet`.
+    ///   - count: the number of elements, or of pairs in a map.
     package func end(_ begun: DeferredLength, count: Int) {
         check(count >= 0, "an aggregate has no negative length")
         if discards || !buffer.admits(0) { return }

@@ -2,28 +2,28 @@ import Base
 
 /// Writes replies into a connection's output, in the protocol version of the connection.
 ///
-/// What RESP2 lacks is written as Redis writes it there: maps and sets and push messages as arrays, doubles and big
+/// In RESP2, the RESP3-only types are written as Redis writes them: maps, sets and push messages as arrays, doubles and big
 /// numbers as bulk strings, booleans as 0 and 1, nulls as a null bulk string.
 ///
-/// A small value type: pass it along by value. The bytes of views must not point into the output buffer itself. It does not
+/// This is a small value type, so pass it by value. Views passed to it must not point into the output buffer. The writer does not
 /// retain the buffer, so the caller must keep that alive.
 package struct ReplyWriter {
-    /// Where replies go. A discarding writer uses a shared dummy buffer that stays empty.
+    /// The output buffer. A discarding writer uses a shared dummy buffer that stays empty.
     let buffer: ByteBuffer.End
     /// The RESP version to write.
     package let version: RESPVersion
     /// Whether the output is stored to be sent later in either RESP version (`replies(shaped:)`). It is then RESP3, with marks on
     /// the aggregates that the two versions nest differently.
     let isVersionNeutral: Bool
-    /// Whether everything is dropped instead (`CLIENT REPLY OFF` and `SKIP`).
+    /// Whether all replies are dropped instead of written (`CLIENT REPLY OFF` and `SKIP`).
     package var discards: Bool {
         didSet { check(discards || !oldValue, "a writer that discards never starts writing again") }
     }
 
-    /// Nothing is ever written to it, so all threads can share it.
+    /// The dummy buffer of discarding writers. Nothing is ever written to it, so all threads can share it.
     nonisolated(unsafe) private static let nowhere = ByteBuffer(capacity: 16)
 
-    /// A writer at the end of `buffer`.
+    /// Creates a writer that appends to `buffer`.
     package init(_ buffer: ByteBuffer, version: RESPVersion = .two, discards: Bool = false) {
         self.buffer = discards ? ReplyWriter.nowhere.end : buffer.end
         self.version = version
@@ -44,29 +44,29 @@ package struct ReplyWriter {
     /// `+OK`.
     package func ok() { preformatted("+OK\r\n") }
 
-    /// A simple string (status) whose text is known to hold no line end.
+    /// A simple string (status). The text must not contain CR or LF.
     package func simple(_ text: StaticString) { line(UInt8(ascii: "+"), ByteView(text)) }
 
     /// A simple string (status). Line ends become spaces.
     package func simple(_ text: ByteView) { line(UInt8(ascii: "+"), text) }
 
-    /// An error: its code in capitals, a space, its text ("ERR syntax error").
+    /// An error. The text is an uppercase code, a space and a message, as in "ERR syntax error".
     package func error(_ text: StaticString) { line(UInt8(ascii: "-"), ByteView(text)) }
 
-    /// An error from bytes. As Redis writes them: line ends at its end are left out, others become spaces.
+    /// An error from bytes. As in Redis, trailing CR and LF bytes are removed, and any others become spaces.
     package func error(_ text: ByteView) {
         var count = text.count
         while count > 0, text[count - 1] == ASCII.carriageReturn || text[count - 1] == ASCII.lineFeed { count -= 1 }
         line(UInt8(ascii: "-"), text.slice(0, count))
     }
 
-    /// An error from a composed text; see `error(_:)`.
+    /// An error from a string built at run time; see `error(_:)`.
     package func error(text: String) {
         var copy = text
         copy.withUTF8 { error(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
-    /// A bulk string: any bytes.
+    /// A binary-safe bulk string.
     package func bulk(_ bytes: ByteView) {
         if discards { return }
         guard (0..<100).contains(bytes.count) else { return longBulk(bytes) }
@@ -96,7 +96,7 @@ package struct ReplyWriter {
     /// A bulk string from a literal.
     package func bulk(_ text: StaticString) { bulk(ByteView(text)) }
 
-    /// A bulk string from a composed text. Not for hot paths.
+    /// A bulk string from a string built at run time. Not for hot paths.
     package func bulk(text: String) {
         var copy = text
         copy.withUTF8 { bulk(ByteView(UnsafeRawBufferPointer($0))) }
@@ -113,7 +113,7 @@ package struct ReplyWriter {
         buffer.commit(end + 2)
     }
 
-    /// Text with its format, three letters such as "txt" or "mkd". A bulk string without the format in RESP2.
+    /// A verbatim string with a three-letter format, such as "txt" or "mkd". In RESP2 it is a bulk string without the format.
     package func verbatim(_ text: ByteView, format: StaticString = "txt") {
         if version == .two { return bulk(text) }
         check(format.utf8CodeUnitCount == 3, "a verbatim string's format has three letters")
@@ -145,7 +145,7 @@ package struct ReplyWriter {
     /// An integer from a count.
     package func integer(_ value: Int) { integer(Int64(value)) }
 
-    /// A floating-point number in Redis's text; a bulk string in RESP2.
+    /// A floating-point number, formatted as in Redis. In RESP2 it is a bulk string.
     package func double(_ value: Double) {
         if discards { return }
         var text = formatDouble(value)
@@ -168,10 +168,10 @@ package struct ReplyWriter {
 
     // MARK: nulls
 
-    /// "There is no such value": a null bulk string in RESP2.
+    /// A missing value. In RESP2 it is a null bulk string.
     package func null() { if version == .two { preformatted("$-1\r\n") } else { preformatted("_\r\n") } }
 
-    /// "There is no such list" (a blocking command's timeout, an aborted EXEC): a null array in RESP2.
+    /// A missing list, as after a blocking command's timeout or an aborted EXEC. In RESP2 it is a null array.
     package func nullArray() {
         if version == .two || isVersionNeutral { preformatted("*-1\r\n") } else { preformatted("_\r\n") }
     }
@@ -192,34 +192,34 @@ package struct ReplyWriter {
     /// The header of a push message; an array in RESP2.
     package func push(_ count: Int) { aggregate(UInt8(ascii: version == .two ? "*" : ">"), count) }
 
-    /// The header of `count` pairs, each of which `pair()` begins. Pairs are nested arrays in RESP3 and flattened in RESP2.
+    /// The header of `count` pairs. Start each one with `pair()`. Pairs are nested arrays in RESP3 and flattened in RESP2.
     package func pairs(_ count: Int) {
         if version == .two { return array(count * 2) }
         aggregate(UInt8(ascii: isVersionNeutral ? ">" : "*"), count)
     }
 
-    /// Begins one of `pairs`; its two elements follow.
+    /// Begins one pair of `pairs(_:)`. Its two elements follow.
     package func pair() {
         if version == .three { aggregate(UInt8(ascii: isVersionNeutral ? ">" : "*"), 2) }
     }
 
-    /// The header of a map of `count` keys, each of which `keyed()` begins; an array of pairs in RESP2.
+    /// The header of a map with `count` entries. Start each one with `keyed()`. In RESP2 the map is an array of pairs.
     func keyed(_ count: Int) {
         aggregate(UInt8(ascii: isVersionNeutral ? ">" : version == .two ? "*" : "%"), count)
     }
 
-    /// Begins one key of `keyed(_:)`; it and its value follow.
+    /// Begins one entry of `keyed(_:)`. Its key and value follow.
     package func keyed() {
         if isVersionNeutral { aggregate(UInt8(ascii: "%"), 1) } else if version == .two { array(2) }
     }
 
-    /// Bytes that already are a whole reply in the connection's version.
+    /// Appends a complete reply that is already encoded in the connection's RESP version.
     package func preformatted(_ reply: StaticString) {
         if discards { return }
         buffer.append(ByteView(reply))
     }
 
-    /// Bytes that already are whole replies in the connection's version.
+    /// Appends complete replies that are already encoded in the connection's RESP version.
     package func preformatted(_ replies: ByteView) {
         if discards || !buffer.admits(replies.count) { return }
         buffer.append(replies)
@@ -252,7 +252,7 @@ package struct ReplyWriter {
     }
 }
 
-/// Marker, digit, carriage return and line feed, for one store.
+/// Packs a type marker, one digit, CR and LF into a word, so that a single store writes the header.
 @inline(__always)
 private func shortHeader(_ marker: UInt8, _ digit: UInt32) -> UInt32 {
     (UInt32(marker) | (0x30 + digit) << 8 | UInt32(lineEnd) << 16).littleEndian
@@ -296,14 +296,14 @@ func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, magnitude: UI
         room.storeBytes(of: digits.littleEndian, toByteOffset: position, as: UInt16.self)
         rest = quotient
     }
-    // An odd number of digits, or zero.
+    // One digit remains if the digit count is odd, which includes the number zero.
     if position > offset {
         room.storeBytes(of: 0x30 + UInt8(truncatingIfNeeded: rest), toByteOffset: position - 1, as: UInt8.self)
     }
     return end
 }
 
-/// Copies a view to `offset`, where there must be room.
+/// Copies `bytes` to `offset`. The destination must be large enough.
 @inline(__always)
 func copy(_ bytes: ByteView, to room: UnsafeMutableRawBufferPointer, at offset: Int) {
     check(offset >= 0 && offset <= room.count - bytes.count, "the copied bytes fit the reserved space")

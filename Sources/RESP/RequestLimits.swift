@@ -1,16 +1,16 @@
 /// Limits on a client's request. A larger request is refused with a `ProtocolError` before memory is spent on it.
 package struct RequestLimits: Sendable, Equatable {
-    /// Bytes of one argument (`proto-max-bulk-len`).
+    /// The maximum size of one argument, in bytes (`proto-max-bulk-len`).
     package var bulkBytesMax = 512 << 20
-    /// Arguments of one command, its name included.
+    /// The maximum number of arguments in one command, including its name.
     package var argumentsMax = 1 << 20
-    /// Bytes of an inline command, and of any line that holds a length.
+    /// The maximum size of an inline command or a length line, in bytes.
     package var inlineBytesMax = 64 << 10
-    /// Bytes of one command altogether (`client-query-buffer-limit`).
+    /// The maximum total size of one command, in bytes (`client-query-buffer-limit`).
     package var queryBufferMax = 1 << 30
-    /// Arguments of one command while the client has not yet authenticated.
+    /// The maximum number of arguments before the client has authenticated.
     package var unauthenticatedArgumentsMax = 10
-    /// Bytes of one argument while the client has not yet authenticated.
+    /// The maximum size of one argument before the client has authenticated, in bytes.
     package var unauthenticatedBulkBytesMax = 16384
 
     /// Redis's defaults.
@@ -42,7 +42,7 @@ package enum ProtocolError: Error, Equatable, Sendable {
     /// A zero byte in an inline command: the client uses another protocol, such as TLS.
     case zeroByteInline
 
-    /// The reply's text, as Redis words it where Redis has it.
+    /// The text of the error reply. It matches Redis's text if Redis has the same error.
     package var text: String {
         switch self {
         case .invalidMultibulkLength: "ERR Protocol error: invalid multibulk length"

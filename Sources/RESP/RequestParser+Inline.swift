@@ -1,8 +1,8 @@
 import Base
 
-// Inline commands: what a person types into telnet. Words are separated by spaces; "…" resolves \n \r \t \b \a \xHH and takes any
-// other escaped byte as it is; '…' resolves only \'. Quotes may start inside a word, as in a shell, but a closing quote must end
-// its word.
+// Inline commands, as typed into telnet. Words are separated by spaces; "…" resolves \n \r \t \b \a \xHH and takes any other
+// escaped byte as it is; '…' resolves only \'. Quotes may start inside a word, as in a shell, but a closing quote must end its
+// word.
 extension RequestParser {
     /// Parses one line into arguments, whose bytes live in the scratch buffer of `arguments`.
     @inline(never)
@@ -33,7 +33,7 @@ extension RequestParser {
     }
 
     private func hasZero(_ line: ByteView) -> Bool {
-        // Within the limit only, so that the outcome does not depend on what follows.
+        // Search only within the limit, so that the outcome does not depend on how much later input has arrived.
         line.slice(0, min(line.count, limits.inlineBytesMax + 1)).firstIndex(of: ASCII.null) != nil
     }
 

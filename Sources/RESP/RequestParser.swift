@@ -2,27 +2,27 @@ import Base
 
 /// What `RequestParser.next` found at the front of the input.
 package enum ParseOutcome: Equatable, Sendable {
-    /// A whole command; its arguments are in `arguments`. The caller drops `consumed` bytes when it is done with them.
+    /// A complete command; its arguments are in `arguments`. The caller drops `consumed` bytes when it is done with them.
     case command(consumed: Int)
     /// The command is incomplete. There is no need to call again until the input has `need` bytes.
     case incomplete(need: Int)
     /// Nothing to do (an empty line, `*0`): the caller drops `consumed` bytes.
     case empty(consumed: Int)
-    /// Not a request. The connection is to be closed after the answer.
+    /// The input is not a valid request. The caller sends the error and closes the connection.
     case failure(ProtocolError)
 }
 
-/// Finds commands in what a client sends: arrays of bulk strings, and inline commands.
+/// Parses commands from a client's input: arrays of bulk strings, and inline commands.
 ///
-/// Works in place: the input is the connection's unconsumed bytes, contiguous and starting where the last command ended. If a
-/// command is incomplete, the caller keeps the bytes, appends new input, and calls again. The parser saves its progress for
-/// commands with many arguments. It parses short ones again, so that idle connections need no memory.
+/// The parser works in place: the input is the connection's unconsumed bytes, contiguous and starting where the last command
+/// ended. If a command is incomplete, the caller keeps the bytes, appends new input, and calls again. The parser saves its
+/// progress for commands with many arguments. It parses short ones again, so that idle connections need no memory.
 ///
 /// The outcome does not depend on how the input is split across reads. Use one parser per connection: copies would share the
 /// saved progress.
 package struct RequestParser {
-    /// Commands with fewer parsed arguments than this are parsed again from their start (a few nanoseconds for each
-    /// argument, whatever its size).
+    /// An incomplete command with fewer parsed arguments than this is parsed again from its start. That costs a few nanoseconds
+    /// per argument, regardless of its size.
     static let argumentsKeptMin = 32
 
     /// The limits on the input. May change between two calls.
@@ -30,13 +30,13 @@ package struct RequestParser {
     /// False while the client must still authenticate: the limits are tighter then.
     package var isAuthenticated = true
 
-    /// Arguments parsed so far of a command with many of them.
+    /// The arguments parsed so far of an incomplete command with many arguments (the "kept" command).
     private var kept: Arguments?
-    /// Arguments that the kept command has altogether; 0 when none is kept.
+    /// The total argument count of the kept command. 0 if no command is kept.
     private var keptExpected = 0
-    /// Bytes parsed of the kept command.
+    /// The number of bytes of the kept command that are already parsed.
     private var keptPosition = 0
-    /// No outcome changes before the input has this many bytes.
+    /// Parsing cannot make progress until the input has this many bytes.
     private var need = 1
     /// The line that starts at `searchedLine` holds no line end before `searched`.
     private var searchedLine = -1
@@ -51,7 +51,7 @@ package struct RequestParser {
     /// - Parameters:
     ///   - input: all bytes from the start of the current command on.
     ///   - arguments: receives the command's arguments, as views of `input`; meaningless unless the outcome is a command.
-    /// - Returns: what was found. After a failure every further call fails alike.
+    /// - Returns: the outcome. After a failure, every further call returns the same failure.
     package mutating func next(in input: ByteView, arguments: Arguments) -> ParseOutcome {
         if let failure { return .failure(failure) }
         if input.count < need { return .incomplete(need: need) }
@@ -127,7 +127,7 @@ package struct RequestParser {
         case failure(ProtocolError)
     }
 
-    /// One bulk string: length, line end, bytes, line end. The closing line end is skipped unseen, as Redis does.
+    /// Parses one bulk string: length, CRLF, bytes, CRLF. As in Redis, the closing CRLF is skipped without being checked.
     @inline(__always)
     private mutating func bulk(_ input: ByteView, _ position: inout Int, _ arguments: Arguments) -> BulkOutcome {
         if position == input.count { return .incomplete(need: position + 1) }
@@ -166,8 +166,8 @@ package struct RequestParser {
         keptPosition = position
     }
 
-    /// The usual header: a marker, one to nine digits without a leading zero, the line end. -1 for anything else, which
-    /// `length64` then handles.
+    /// Fast path for a typical header: a marker, one to nine digits without a leading zero, and CRLF. Returns -1 for anything
+    /// else, which `length64` then handles.
     @inline(__always)
     private func plainLength(_ input: ByteView, _ position: inout Int) -> Int {
         var cursor = position + 1
@@ -204,7 +204,7 @@ package struct RequestParser {
         case failure(ProtocolError)
     }
 
-    /// Any header: a marker at `position`, an integer, the line end; moves `position` past it.
+    /// Parses any header (a marker at `position`, an integer and CRLF) and moves `position` past it.
     @inline(never)
     private mutating func length64(
         _ input: ByteView, _ position: inout Int, tooLong: ProtocolError

@@ -14,6 +14,7 @@ package final class Logger {
     private let descriptor: Int32
     private let node: String
     private let hasColours: Bool
+    /// The number of lines dropped since the last successful write.
     private var dropped = 0
     /// The path of the log file; nil if the descriptor is not a file. Read at start-up, because it changes when the file is
     /// renamed.

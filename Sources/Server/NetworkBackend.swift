@@ -92,7 +92,7 @@ package protocol NetworkBackend: AnyObject {
     /// Whether the remote kernel has acknowledged all sent bytes except the last `rest`. It acknowledges nothing once its
     /// application has closed the connection.
     func hasArrived(_ socket: SocketID, except rest: Int) -> Bool
-    /// How many of the bytes sent the other end's kernel has not acknowledged, or slightly more; nil if that is not known.
+    /// The number of sent bytes that the remote kernel has not acknowledged, possibly a slight overestimate. Nil if unknown.
     func unacknowledgedBytes(_ socket: SocketID) -> Int?
     /// Pauses or resumes reading from a connection. Bytes that were already received are still reported.
     func setReading(_ socket: SocketID, enabled: Bool)

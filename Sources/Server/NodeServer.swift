@@ -6,6 +6,6 @@ extension Node: TurnHandler {}
 package typealias NodeServer = Server<SecureBackend<SocketBackend>, Node>
 
 extension Server where Backend == SecureBackend<SocketBackend>, Handler == Node {
-    /// `run`, specialised for the production types. A generic function called from another module would not be.
+    /// `run`, specialised for the production types. The compiler would not specialise a generic call from another module.
     package func runNode() -> ServerEnd { run() }
 }

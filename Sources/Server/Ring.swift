@@ -11,7 +11,8 @@ final class Ring {
     private static let submissionCount: UInt32 = 256
     private static let completionCount: UInt32 = 4096
     static let bufferCount = 512
-    /// Not a power of two, or the starts of all buffers would map to the same few CPU cache sets.
+    /// The size of a receive buffer. It is not a power of two, because then all buffers would start in the same few CPU cache
+    /// sets.
     static let bufferBytes = 16 << 10 + 192
 
     /// Memory that is shared with the kernel.

@@ -13,7 +13,7 @@ extension Server {
         for connection in effects.clientOutput { sendOutput(of: connection) }
         for connection in effects.awaitArrival {
             // The process may have been paused since the sockets were read. A client that has closed meanwhile must not count as
-            // served.
+            // having received its reply.
             if let socket = clients[connection.rawValue], backend.hasEnded(socket) { awaitingAcknowledgement.insert(connection) }
         }
         for (connection, place) in effects.awaitOutput {

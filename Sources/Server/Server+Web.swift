@@ -9,6 +9,7 @@ struct WebConnection {
     /// The bytes of the request received so far.
     let input = ByteBuffer(capacity: 512)
     var parser = HTTPRequestParser()
+    /// False for a HEAD request.
     var wantsBody = true
     /// The request has been passed to the node or answered; further input is ignored.
     var isRequestComplete = false

@@ -45,6 +45,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var owners: [SocketOwner] = []
     var clients = NumberMap<SocketID>()
     var peers: [PeerLinkID: SocketID] = [:]
+    /// The counter from which client connection ids are made. `lastPeer` and `lastWeb` do the same for links and HTTP.
     var lastClient: UInt64 = 0
     var lastPeer: UInt64 = 0
     /// HTTP connections (`Server+Web`).
@@ -65,6 +66,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var didSendBusyKeepalives = false
     /// Bytes to send on a link before the node's own output: what was unsent when the keepalives began, and the keepalives.
     var outputAhead: [PeerLinkID: ByteBuffer] = [:]
+    /// The number of SIGTERM and SIGINT signals received. The second one stops the node immediately.
     var signalsSeen = 0
     /// The deadline of a graceful shutdown.
     var shutdownDeadline = Instant.never
@@ -305,7 +307,7 @@ package enum ServerEnd: Error, Equatable {
 
 /// Limits and addresses of a server.
 package struct ServerOptions: Sendable {
-    /// The node whose id becomes part of the client ids. Without one, they are 1, 2, 3 and so on.
+    /// The node whose id becomes part of the client ids. If nil, the client ids are 1, 2, 3 and so on.
     package var node: NodeID?
     /// Maximum number of client connections.
     package var clientsMax = 10_000
@@ -346,6 +348,7 @@ package struct ServerOptions: Sendable {
     package init() {}
 }
 
+/// The connection or dial that a socket belongs to.
 enum SocketOwner: Equatable {
     case none
     case client(ConnectionID, isClosing: Bool)
@@ -392,6 +395,6 @@ extension SocketPurpose {
 
     var isForClients: Bool { clientListener != nil }
 
-    /// The purpose under which its connections are counted. All client listeners share one limit.
+    /// The purpose under which this listener's connections are counted. All client listeners share one limit.
     var counted: SocketPurpose { isForClients ? Purpose.clients : self }
 }

@@ -74,10 +74,11 @@ extension SocketBackend {
         }
     }
 
-    /// Keeps a new socket out of the descriptors that are reserved for files. Lingering connections, which have sent all their output and
-    /// only wait for the other end to close, make room for it, the oldest first.
+    /// Keeps a new socket out of the descriptors that are reserved for files. Lingering connections, which have sent all their
+    /// output and only wait for the other end to close, are closed to free a descriptor, oldest first.
     ///
-    /// - Returns: the socket's descriptor from now on; nil if there is no room, and then `descriptor` is still open.
+    /// - Returns: the socket's descriptor from now on; nil if no descriptor is available, in which case `descriptor` is still
+    ///   open.
     private func movedBelowCeiling(_ descriptor: Int32) -> Int32? {
         if descriptor < options.descriptorCeiling { return descriptor }
         for socket in timed {

@@ -84,7 +84,8 @@ extension SocketBackend {
 
     package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {
         guard let index = index(of: socket), slots[index].role == .open else { return }
-        // Counts and closes nothing: the statistics and the ring belong to the owner's thread.
+        // This runs on another thread, so it must not update statistics or close the socket. The statistics and the ring belong
+        // to the owner's thread.
         buffer.consume(max(0, Glibc.send(slots[index].descriptor, buffer.view.start, buffer.count, coracle_msg_nosignal())))
     }
 

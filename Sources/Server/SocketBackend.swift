@@ -17,13 +17,13 @@ package final class SocketBackend: NetworkBackend {
     package struct Options: Sendable {
         /// Whether io_uring is used.
         package var mode: NetworkMode
-        /// Bytes read at once; one buffer serves all connections.
+        /// The size of one read. One buffer serves all connections.
         package var readBytes = 64 << 10
         /// Approximate limit on the bytes read from one connection in one turn.
         package var turnBytesMax = 1 << 20
-        /// Events taken from the kernel in one turn.
+        /// The maximum number of events fetched from the kernel in one turn.
         package var eventsMax = 4096
-        /// Connections accepted in one turn.
+        /// The maximum number of connections accepted in one turn.
         package var acceptsMax = 256
         /// The listen backlog (Redis's `tcp-backlog`).
         package var backlog: Int32 = 511
@@ -38,7 +38,7 @@ package final class SocketBackend: NetworkBackend {
         }
     }
 
-    /// What a slot of the table holds.
+    /// The kind of descriptor in a slot of the socket table.
     enum Role: UInt8 {
         case free, listener, notifier, dialling, open, closing
     }
@@ -54,7 +54,7 @@ package final class SocketBackend: NetworkBackend {
         var isQueued = false
         /// The remote end has closed its sending side. The end of the stream follows the remaining bytes, without another edge.
         var isEnding = false
-        /// The turn in which it was last read.
+        /// The turn in which the socket was last read.
         var turn: UInt64 = 0
         /// Bytes that the ring received in that turn.
         var turnBytes = 0
@@ -174,7 +174,7 @@ package final class SocketBackend: NetworkBackend {
         _ = Glibc.read(descriptor, &count, MemoryLayout<UInt64>.size)
     }
 
-    /// Waits in the kernel; the number of events in `events`. An interrupted wait has none.
+    /// Waits in epoll and returns the number of events stored in `events`. An interrupted wait returns 0.
     private func waitForEvents(until deadline: Instant, now: Instant) throws(PosixError) -> Int {
         let rest = deadline - now
         var count: Int32 = -1
@@ -216,14 +216,14 @@ package final class SocketBackend: NetworkBackend {
             if slots[index].isReading {
                 if bits & coracle_epollin() != 0 || slots[index].isEnding { read(index, sink: sink) }
             } else if isBroken {
-                // A connection that is closed in both directions is dropped, whatever it has sent. A half-closed one is read to
-                // its end when reading resumes.
+                // A connection that is closed in both directions is dropped, even if it has unread input. A half-closed one is
+                // read to its end when reading resumes.
                 end(index, reason: socketError(slots[index].descriptor), sink: sink)
             }
         }
     }
 
-    // MARK: The table
+    // MARK: The socket table
 
     /// The slot of `socket`, or nil when that socket is gone.
     func index(of socket: SocketID) -> Int? {
@@ -256,7 +256,7 @@ package final class SocketBackend: NetworkBackend {
         return id(index)
     }
 
-    /// Changes what epoll reports of a slot.
+    /// Changes the events that epoll reports for a slot.
     func setEvents(_ index: Int, _ bits: UInt32) {
         var event = epoll_event()
         event.events = bits
@@ -265,7 +265,7 @@ package final class SocketBackend: NetworkBackend {
         check(result == 0, "a registered socket can be changed")
     }
 
-    /// Closes the slot's descriptor (that takes it out of epoll, too) and frees the slot.
+    /// Closes the slot's descriptor, which also removes it from epoll, and frees the slot.
     func release(_ index: Int) {
         check(slots[index].role != .free, "a slot is released once")
         leaveRing(index)

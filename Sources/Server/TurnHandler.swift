@@ -9,7 +9,7 @@ package protocol TurnHandler: AnyObject {
     var nextDeadline: Instant { get }
     /// Whether client polling may be deferred for a moment.
     var canDeferClientPolling: Bool { get }
-    /// Whether the free disk space is to be measured before this turn ends.
+    /// Whether the free disk space must be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
     /// Set by the server. The handler calls it at most once within `turnEnded`, before work that may take long, to start busy
     /// keepalives.

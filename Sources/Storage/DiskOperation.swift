@@ -11,7 +11,7 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
 
 /// One step of disk work. `Storage` emits these operations. `Posix` and the simulated disk execute them **strictly in order**,
 /// each durable before the next begins, and report each by its number. A failure stops the process (docs/design.md, 4.3), unless
-/// the operation says that it may be refused.
+/// the operation is documented as one that may be refused.
 package struct DiskOperation: Sendable {
     /// Operations are numbered consecutively from 1 within an incarnation.
     package var number: UInt64
@@ -26,12 +26,12 @@ package struct DiskOperation: Sendable {
         /// Creates `name` with `byteCount` zero bytes: writes `name.temporary`, syncs it, renames it and syncs the directory. It
         /// may run on a background thread and complete after later `write`s to other files. It is refused if the disk is full.
         case create(name: FileName, byteCount: Int)
-        /// Write the block at `offset` of an existing file; durable (data synced) when it completes. `offset` and the
-        /// count are multiples of the block size (4096), the memory is aligned to it, the file does not grow.
+        /// Writes the block at `offset` of an existing file. The data is durable on completion. `offset` and the byte count are
+        /// multiples of the block size (4096), and the memory is aligned to it. The file does not grow.
         case write(name: FileName, offset: Int, block: DiskBlock)
-        /// Rename, then sync the directory.
+        /// Renames the file, then syncs the directory.
         case rename(from: FileName, to: FileName)
-        /// Remove, then sync the directory.
+        /// Removes the file, then syncs the directory.
         case remove(name: FileName)
         /// Reads `count` bytes at `offset`, both multiples of the block size. It is not ordered with the writes. It is refused on
         /// a read error.
@@ -73,7 +73,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     case damaged(file: String, offset: Int, reason: String)
     /// The directory belongs to another cluster or node.
     case wrongIdentity(file: String, reason: String)
-    /// Written by a format that this version does not read.
+    /// The file has a format version that this release cannot read.
     case unsupportedVersion(file: String, version: UInt32)
     /// A system call failed. `reason` is the operating system's error text.
     case system(file: String, operation: String, reason: String)

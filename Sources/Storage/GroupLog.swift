@@ -4,9 +4,9 @@ import Consensus
 /// The write-ahead log's bookkeeping for one Raft group.
 struct GroupLog {
     let group: GroupID
-    /// Index of the last entry appended, durable or not; the base when there is none.
+    /// The index of the last appended entry, durable or not. Equal to `base` if the log is empty.
     var last: LogIndex = .zero
-    /// Everything through here is covered by a state file.
+    /// A state file covers the log through this index.
     var base: LogIndex = .zero
     var baseTerm: Term = .zero
     /// The hard state appended last.
@@ -54,7 +54,7 @@ struct LogSegment: Equatable {
     var number: UInt64
     var name: FileName
     var byteCount: Int
-    /// Number of its first frame; 0 while it is a spare.
+    /// The sequence number of the segment's first frame. 0 while the segment is a spare.
     var firstSequence: UInt64 = 0
 
     init(number: UInt64, byteCount: Int, firstSequence: UInt64 = 0) {

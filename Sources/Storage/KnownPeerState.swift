@@ -1,7 +1,7 @@
 import Base
 
 /// The last known state of a peer: its latest incarnation and what it acknowledged. It is stored in the log, so that this node
-/// can tell a peer that it lost data, whatever the peer's own disk says.
+/// can tell a peer that it lost data, regardless of what is on the peer's own disk.
 package struct KnownPeerState: Equatable, Sendable {
     /// The peer.
     package let node: NodeID
@@ -16,7 +16,7 @@ package struct KnownPeerState: Equatable, Sendable {
     /// peer remembers a newer incarnation of this node, this node's disk lost data.
     package var knownIn = Incarnation(0)
 
-    /// Nothing is known yet.
+    /// Creates the state of a peer that has never been seen.
     package init(node: NodeID) { self.node = node }
 
     /// Notes that the peer's log was durable through `index` in `term`.

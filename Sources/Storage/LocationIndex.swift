@@ -19,7 +19,8 @@ struct LocationIndex {
     }
 
     private static let chunkEntries = 4096
-    /// High half: the offset in units of 8 bytes. Low half: the payload's bytes.
+    /// One packed location per entry. The high 32 bits are the offset in units of 8 bytes, and the low 32 bits are the payload
+    /// size.
     private var chunks: [[UInt64]] = []
     /// Index of the first slot of the first chunk.
     private var chunkBase: UInt64 = 0
@@ -27,11 +28,11 @@ struct LocationIndex {
     private var runs: [Run] = []
     /// Index of the first entry; meaningless when empty.
     private(set) var first: UInt64 = 0
-    /// Entries held.
+    /// The number of entries in the index.
     private(set) var count = 0
 
     var isEmpty: Bool { count == 0 }
-    /// Index of the last entry. There must be one.
+    /// The log index of the last entry. The index must not be empty.
     var last: UInt64 {
         check(count > 0, "an empty index has no last entry")
         return first + UInt64(count) - 1

@@ -85,7 +85,7 @@ struct SegmentHeader: Equatable {
     enum Decoded: Equatable {
         case good(SegmentHeader)
         case unsupportedVersion(UInt32)
-        /// Zeros, or not a header, or a damaged one.
+        /// The block is zeroed, damaged or not a header. The string gives the reason.
         case none(String)
     }
 
@@ -140,7 +140,7 @@ struct FrameHeader: Equatable {
     var block: UInt32
     /// Bytes of the records, without this header and the padding to the block.
     var byteCount: Int
-    /// 0 in a seal.
+    /// The number of records. 0 in a seal, the empty frame that marks a clean end of the log (`WriteAheadLog.seal`).
     var recordCount: Int
     /// CRC32C over the records' checksums, in order. It binds the records to this frame, so a torn write over an older frame
     /// cannot pass as a mix of both.
@@ -163,7 +163,7 @@ struct FrameHeader: Equatable {
         buffer.overwrite(at: 44, integer: CRC32C.checksum(buffer.view.slice(0, 44), continuing: secret.frameSeed))
     }
 
-    /// Reads the header at the front of `view`; nil when there is none of this log.
+    /// Reads the header at the front of `view`. Returns nil unless it is a valid frame header of this log.
     static func decode(_ view: ByteView, secret: LogSecret) -> FrameHeader? {
         guard view.count >= LogFormat.frameHeaderBytes, view.integer(at: 0, as: UInt64.self) == secret.frameMark,
             CRC32C.checksum(view.slice(0, 44), continuing: secret.frameSeed) == view.integer(at: 44, as: UInt32.self),
@@ -187,7 +187,7 @@ enum RecordType: UInt8 {
     case hardState = 2
     case commitHint = 3
     case incarnation = 4
-    /// Everything of a group through an index is covered by a state file.
+    /// A state file covers the group's log through the record's index.
     case base = 5
     /// Frames before a sequence number are no longer part of the log.
     case trimmed = 6

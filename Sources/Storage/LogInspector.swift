@@ -3,7 +3,7 @@ import Consensus
 
 /// A segment, frame or record of a log as the inspector found it.
 package struct InspectedRecord: Equatable, Sendable {
-    /// What was found.
+    /// The kind of item that the inspector found.
     package enum Kind: String, Sendable {
         case segment
         case frame
@@ -22,7 +22,7 @@ package struct InspectedRecord: Equatable, Sendable {
         case unreadable
     }
 
-    /// The result of verifying it.
+    /// The result of verifying the item.
     package enum Verdict: Equatable, Sendable {
         /// The checksum matches.
         case good
@@ -33,7 +33,7 @@ package struct InspectedRecord: Equatable, Sendable {
     }
 
     package var file: String
-    /// Where it begins in the file, in bytes.
+    /// The item's byte offset in the file.
     package var offset: Int
     /// The sequence number of the containing frame, or of a segment's first frame. 0 if there is none.
     package var sequence: UInt64
@@ -70,7 +70,7 @@ package struct LogInspector {
     private let buffer = ByteBuffer(capacity: 2 << 20, alignment: LogFormat.blockBytes)
     /// The unfinished last frame, if recovery found one.
     private var tornTail: RecoveryReport.TornTail?
-    /// Number of the frame that should come next; 0 when nothing was read yet.
+    /// The expected sequence number of the next frame. 0 before the first frame is read.
     private var expected: UInt64 = 0
 
     private init(source: any RecoverySource, identity: NodeIdentity) {
@@ -247,7 +247,7 @@ package struct LogInspector {
     }
 }
 
-/// Takes records and does nothing.
+/// A visitor that ignores all records.
 private struct IgnoringVisitor: RecoveryVisitor {
     mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Entry.Kind, payload: ByteView) {}
     mutating func hardState(group: GroupID, _ state: HardState) {}

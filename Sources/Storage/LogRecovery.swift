@@ -8,7 +8,7 @@ import Consensus
 /// - A bad frame is therefore a **torn tail**, and is cut off, exactly if there is no trace of a later frame: no valid frame
 ///   header after it in its segment, and no later segment in use. Otherwise it is **corruption**, and recovery fails.
 struct LogRecovery {
-    /// A segment file as the survey found it.
+    /// A segment file as `readSegmentHeaders` found it.
     struct File {
         var number: UInt64
         var name: FileName
@@ -25,8 +25,10 @@ struct LogRecovery {
     let log: WriteAheadLog
     var report = RecoveryReport()
     private let buffer = ByteBuffer(capacity: 2 << 20, alignment: LogFormat.blockBytes)
+    /// The segment files that are in use, ascending by number. `unused` holds the others.
     private var used: [File] = []
     private var unused: [File] = []
+    /// The temporary files of segments whose creation never finished.
     private var leftovers: [FileName] = []
     private var bytesTotal = 0
     /// The largest sequence number that a `trimmed` record names: frames before it may be gone.
@@ -49,7 +51,7 @@ struct LogRecovery {
         visitor.progress(bytesDone: report.bytes, bytesTotal: report.bytes)
     }
 
-    // MARK: Survey
+    // MARK: Segment headers
 
     /// Lists the segment files and reads their headers.
     private mutating func readSegmentHeaders() throws(StorageError) {

@@ -8,10 +8,10 @@ package struct MemberList: Equatable, Sendable, CustomStringConvertible {
 
     package init(_ ids: some Sequence<NodeID>) { self.ids = Set(ids).ordered() }
 
-    /// The name of the file that holds it.
+    /// The name of the file that stores the list.
     package static let fileName = FileName("members")
 
-    /// "node 1", "nodes 1, 2 and 3".
+    /// The ids as text, such as "node 1" or "nodes 1, 2 and 3".
     package var description: String {
         let words = ids.map(\.description)
         guard let last = words.last, words.count > 1 else { return "node \(words.first ?? "none")" }
@@ -32,7 +32,7 @@ package struct MemberList: Equatable, Sendable, CustomStringConvertible {
 
     /// Reads the file's bytes.
     ///
-    /// - Throws: `damaged` when they are not a list of members, `unsupportedVersion` when another version wrote them.
+    /// - Throws: `damaged` if the bytes are not a member list, or `unsupportedVersion` if the format version is unknown.
     package static func decode(_ bytes: ByteView) throws(StorageError) -> MemberList {
         func damaged(_ reason: String) -> StorageError { .damaged(file: fileName.text, offset: 0, reason: reason) }
         guard bytes.count >= 24, bytes.integer(at: 0, as: UInt64.self) == magic else {

@@ -5,7 +5,7 @@ import Base
 package struct NodeIdentity: Equatable, Sendable {
     /// The cluster that the node belongs to.
     package var clusterID: ClusterID
-    /// The node.
+    /// The node's id.
     package var nodeID: NodeID
     /// A random secret that never leaves the node. Frame headers are marked and checksummed with it, so that no client can store
     /// bytes that look like a frame.
@@ -17,7 +17,7 @@ package struct NodeIdentity: Equatable, Sendable {
         self.salt = salt
     }
 
-    /// The name of the file that holds it.
+    /// The name of the file that stores the identity.
     package static let fileName = FileName("identity")
 
     /// Size of the file in bytes.
@@ -39,7 +39,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
     /// Reads the file's bytes.
     ///
-    /// - Throws: `damaged` when they are not an identity, `unsupportedVersion` when another version wrote them.
+    /// - Throws: `damaged` if the bytes are not an identity, or `unsupportedVersion` if the format version is unknown.
     package static func decode(_ bytes: ByteView) throws(StorageError) -> NodeIdentity {
         let file = fileName.text
         guard bytes.count == fileBytes else {

@@ -12,16 +12,16 @@ final class PendingFrame {
         var payloadBytes: Int
     }
 
-    /// Memory that a frame keeps for its next use, in bytes: more than a frame of usual size needs.
+    /// The buffer capacity that a frame keeps for reuse, in bytes. It is more than a typical frame needs.
     static let keptBytes = 8 << 20
     let block: DiskBlock
     let secret: LogSecret
     private(set) var sequence: UInt64 = 0
     private(set) var recordCount = 0
     private var recordsChecksum: UInt32 = 0
-    /// What becomes readable when the frame is durable, in order. Entries replaced by a later frame are taken out again.
+    /// The entries that become readable once the frame is durable, in order. Entries that a later frame replaces are removed.
     var entries: [EntryPlace] = []
-    /// What to report when the frame is durable, in order.
+    /// The events to report once the frame is durable, in order.
     var durable: [WriteAheadLog.Durable] = []
     /// Segments that are no longer needed when the frame is durable, oldest first.
     var retiredSegments: [LogSegment] = []
@@ -35,7 +35,7 @@ final class PendingFrame {
     /// Bytes that the frame will take on disk.
     var totalBytes: Int { LogFormat.blocks(block.buffer.count) }
 
-    /// Makes this the empty frame number `sequence`.
+    /// Resets this to an empty frame with the given sequence number.
     func begin(sequence: UInt64) {
         check(sequence > 0, "frames are numbered from 1")
         block.buffer.removeAll(keeping: PendingFrame.keptBytes)

@@ -18,7 +18,7 @@ package protocol RecoveryVisitor {
     mutating func restart(group: GroupID, index: LogIndex, term: Term)
     /// The node's incarnation from here on.
     mutating func incarnation(_ incarnation: Incarnation)
-    /// How far recovery is, in bytes of segment files. Called about once per MiB.
+    /// Reports the progress of recovery, in bytes of segment files. Called about once per MiB.
     mutating func progress(bytesDone: Int, bytesTotal: Int)
 }
 
@@ -32,18 +32,18 @@ package struct RecoveryReport: Equatable, Sendable {
         package var offset: Int
         /// The frame's number.
         package var sequence: UInt64
-        /// Its size in bytes as its header says.
+        /// The frame's size in bytes, according to its header.
         package var byteCount: Int
         package var reason: String
         package var description: String {
             "\(file): truncated frame \(sequence), \(byteCount) bytes at offset \(offset), which was never completed (\(reason))"
         }
     }
-    /// Nil when the log ends at a whole frame.
+    /// Nil if the log ends with a complete frame.
     package var tornTail: TornTail?
-    /// Segments that hold frames.
+    /// The number of segments that hold frames.
     package var segments = 0
-    /// Whole frames read.
+    /// The number of complete frames read.
     package var frames: UInt64 = 0
     /// Records read.
     package var records: UInt64 = 0

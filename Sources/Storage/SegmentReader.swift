@@ -24,9 +24,9 @@ final class SegmentReader {
         buffer.removeAll(keeping: 4 * SegmentReader.chunkBytes)
     }
 
-    /// The next `count` bytes, valid until the next call; nil when the file ends before.
+    /// The next `count` bytes, valid until the next call; nil if fewer remain in the file.
     ///
-    /// - Throws: what the source throws, or `system` when the file is shorter than it said.
+    /// - Throws: the source's error, or `system` if the file is shorter than `size`.
     func peek(_ count: Int) throws(StorageError) -> ByteView? {
         guard count <= size - offset else { return nil }
         while buffer.count < count {
@@ -41,7 +41,7 @@ final class SegmentReader {
         return buffer.view.slice(0, count)
     }
 
-    /// Goes forward by `count` bytes.
+    /// Advances by `count` bytes.
     func skip(_ count: Int) {
         check(count >= 0 && count <= size - offset, "a reader stays inside its file")
         buffer.consume(min(count, buffer.count))
@@ -63,7 +63,7 @@ final class SegmentReader {
 extension FrameHeader {
     /// Verifies the records of the frame in `view`, which is the whole frame.
     ///
-    /// - Returns: what is wrong and where in the frame; nil when every record is whole and belongs to this frame.
+    /// - Returns: the reason and frame offset of the first damage, or nil if every record is intact and belongs to this frame.
     func firstDamage(in view: ByteView, secret: LogSecret) -> (reason: String, offset: Int)? {
         check(view.count == totalBytes, "a frame is verified as a whole")
         let end = LogFormat.frameHeaderBytes + byteCount

@@ -6,12 +6,12 @@ struct PendingRead {
     var operation: UInt64
     var group: GroupID
     var from: LogIndex
-    /// Entries that are expected in it.
+    /// The number of entries that the read is expected to return.
     var count: Int
     var segment: LogSegment
-    /// Where the bytes begin in the segment.
+    /// The segment offset at which the read starts.
     var start: Int
-    /// Where the entries' records begin, from `start`, and their payload's bytes.
+    /// Each entry's record offset, relative to `start`, and its payload size.
     var places: [(offset: Int, payloadBytes: Int)]
 
     /// The entries from `index` on are no longer part of the log.
@@ -24,7 +24,7 @@ struct PendingRead {
 // Reading entries that are no longer in the cache of `Raft`.
 
 extension WriteAheadLog {
-    /// Entries read back.
+    /// The entries that a completed read returned.
     package struct EntriesRead: Equatable, Sendable {
         package var group: GroupID
         /// The index that was asked for.

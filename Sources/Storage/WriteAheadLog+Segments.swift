@@ -23,7 +23,7 @@ extension WriteAheadLog {
         return bytes
     }
 
-    /// The files of a log that is idle, for checkers.
+    /// The log's file names, for checkers. Complete only while the log is idle.
     package var fileNames: [FileName] { (segments + spares.map(\.file) + retired).map(\.name) }
 
     /// Makes sure that `frame` fits at `position` in the last segment, and starts the next segment if it does not.
@@ -134,7 +134,7 @@ extension WriteAheadLog {
 
     // MARK: Full disks
 
-    /// Whether there is a segment that could be used now.
+    /// Whether a spare segment is ready for use.
     package var isSpareReady: Bool { spares.contains { $0.creation == nil } }
 
     /// Whether a pending frame fits in no segment, and none is being created.

@@ -7,9 +7,9 @@ import Consensus
 /// and none while the previous frame is still being written. Records appended meanwhile are batched into the next frame (group
 /// commit). The caller passes each finished operation to `completed`, which reports what became durable.
 package final class WriteAheadLog {
-    /// Something that became durable, in the order in which it was appended.
+    /// An event that reports an append as durable. Events come in append order.
     package enum Durable: Equatable, Sendable {
-        /// All of `Persist` number `sequence` of `group`.
+        /// The `Persist` of `group` with this sequence number is completely durable.
         case persist(group: GroupID, sequence: UInt64)
         /// The start of this incarnation.
         case incarnation(Incarnation)
@@ -45,10 +45,10 @@ package final class WriteAheadLog {
     var writing: (frame: PendingFrame, operation: UInt64)?
     /// Frames for reuse.
     var pool: [PendingFrame] = []
-    /// Whether the last frame begun, or read by recovery, is a seal (or there is none).
+    /// Whether the newest frame, begun here or read by recovery, is a seal (see `seal`). Also true if the log has no frames.
     var endsInSeal = true
 
-    /// Segments in use, ascending; the last one takes frames.
+    /// The segments in use, ascending. New frames go into the last one.
     var segments: [LogSegment] = []
     /// Where in the last segment the next frame goes, in bytes.
     var position = 0
@@ -235,7 +235,7 @@ package final class WriteAheadLog {
 
     // MARK: Writing
 
-    /// Emits what can be emitted now: one frame with all that was appended since the last one, and housekeeping
+    /// Emits the disk operations that are ready: one frame with the records appended since the last frame, and housekeeping
     /// (creating, recycling and removing segments). Call it at the end of each turn and after each `completed`.
     ///
     /// - Returns: the number of the operation whose completion makes the frame durable; nil when no frame was emitted

@@ -116,7 +116,7 @@ struct ImportRun {
     /// The results so far. A class, because the pipeline's reply handler shares it.
     private final class Outcome {
         var report: ImportReport
-        /// The key whose commands are failing, so that it is counted only once.
+        /// The key whose commands are failing. It is remembered so that the key is counted as failed only once.
         var failedParts: [UInt8]?
 
         init(_ report: ImportReport) { self.report = report }
@@ -160,6 +160,7 @@ struct ImportRun {
     let file: MappedFile
     let connection: Connection
     let replaces: Bool
+    /// The only database to import, or nil for all of them.
     let chosen: Int?
     var bar: ProgressBar
     private let outcome: Outcome

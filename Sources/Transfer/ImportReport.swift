@@ -91,7 +91,7 @@ struct ImportReport {
         }
     }
 
-    /// 0 if everything that the operator asked for was imported.
+    /// The exit code: 0 if everything that the operator asked for was imported, otherwise 1.
     func exitCode(skipsUnsupported: Bool) -> Int32 {
         refused == 0 && kept == 0 && libraries.imported == libraries.count && (unsupported.isEmpty || skipsUnsupported) ? 0 : 1
     }

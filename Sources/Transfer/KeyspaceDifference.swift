@@ -6,9 +6,9 @@ import Database
 package struct KeyspaceDifference: Equatable, Sendable {
     /// A summary of a key's value.
     package struct Value: Equatable, Sendable {
-        /// As reported by TYPE.
+        /// The value's type, as reported by TYPE.
         package var type: String
-        /// Bytes of a string; elements, fields or members of a collection.
+        /// The length of a string in bytes, or the number of elements, fields or members in a collection.
         package var size: Int
         /// The cluster's change counter when the key was last modified.
         package var version: UInt64
@@ -37,7 +37,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
             self.after = after
         }
 
-        /// By database, then by name.
+        /// Orders keys by database, then by name.
         fileprivate static func precedes(_ a: Key, _ b: Key) -> Bool {
             a.database != b.database ? a.database < b.database : a.name.lexicographicallyPrecedes(b.name)
         }
@@ -155,7 +155,7 @@ extension KeyspaceDifference {
         return text
     }
 
-    /// `{"added":{"count":…,"keys":[…]},…}`.
+    /// The difference as JSON: `{"added":{"count":…,"keys":[…]},…}`.
     package var json: String {
         func group(_ group: Group) -> String {
             let keys = group.first.map { key in

@@ -4,10 +4,11 @@ import RESP
 
 /// Pipelines commands to a server, with a bound on the commands and bytes in flight.
 final class Pipeline<Tag> {
-    /// Where the next command is written; call `written` after each.
+    /// The writer for the next command. Call `written` after each command.
     let writer: CommandWriter
     private let connection: Connection
     private let pending = ByteBuffer(capacity: 256 << 10)
+    /// The commands that await a reply, oldest first.
     private var waiting = RingBuffer<(tag: Tag, bytes: Int)>()
     private var waitingBytes = 0
     /// Bytes of `pending` that are counted in `waitingBytes`.

@@ -10,7 +10,7 @@ import Client
 /// The parameters of an import or export.
 package struct TransferRequest {
     let path: String
-    /// Nil selects all databases and the function libraries.
+    /// The database to transfer. Nil selects all databases and the function libraries.
     let database: Int?
     let replaces: Bool
     let isJSON: Bool

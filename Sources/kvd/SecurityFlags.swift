@@ -5,10 +5,10 @@ import Server
 
 extension SecurityOptions.Mode: ArgumentValue {}
 
-/// The options for TLS and the peer secret (docs/guides/encryption.md). Giving a file makes its use required, unless a mode
-/// option says otherwise.
+/// The options for TLS and the peer secret (docs/guides/encryption.md). Giving a certificate or secret file makes that protection
+/// required, unless a mode option overrides this.
 enum SecurityFlags {
-    /// Between nodes TLS is always mutual.
+    /// The TLS mode between nodes. It has no `mutual` case, because nodes always verify each other's certificates.
     private enum PeerMode: String, CaseIterable, ArgumentValue {
         case off, optional, required
 

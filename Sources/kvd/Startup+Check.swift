@@ -2,7 +2,7 @@ import Posix
 import Server
 import Storage
 
-/// `kvd --check`: finds what would prevent a start, without changing anything. The node may be running meanwhile.
+/// `kvd --check`: reports problems that would prevent a start, without changing anything. The node may be running meanwhile.
 extension Startup {
     /// Prints the findings and returns the exit code.
     func checkOnly() -> Int32 {

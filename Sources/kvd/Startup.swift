@@ -54,7 +54,7 @@ struct Startup {
         let cluster: [BoundSocket] = try options.listeners.cluster.map { address in try bind(address) } ?? []
         let sentinel: [BoundSocket] = try options.listeners.sentinel.map { address in try bind(address) } ?? []
         let directory = try DataDirectory(path: options.dataPath)
-        // After the directory is locked, so that a second start of this node can't replace the socket of the first.
+        // Bind only after the directory is locked, so that a second process of this node can't replace the socket of the first.
         let unix: BoundSocket? = try bindUnixSocket()
         let identity = try directory.identity(clusterID: options.node.clusterID, nodeID: options.node.id)
         let (given, first) = try noteMembers(directory)

@@ -21,6 +21,7 @@ struct BenchCommand {
     private let end: RoundEnd
     private let rounds: Int
     private let isJSON: Bool
+    /// Whether to populate the keys before the first round.
     private let fills: Bool
     private var targets: [Target]
     private var errors: UInt64 = 0
@@ -93,7 +94,7 @@ struct BenchCommand {
         return text
     }
 
-    /// Sets every key once, so that reads find something.
+    /// Sets every key once, so that reads don't miss.
     private mutating func fill(_ target: Target) throws(Failure) {
         var filling = load
         filling.workload = .set

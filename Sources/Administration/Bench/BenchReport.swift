@@ -85,7 +85,7 @@ package struct ThroughputRatio: Equatable, Sendable {
 package enum BenchText {
     static let columns = ["requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "server us"]
 
-    /// A row of the table: a title of fixed width, cells of fixed width.
+    /// A table row with a fixed-width title and fixed-width cells.
     package static func row(_ title: String, _ cells: [String]) -> String {
         var text = title + String(repeating: " ", count: Swift.max(1, 34 - title.count))
         for cell in cells { text += String(repeating: " ", count: Swift.max(1, 11 - cell.count)) + cell }

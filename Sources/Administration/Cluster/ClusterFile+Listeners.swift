@@ -3,7 +3,7 @@ import Client
 /// The cluster ports and Sentinel ports of a local cluster.
 extension ClusterFile {
     struct Listener {
-        /// As in `kvd --NAME-listen` and `kvctl cluster up --NAME-port`.
+        /// The listener's name, as used in `kvd --NAME-listen` and `kvctl cluster up --NAME-port`.
         let name: String
         let port: Int
 

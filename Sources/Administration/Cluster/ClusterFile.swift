@@ -21,20 +21,20 @@ package struct ClusterFile: Equatable, Sendable {
     /// Like `httpPort`, for `kvd --cluster-listen` and `--sentinel-listen`.
     package var clusterPort: Int?
     package var sentinelPort: Int?
-    /// `kvd --log-level`.
+    /// The value for `kvd --log-level`.
     package var logLevel: String
     /// Extra options for every `kvd`.
     package var options: [String]
 
     /// One node.
     package struct Node: Equatable, Sendable {
-        /// 1 and up.
+        /// The node's ID, starting at 1.
         package var id: Int
-        /// Where clients connect.
+        /// The address for clients.
         package var client: Address
-        /// Where other nodes connect.
+        /// The address for other nodes.
         package var peer: Address
-        /// Its data directory, relative to the cluster's.
+        /// The node's data directory, relative to the cluster directory.
         package var directory: String
     }
 
@@ -65,7 +65,7 @@ package struct ClusterFile: Equatable, Sendable {
         }
     }
 
-    /// The settings of a new cluster.
+    /// The default settings of a new cluster.
     package static let defaults = (nodes: 3, clientPort: 7001, peerPort: 7101, logLevel: "info")
 
     /// Describes a new cluster.
@@ -90,7 +90,7 @@ package struct ClusterFile: Equatable, Sendable {
         }
     }
 
-    /// "nodes 1, 2 and 5".
+    /// The node IDs as text, such as "nodes 1, 2 and 5".
     var nodeNames: String { MemberList(nodes.map { NodeID(UInt32($0.id)) }).description }
 
     /// The node's HTTP address, if HTTP is enabled.
@@ -182,7 +182,7 @@ package struct ClusterFile: Equatable, Sendable {
 
 /// The directory of a local cluster.
 struct ClusterDirectory {
-    /// As the operator wrote it.
+    /// The path as the operator wrote it.
     let path: String
 
     init(_ path: String) { self.path = path }

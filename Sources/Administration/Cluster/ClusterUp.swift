@@ -190,7 +190,7 @@ struct ClusterUp {
                 throw Failure(exited.map(\.message).joined(separator: "\n"))
             }
             let status = ClusterStatus.query(directory, cluster, timeout: .milliseconds(300))
-            // Without access we can't see whether there is a leader, but that is no reason to stop the nodes.
+            // Without access to the status, kvctl can't see whether there is a leader, but that is no reason to stop the nodes.
             let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
             if let first = advice.first, advice.count >= processes.count {
                 Console.error("the nodes are running but denied access to their status. \(first)\n")

@@ -123,7 +123,7 @@ private struct JSONReader {
         return members
     }
 
-    /// null, true, false or a number.
+    /// Parses null, true, false or a number.
     private mutating func word() throws(Failure) -> JSONValue {
         let start = position
         let end = bytes[start...].firstIndex { ![0x2B, 0x2D, 0x2E].contains($0) && !isLetterOrDigit($0) } ?? bytes.count
@@ -201,7 +201,7 @@ private struct JSONReader {
         }
     }
 
-    /// Four hexadecimal digits.
+    /// Parses the four hexadecimal digits of a UTF-16 code unit.
     private mutating func unit() throws(Failure) -> UInt16 {
         let digits = bytes[position...].prefix(4)
         guard digits.count == 4, digits.allSatisfy({ isLetterOrDigit($0) }),

@@ -160,7 +160,7 @@ extension ClusterDirectory {
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        // POSIX_SPAWN_SETSID is a GNU extension that the importer does not see.
+        // 0x80 is POSIX_SPAWN_SETSID, a GNU extension that Swift does not import.
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | 0x80))
         var none = sigset_t()
         sigemptyset(&none)
@@ -196,7 +196,7 @@ extension ClusterDirectory {
         for each in try address.resolved() {
             do throws(PosixError) { try BoundSocket(each).tryListening() } catch {
                 switch error {
-                // A node skips resolved addresses that this machine does not have, and reports it if none is left.
+                // A node skips resolved addresses that this machine does not have, and reports an error itself if none is left.
                 case .listen(_, let code) where BoundSocket.isAddressUnavailable(code): continue
                 case .listen(_, EADDRINUSE):
                     throw Failure("\(address) (\(purpose)) is already in use; \(advice)")

@@ -9,7 +9,7 @@ enum ClusterCommands {
     /// How long a node may take to exit after SIGTERM.
     static let stopTimeout = Nanoseconds.milliseconds(10_000)
 
-    /// The node that `<node>` names.
+    /// The node selected by the `<node>` argument.
     private static func node(_ values: Values, _ cluster: ClusterFile) throws(Failure) -> ClusterFile.Node {
         let id = values[Tool.node]
         guard let node = cluster.nodes.first(where: { $0.id == id }) else {
@@ -92,7 +92,7 @@ enum ClusterCommands {
         try signal(values, SIGSTOP, "paused") { $0 != .running }
     }
 
-    /// `resume N`: SIGCONT.
+    /// `resume N`: resumes a paused node with SIGCONT.
     static func resume(_ values: Values) throws(Failure) -> Int32 {
         try signal(values, SIGCONT, "resumed") { $0 != .paused }
     }

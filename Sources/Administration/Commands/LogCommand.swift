@@ -15,7 +15,7 @@ enum LogCommand {
         var lastIndex: UInt64?
     }
 
-    /// Prints the log; fails when recovery would refuse it.
+    /// Prints the log. Fails if the node's recovery would reject the log.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.brief] && values[Tool.commandsOnly] { throw .usage("give either --brief or --commands, not both") }
         let directory = try LogDirectory(values[Tool.directory])

@@ -28,7 +28,7 @@ enum TransferCommand {
         let nodes = try Nodes(values)
         let before = try nodes.status()
         guard let leader = before.leader else {
-            // The leader may be one of the nodes that we could not discover.
+            // The leader may be one of the nodes that kvctl could not discover.
             if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
                 throw Failure("node \(before.nodes[0].id) is not the leader; point --server at node \(known)")
             }

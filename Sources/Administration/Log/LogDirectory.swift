@@ -6,7 +6,7 @@ import Storage
 
 /// A stopped node's data directory, opened read-only: nothing is created, removed or repaired.
 final class LogDirectory {
-    /// As the operator wrote it.
+    /// The path as the operator wrote it.
     let path: String
     let files: DirectoryReader
     private let directory: Int32

@@ -5,14 +5,14 @@ import RESP
 package struct ClusterMember: Equatable, Sendable {
     /// The member's role in the Raft configuration. The raw values are part of the protocol.
     package enum State: String, Sendable {
-        /// Its addition is not committed yet.
+        /// The entry that adds the member is not committed yet.
         case joining
         /// A learner: it receives the log but does not vote.
         case learning
         case voting
-        /// It lost data and does not vote until it has resynced.
+        /// The member lost data and does not vote until it has resynced.
         case returning
-        /// Its removal is not committed yet.
+        /// The entry that removes the member is not committed yet.
         case leaving
     }
 
@@ -75,7 +75,7 @@ package struct ClusterMember: Equatable, Sendable {
         return TextTable(header, rows).text
     }
 
-    /// `{"members":[…]}` on one line.
+    /// The members as one line of JSON: `{"members":[…]}`.
     package static func json(_ members: [ClusterMember]) -> String {
         let list: [String] = members.map { member in
             var fields: [(String, String)] = [("id", "\(member.id)"), ("state", JSON.string(member.state.rawValue))]

@@ -5,7 +5,7 @@ import Glibc
 
 /// `kvctl member …`: lists and changes the members of a local or remote cluster.
 enum MemberCommands {
-    /// `list`.
+    /// `list`: prints the members.
     static func list(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
         let members = try service.members(allowsFollower: true)
@@ -13,7 +13,7 @@ enum MemberCommands {
         return 0
     }
 
-    /// `add ADDRESS`.
+    /// `add ADDRESS`: adds a learner and prints the command that starts it.
     static func add(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
         let address = "\(values[Tool.memberAddress])"
@@ -26,7 +26,7 @@ enum MemberCommands {
         return 0
     }
 
-    /// `remove ID`.
+    /// `remove ID`: removes a member.
     static func remove(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
         let id = values[Tool.node]

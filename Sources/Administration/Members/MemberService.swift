@@ -44,6 +44,7 @@ struct MemberService {
         return id
     }
 
+    /// A connection to a responding node, and that node's member list. The node is usually the leader.
     private struct Leader {
         var connection: Connection
         var members: [ClusterMember]

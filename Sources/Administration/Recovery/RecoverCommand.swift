@@ -36,7 +36,7 @@ enum RecoverCommand {
         let point = try point(values)
         let isJSON = values[Tool.json]
         let sources = try open(values[directories], apartFrom: values[Tool.data])
-        // The nodes can't start while their directories are open.
+        // Keep the source directories locked until the end, so that their nodes can't start meanwhile.
         defer { withExtendedLifetime(sources) {} }
         let target = try RestoreTarget(values[Tool.data])
         var bar = ProgressBar("reading", isWanted: !isJSON)

@@ -5,7 +5,7 @@ import Database
 import Node
 import Restoring
 
-/// What `kvctl recover` prints when it is done: the state that it built, and what it left out.
+/// The final report of `kvctl recover`: the state that it built, and the log entries that it left out.
 struct RecoveryReportText {
     let recovery: PointInTimeRecovery
     let oldCluster: ClusterID

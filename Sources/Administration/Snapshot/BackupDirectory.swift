@@ -69,7 +69,7 @@ final class BackupDirectory {
         }
     }
 
-    /// False for a symbolic link to a directory.
+    /// Whether the path is a directory. False for a symbolic link to a directory.
     private func isDirectory(_ path: String) -> Bool {
         var status = stat()
         return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR

@@ -5,7 +5,7 @@ import DistributedSnapshot
 ///
 /// The name is `<timestamp>.unfinished` during the download, and gets the suffix ".removing" during deletion.
 package struct BackupName: Equatable, Sendable {
-    /// In the format of `UTC.name`.
+    /// The time of the snapshot, in the format of `UTC.name`.
     package var timestamp: String
     /// Nil while the snapshot is unfinished.
     package var id: SnapshotID?

@@ -5,7 +5,7 @@ import Base
 package struct Interval: Equatable, Sendable, ArgumentValue {
     package var seconds: UInt64
 
-    /// One year.
+    /// The longest interval: one year.
     private static let secondsMax: UInt64 = 366 * 86_400
 
     package init(seconds: UInt64) { self.seconds = seconds }

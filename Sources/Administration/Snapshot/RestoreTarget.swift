@@ -17,6 +17,7 @@ final class RestoreTarget {
     private var directories: [String] = []
     private var files: [String] = []
     private var identities: [(node: ClusterFile.Node, identity: NodeIdentity)] = []
+    /// If false, deinit deletes everything that the restore wrote.
     private var keepsFiles = false
 
     /// Creates the directory, or uses an existing empty one.

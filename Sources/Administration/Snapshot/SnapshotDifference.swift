@@ -8,7 +8,7 @@ package struct SnapshotDifference: Sendable {
         package var path: String
         package var id: String
         package var cluster: String
-        /// Unix time by the initiator's clock.
+        /// The snapshot's start as Unix time in milliseconds, by the initiator's clock.
         package var milliseconds: Int64
         package var outcome: String
         package var isStrict: Bool

@@ -38,7 +38,7 @@ package struct SnapshotNodeSummary: Equatable, Sendable {
             digest: SnapshotNodeSummary.text(digest))
     }
 
-    /// 32 hexadecimal digits.
+    /// Formats a digest as 32 hexadecimal digits.
     static func text(_ digest: Digest) -> String {
         [digest.high, digest.low].map { word in
             let digits = String(word, radix: 16)

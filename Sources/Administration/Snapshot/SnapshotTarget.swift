@@ -10,6 +10,7 @@ final class SnapshotTarget {
     let path: String
     private let descriptor: Int32
     private let isNew: Bool
+    /// The names of the files created so far. Deinit deletes them unless `keepsFiles` is set.
     private var made: [String] = []
     private var keepsFiles = false
 
@@ -55,6 +56,6 @@ final class SnapshotTarget {
         }
     }
 
-    /// Deletes the files on deinit after all, for example because verification failed.
+    /// Undoes `finish`, so that deinit deletes the files. Used when verification fails, for example.
     func discard() { keepsFiles = false }
 }

@@ -8,7 +8,7 @@ package struct SpaceTime: Equatable, Sendable {
         package var id: Int
         /// The label next to the timeline: "leader, term 3".
         package var note: String
-        /// Unix time by the node's own clock; nil for a missing node.
+        /// When the node recorded its state, as Unix time by its own clock. Nil for a missing node.
         package var recordedAt: Double?
         /// How long the node held back replies after recording; 0 if it did not.
         package var heldFor: Double
@@ -25,7 +25,7 @@ package struct SpaceTime: Equatable, Sendable {
     package struct Marker: Equatable, Sendable {
         package var from: Int
         package var to: Int
-        /// Relative to the receiver's recording time; nil if the part does not store it.
+        /// The arrival time, relative to when the receiver recorded its state. Nil if the part does not store it.
         package var arrivedAfter: Double?
         /// Why the channel's recording ended without the marker; nil if the marker arrived.
         package var absence: String?
@@ -73,7 +73,7 @@ package struct SpaceTime: Equatable, Sendable {
             }
         }
 
-        /// "1 -> 2: 3 frames, 1.2 KiB: append (2), heartbeat".
+        /// A caption such as "1 → 2: 3 frames, 1.2 KiB: append (2), heartbeat".
         package var text: String {
             var text = "\(from) → \(to): \(count) \(count == 1 ? "frame" : "frames"), \(byteSize(Int64(bytes)))"
             if !kinds.isEmpty {
@@ -109,7 +109,8 @@ package struct SpaceTime: Equatable, Sendable {
     package struct Layout: Equatable, Sendable {
         /// Recording times by node ID. Missing nodes have none.
         package var records: [Int: Double] = [:]
-        /// Parallel to `markers`: when each arrived or was given up on. Nil if the sender or receiver did not record.
+        /// For each of `markers`, when it arrived or the receiver stopped waiting for it. Nil if the sender or receiver did not
+        /// record its state.
         package var arrivals: [Double?] = []
         /// How far each node was shifted from its own clock, so that no marker arrives before it was sent.
         package var shifts: [Int: Double] = [:]
@@ -174,7 +175,7 @@ package struct SpaceTime: Equatable, Sendable {
         return notes
     }
 
-    /// "850 µs", "1.25 ms", "3.2 s".
+    /// Formats a duration, such as "850 µs", "1.25 ms" or "3.20 s".
     package static func duration(_ microseconds: Double) -> String {
         if microseconds < 1_000 { return "\(fixed(microseconds, 0)) µs" }
         if microseconds < 1_000_000 { return "\(fixed(microseconds / 1_000, 2)) ms" }

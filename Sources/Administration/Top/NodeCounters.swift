@@ -25,9 +25,11 @@ package struct NodeCounters {
         var total: Calls { commands.values.reduce(Calls(), +) }
     }
 
+    /// The commands that `kvctl top` itself sends. They are not counted.
     private static let ownCommands: Set<Substring> = ["info", "kv.status", "kv.member|list", "auth"]
 
     private let time: Instant
+    /// The server's `run_id`, which changes at each restart.
     private var run = ""
     private var processorSeconds = 0.0
     private var commands: [String: Calls] = [:]
@@ -58,7 +60,7 @@ package struct NodeCounters {
         self.init(info: reply.text ?? "", at: monotonicNow())
     }
 
-    /// Nil if a restart or CONFIG RESETSTAT reset the counters in between.
+    /// The rates since an earlier sample. Nil if a restart or CONFIG RESETSTAT reset the counters in between.
     func rates(since before: NodeCounters) -> Rates? {
         guard run == before.run, before.time < time,
             before.commands.allSatisfy({ $0.value.count <= commands[$0.key]?.count ?? 0 })

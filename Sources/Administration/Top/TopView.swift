@@ -10,7 +10,7 @@ package struct TopView {
 
     private let status: ClusterStatus
     private var rates: [Int: NodeCounters.Rates] = [:]
-    /// Summed over all nodes, busiest first.
+    /// The call rates of each command, summed over all nodes, busiest first.
     private let commands: [(key: String, value: NodeCounters.Calls)]
 
     /// Takes the counters at both ends of the interval, by node.

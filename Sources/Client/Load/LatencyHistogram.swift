@@ -6,12 +6,12 @@ package struct LatencyHistogram: Sendable {
     /// log2 of the number of buckets per power of two.
     private static let stepBits = 7
     private static let steps = 1 << stepBits
-    /// Values up to about 73 minutes; longer ones are counted in the last bucket.
+    /// The largest distinct value, about 73 minutes. Longer durations are counted in the last bucket.
     private static let valueMax: UInt64 = 1 << 42
     private var buckets: [UInt32]
-    /// Durations recorded.
+    /// The number of recorded durations.
     package private(set) var count: UInt64 = 0
-    /// The longest, in nanoseconds.
+    /// The longest recorded duration, in nanoseconds.
     package private(set) var max: UInt64 = 0
     private var sum: UInt64 = 0
 

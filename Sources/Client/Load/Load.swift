@@ -26,7 +26,7 @@ package enum Workload: String, CaseIterable, ArgumentValue {
 /// The parameters of a benchmark load.
 package struct Load: Sendable {
     package var workload: Workload
-    /// Connections.
+    /// The number of connections.
     package var clients: Int
     /// Requests in flight per connection.
     package var pipeline: Int

@@ -4,11 +4,11 @@ import Glibc
 import Posix
 import RESP
 
-/// When a round ends.
+/// The condition that ends a benchmark round.
 package enum RoundEnd {
     /// After this time.
     case after(Nanoseconds)
-    /// After so many requests.
+    /// After this many requests.
     case requests(Int)
 }
 
@@ -16,10 +16,10 @@ package enum RoundEnd {
 package struct RoundResult {
     /// Requests completed before the round ended.
     package var requests: UInt64 = 0
-    /// From the first request to the end.
+    /// The time from the first request to the end of the round.
     var elapsed = Nanoseconds(0)
     package var latencies = LatencyHistogram()
-    /// Error replies, and the text of the first.
+    /// The number of error replies, and the text of the first one.
     package var errors: UInt64 = 0
     package var firstError = ""
     /// With a fixed rate: requests that were due but never sent, because no connection was free.
@@ -64,6 +64,7 @@ package final class LoadGenerator {
     private var busy = 0
     /// Requests that may still be sent.
     private var left = Int.max
+    /// The round is over. No more requests are sent, and the outstanding replies are not counted.
     private var isEnding = false
     /// The schedule for a fixed rate; nil if each batch follows the previous one's replies.
     private var pace: Pace?
@@ -169,7 +170,7 @@ package final class LoadGenerator {
         idle.append(index)
     }
 
-    /// Sends the due requests on as many idle connections as there are.
+    /// Sends the requests that are due, for as long as idle connections are available.
     private func sendDue(_ now: Instant) throws(Failure) {
         guard var pace, !isEnding else { return }
         let due = pace.due(at: now)

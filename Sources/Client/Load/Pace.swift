@@ -6,7 +6,7 @@ package struct Pace: Equatable, Sendable {
     package static let interval = Nanoseconds.milliseconds(1)
     private let requestsPerInterval: Double
     private let start: Instant
-    /// Requests that were sent.
+    /// The number of requests sent so far.
     package var sent: UInt64 = 0
 
     /// A load that begins at `start`.

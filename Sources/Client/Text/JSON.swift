@@ -32,7 +32,7 @@ package enum JSON {
     /// A number, or null for NaN and infinity.
     package static func number(_ value: Double) -> String { value.isFinite ? formatDouble(value) : "null" }
 
-    /// A simple reply as a value.
+    /// Encodes a non-aggregate reply as a JSON value.
     package static func value(_ reply: Reply) -> String {
         switch reply {
         case .integer(let value): "\(value)"
@@ -55,7 +55,7 @@ package enum JSON {
         }
     }
 
-    /// "commit-index" as "commitIndex".
+    /// Converts a name such as "commit-index" to "commitIndex".
     package static func camelCase(_ name: String) -> String {
         let words = name.split(separator: "-")
         return words.enumerated().map { $0 == 0 ? String($1) : $1.prefix(1).uppercased() + $1.dropFirst() }.joined()

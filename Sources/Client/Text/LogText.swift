@@ -2,7 +2,7 @@ import Storage
 
 /// Formats the log inspector's records, one per line.
 package enum LogText {
-    /// A line of the table.
+    /// Formats one record as a table row.
     package static func line(_ record: InspectedRecord) -> String {
         if record.kind == .segment {
             return "\(record.file)  \(byteSize(Int64(record.byteCount)))  \(record.detail)\(verdict(record))\n"
@@ -20,7 +20,7 @@ package enum LogText {
         return text + "\n"
     }
 
-    /// The headings of `line`.
+    /// The column headings for the rows from `line`.
     package static var heading: String {
         var text = ""
         let columns = [("OFFSET", 12), ("FRAME", 10), ("KIND", 12), ("GROUP", 6), ("INDEX", 12), ("TERM", 8), ("BYTES", 10)]

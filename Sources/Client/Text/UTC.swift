@@ -2,7 +2,7 @@ import Glibc
 
 /// Formats Unix times in UTC.
 package enum UTC {
-    /// "2026-11-21 15:04:05.678".
+    /// Formats a time as "2026-11-21 15:04:05.678".
     package static func text(milliseconds: Int64) -> String {
         let time = fields(milliseconds)
         let thousandths = milliseconds - milliseconds.quotientRoundedDown(1000) * 1000
@@ -10,7 +10,7 @@ package enum UTC {
             + "\(padded(time.hour)):\(padded(time.minute)):\(padded(time.second)).\(padded(Int(thousandths), 3))"
     }
 
-    /// "20261121T150405Z": sorts chronologically and is safe in a file name.
+    /// Formats a time as "20261121T150405Z", which sorts chronologically and is safe in a file name.
     package static func name(milliseconds: Int64) -> String {
         let time = fields(milliseconds)
         return padded(time.year, 4) + padded(time.month) + padded(time.day) + "T" + padded(time.hour) + padded(time.minute)

@@ -36,7 +36,7 @@ package struct ClusterInvariants: Sendable {
         return "membership: \(id) was removed, and leads term \(raft.term)"
     }
 
-    /// Entries that a member handed out as committed: no two members apply different entries at one index.
+    /// Checks the entries that a member emitted as committed: no two members may apply different entries at one index.
     package mutating func observe(committed entries: [Entry], by raft: Raft) -> String? {
         guard let first = entries.first, let last = entries.last else { return nil }
         let (id, known) = (raft.options.id, committed.lastIndex)
@@ -54,7 +54,7 @@ package struct ClusterInvariants: Sendable {
         return nil
     }
 
-    /// Where two logs have the same term at an index, they are equal up to there.
+    /// Checks Log Matching: if two logs have the same term at an index, they are equal up to that index.
     package static func logMatchingViolation(_ a: Raft, _ b: Raft) -> String? {
         let base = max(a.log.baseIndex, b.log.baseIndex)
         var lastCommon = min(a.lastIndex, b.lastIndex)
@@ -75,7 +75,7 @@ package struct ClusterInvariants: Sendable {
     }
 }
 
-/// Entries that follow one another.
+/// Presents a list of consecutive entries as a log.
 private struct EntryList: LogReader {
     let entries: [Entry]
     var lastIndex: LogIndex { entries.last?.index ?? .zero }

@@ -4,7 +4,7 @@ import Base
 package struct CommittedContents: Sendable {
     /// Payload digests by index. Nil for entries that no node has reported.
     private var digests: [UInt64?] = []
-    /// The index of the first of them.
+    /// The log index of `digests[0]`.
     private var first: LogIndex?
     /// The newest configuration. Nil if later entries were skipped.
     private var configuration: Configuration?

@@ -1,12 +1,12 @@
 import Base
 
-/// A log as a checker sees it: which term the entry at an index has.
+/// The view of a log that the checkers need: its index range and the term of each entry.
 package protocol LogReader {
     /// The index just before the first entry. A state file covers everything through it. Zero if the log was never compacted.
     var baseIndex: LogIndex { get }
     /// The last index in the log.
     var lastIndex: LogIndex { get }
-    /// The term of the entry at `index`; nil when there is none (any more).
+    /// The term of the entry at `index`, or nil if the entry does not exist or was compacted.
     func term(at index: LogIndex) -> Term?
 }
 
@@ -82,7 +82,7 @@ package struct CommittedLog: Sendable {
         }
     }
 
-    /// `node` has begun to lead `term` with this log: it must hold all that was committed in earlier terms.
+    /// Checks that `node`, the new leader of `term`, has every entry that was committed in earlier terms.
     package func leads(_ node: NodeID, in term: Term, log: some LogReader) throws(InvariantViolation) {
         for (offset, entry) in entries.enumerated() where entry.knownIn < term {
             let index = LogIndex(before.rawValue + UInt64(offset) + 1)

@@ -2,7 +2,7 @@ import Base
 
 /// Checks that two logs with an entry of the same index and term are the same up to there (paper, Figure 3, Log Matching).
 package enum LogMatching {
-    /// Compares two logs above `known`, below which they are known to be the same.
+    /// Compares two logs above `known`. The caller has already verified that they match through that index.
     package static func compare(
         _ one: some LogReader, of oneNode: NodeID, _ other: some LogReader, of otherNode: NodeID, above known: LogIndex
     ) throws(InvariantViolation) {

@@ -9,8 +9,8 @@ package struct Credentials {
     var clients: (any TLSContext)?
     var peers: (any TLSContext)?
     var secrets: [[UInt8]] = []
-    /// Reasons why others will reject a certificate. The node still starts, because its clock may be corrected later; a reload is
-    /// refused.
+    /// Reasons why clients or peers will reject a certificate. The node still starts, because its clock may be corrected later; a
+    /// reload is refused.
     package var problems: [String] = []
 
     /// A recorded handshake allows offline guessing, so secrets must be long.

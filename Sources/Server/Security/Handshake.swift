@@ -23,8 +23,9 @@ final class Handshake {
     /// Once the handshake is done, the application bytes that followed it.
     let plaintext = ByteBuffer()
     var hasInputEnded = false
-    /// Waiting for a turn that has handshake time left.
+    /// The handshake is queued until a turn has handshake time left (`SecurityOptions.turnHandshakeTime`).
     var isQueued = false
+    /// Reading from the socket is paused, to bound the buffered input.
     var isPaused = false
     private(set) var session: (any TLSSession)?
     private(set) var admission: PeerAdmission?

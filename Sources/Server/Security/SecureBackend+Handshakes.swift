@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// Connections whose handshake is in progress. The owner does not know of them yet.
+/// Connections whose handshake is in progress. They have not been reported to the owner yet.
 extension SecureBackend {
     func expect(_ node: NodeID, at socket: SocketID) { handshakes[socket]?.origin = .dialled(node) }
 
@@ -132,7 +132,7 @@ extension SecureBackend {
             forget(handshake.socket)
             return sink.ended(handshake.socket, reason: reason)
         }
-        // Only a check whether the port is open.
+        // The remote end sent nothing, so this was only a port check.
         if handshake.isSilent && !handshake.isDialled { return forget(handshake.socket) }
         let hint = handshake.isSilent ? "; it may run a release without TLS and secrets" : ""
         failed(handshake, "it closed the connection during the handshake\(hint)", sink: sink)

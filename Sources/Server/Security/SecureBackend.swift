@@ -32,7 +32,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     var handshakeCounts: [SocketPurpose: Int] = [:]
     /// A lower bound on the deadlines of all handshakes.
     var nextDeadline = Instant.never
-    /// Handshakes with input that found the turn's handshake time used up.
+    /// Handshakes with pending input that wait because the turn's handshake time budget is used up.
     var queued = RingBuffer<SocketID>()
     var turnHandshakeNanoseconds: UInt64 = 0
     /// The handshake whose connection is being reported.

@@ -18,9 +18,9 @@ package struct SecurityOptions: Sendable {
     package var clientTLS = Mode.off
     package var webTLS = Mode.off
     package var peerTLS = Mode.off
-    /// For links without TLS.
+    /// Whether peer links without TLS authenticate with the shared secret.
     package var peerSecret = Mode.off
-    /// For clients and HTTP.
+    /// The TLS files for the client and HTTP ports.
     package var files: TLSFiles?
     package var peerFiles: TLSFiles?
     package var secretPath: String?

@@ -39,7 +39,7 @@ package enum StateFileFormat {
     /// Size of the header in bytes; the last four are its checksum.
     package static let headerBytes = LogOptions.blockBytes
     static let chunkHeaderBytes = 32
-    /// Bytes of a trailer's payload: chunks, payload bytes, digest.
+    /// The size of the trailer's payload, which holds the chunk count, the total payload bytes and the digest.
     static let trailerBytes = 24
     /// A chunk's size on disk, as written.
     package static let chunkBytes = 256 << 10

@@ -6,7 +6,7 @@ import Consensus
 package struct StateFileReader {
     /// The next item in a state file.
     package enum Item {
-        /// First, once.
+        /// The file's header. It is always the first item.
         case header(StateFileHeader)
         /// Bytes of a section, valid until the next call.
         case chunk(StateFileSection, ByteView)
@@ -16,7 +16,7 @@ package struct StateFileReader {
 
     /// The file's name in error messages.
     package let file: String
-    /// Bytes of the file that were taken and verified.
+    /// The number of bytes that have been consumed and verified.
     package private(set) var offset = 0
     package private(set) var header: StateFileHeader?
     package private(set) var isComplete = false
@@ -42,7 +42,7 @@ package struct StateFileReader {
         self.nodeID = nodeID
     }
 
-    /// Bytes of the file that came in so far.
+    /// The number of bytes received so far.
     package var received: Int { offset + input.count - handedOut }
 
     /// Takes the next bytes of the file.
@@ -70,9 +70,9 @@ package struct StateFileReader {
         return try verify(chunk, input.view.slice(0, chunk.totalBytes), header)
     }
 
-    /// To be called when no more bytes come.
+    /// Call this at the end of the input.
     ///
-    /// - Throws: `damaged` when the file is not whole.
+    /// - Throws: `damaged` if the file is incomplete.
     package func finish() throws(StorageError) {
         if isComplete && input.count == handedOut { return }
         throw .damaged(file: file, offset: received, reason: "it is truncated")

@@ -21,7 +21,9 @@ package struct StateFileWriter {
     /// Where in the file the next chunk begins.
     private var offset = 0
     private var chunks: UInt64 = 0
+    /// A running hash of the header and all closed chunks. It is stored in the trailer.
     private var digest: UInt64
+    /// The operations that `takeOperations` returns next.
     private var ready: [DiskOperation.Action] = []
 
     /// Begins a file.
@@ -74,7 +76,7 @@ package struct StateFileWriter {
         isFinished = true
     }
 
-    /// What is to be written next, in order.
+    /// Returns the operations that are ready, in order, and removes them from the writer.
     package mutating func takeOperations() -> [DiskOperation.Action] {
         if ready.isEmpty { return [] }
         let result = ready
