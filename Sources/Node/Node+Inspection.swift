@@ -4,26 +4,26 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// What a node derives from its state machine and keeps outside of it. It is the same on all nodes at the same applied index, whether
-/// they got there by applying entries, by starting or by installing a state file. The simulator compares it.
+/// State that a node derives from its state machine and keeps outside of it. It must be equal on all nodes at the same applied
+/// index, whether they got there by applying entries, restarting or installing a state file. The simulator checks that.
 package struct DerivedState: Equatable, Sendable {
-    /// The nodes with a session whose clients this node would clean up after as leader.
+    /// The nodes with a session that this node tracks. As leader, it would clean up their clients if they became absent.
     package let trackedNodes: [NodeID]
     package let version: ClusterVersion
 }
 
-/// What the simulator's checkers and the tests look at or set up, between events.
+/// Accessors for the simulator's checkers and for tests. Use them only between events.
 extension Node {
     /// A copy of the Raft state.
     package var raft: Raft { components.replica.raft }
     package var machine: StateMachine { components.replica.machine }
-    /// Whether the cluster still has its first members, as far as this node knows.
+    /// Whether the cluster still has its initial members, according to this node's configuration.
     package var hasFirstMembers: Bool { components.replica.raft.configuration.newestID == NodeID(0) }
     /// Whether the state machine is unusable until a state file replaces it, and whether that is because it has diverged.
     package var isResyncing: Bool { components.replica.resync != nil }
     package var isDiverged: Bool { components.replica.isDiverged }
     package var hasSeenDigestsDiffer: Bool { components.digests.mismatchCount > 0 || components.digests.conflict != nil }
-    /// Whether a restart would find no mark of data loss.
+    /// Whether the log on disk has no data-loss mark, so that the node would restart as healthy.
     package var isHealthyOnDisk: Bool { !components.disk.log.isResyncing && components.disk.log.isIdle }
 
     /// Nil while the node waits for a state file.
@@ -34,7 +34,7 @@ extension Node {
             trackedNodes: machine.nodesWithSessions.filter(tracked.contains), version: components.replica.followedVersion)
     }
 
-    /// Something that the node still holds although everything is applied and no client waits; nil if there is nothing.
+    /// Describes a resource that the node still holds although everything is applied and no client waits; nil if there is none.
     package var leak: String? {
         var first = FirstLeak()
         components.forEach(&first)
@@ -51,7 +51,8 @@ extension Node {
 
     package func knownState(of peer: NodeID) -> KnownPeerState { components.disk.log.knownState(of: peer) }
 
-    /// Whether this node would detect a peer that restarted without its current incarnation, or as it was in an earlier one.
+    /// Whether this node knows the peer's current incarnation, and that is later than `earlier`. It would then detect a restart
+    /// of the peer from an older copy of its disk.
     package func knowsIncarnation(of node: NodeID, after earlier: Incarnation = Incarnation(0)) -> Bool {
         components.transport[node].map { $0.knownState.incarnation == $0.incarnation && $0.knownState.incarnation > earlier }
             ?? false
@@ -68,7 +69,8 @@ extension Node {
 
     // MARK: clients
 
-    /// Gives a new connection the state that it has after a read index, so that a scenario controls the turn of its first command.
+    /// Marks a new connection's users as confirmed without a read index, so that a scenario controls the turn of its first
+    /// command.
     package func confirmUsers(for connection: ConnectionID) { components.clients[connection]?.login.confirmed = .max }
 
     package var hasSubscribers: Bool { !components.subscribers.all.isEmpty }
@@ -77,7 +79,7 @@ extension Node {
     /// Clients that were closed because the outcome of their commands was not known here.
     package var clientsClosedForUnknownOutcome: UInt64 { context.statistics.clientsClosedForUnknownOutcome }
 
-    /// While it is not nil: when each batch of reads was taken, and the index that it was served at.
+    /// Recorded unless nil: when each batch of reads was opened, and the applied index at which it was served.
     package var readsServed: [(since: Instant, from: LogIndex)]? {
         _read { yield components.readServer.served }
         _modify { yield &components.readServer.served }
@@ -87,12 +89,12 @@ extension Node {
 
     package var stateFilesWritten: UInt64 { components.saver.history.count }
     package var stateFilesInstalled: UInt64 { context.statistics.stateFilesInstalled }
-    /// Files that are on the disk as they were written, and can't be loaded.
+    /// The number of files that were read back exactly as written but can't be loaded.
     package var invalidFilesWritten: UInt64 { context.statistics.invalidFilesWritten }
     package var openSnapshots: [SnapshotID] { components.snapshots.openIDs }
     package func newestIncarnation(of peer: NodeID) -> Incarnation { components.snapshots.newestIncarnation(of: peer) }
 
-    /// While it is not nil: what happens on the channels.
+    /// Recorded unless nil: the events on the peer channels.
     package var channelEvents: [ChannelEvent]? {
         _read { yield context.channelEvents }
         _modify { yield &context.channelEvents }

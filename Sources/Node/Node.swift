@@ -9,9 +9,9 @@ import Storage
 // It owns everything between the sockets and the disk: clients and their replies, links to the other nodes, the replica (Raft and the state
 // machine) and the write-ahead log. A driver (`Server`, or the simulator) reports events with `handle(_:now:into:)` and executes the `NodeEffects`.
 //
-// It never holds a file descriptor, reads a clock, draws randomness that it was not given, calls back or blocks. The same events in the same order
-// give the same effects, byte for byte, which the simulator depends on. (Long scripts have two exceptions, on which no result depends:
-// `NodeOptions.scriptClock` and `beginBusyKeepalives`.)
+// It never holds a file descriptor, reads a clock, uses randomness that it was not given, calls the driver or blocks. The same
+// events in the same order give the same effects, byte for byte, and the simulator depends on that. There are two exceptions for
+// long scripts, and no result depends on them: `NodeOptions.scriptClock` and `beginBusyKeepalives`.
 //
 // Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A command then passes through `Dispatcher`,
 // `WriteSubmitter`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier` and `ClientReplies`. docs/ARCHITECTURE.md has the map.
@@ -53,7 +53,8 @@ package final class Node {
         endTurn()
     }
 
-    /// While a client's transaction is suspended in a script, the state machine refers back to the components.
+    /// Breaks a reference cycle: while a client's transaction is suspended in a script, the state machine refers to the
+    /// components.
     deinit { components.replica.machine.detachHost() }
 
     private func start(_ recovered: RecoveredNode) {
@@ -99,7 +100,8 @@ package final class Node {
         case .diskCompleted(let operation): route(operation, .completed)
         case .diskRead(let operation, let bytes): route(operation, .read(bytes))
         case .diskRefused(let operation, let reason):
-            // A refused log segment waits for the next check of the disk space; anything else is retried or cleaned up at once.
+            // A log segment that could not be created is retried at the next disk space check. Other failures are retried or
+            // cleaned up at once.
             if components.space.segmentRefused(operation, reason) { return }
             context.isTurnWanted = true
             route(operation, .refused(reason))
@@ -162,8 +164,8 @@ package final class Node {
         set { components.busyKeepalive.begin = newValue }
     }
 
-    /// Whether the driver may defer polling clients until a peer or the disk reports. Their recent commands were all writes, and those can't be
-    /// sent before an answer arrives (docs/internals/write-path.md).
+    /// Whether the driver may defer polling clients until a peer or the disk has an event. This holds if all recent client
+    /// commands were writes, and new writes can't be proposed before that event (docs/internals/write-path.md).
     package var canDeferClientPolling: Bool {
         components.entries.isHeldBack && context.now.instant - components.recorder.bypassedLogAt > .milliseconds(10)
     }

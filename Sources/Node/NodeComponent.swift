@@ -8,9 +8,9 @@ protocol NodeComponent {
     func prepareTurn()
     /// Runs before commands are proposed and Raft is drained, and only while the node is active.
     func beforeProposing()
-    /// Runs after that, and only while the node is active.
+    /// Runs after commands are proposed and Raft is drained, and only while the node is active.
     func afterProposing()
-    /// The last phase.
+    /// The last phase at the end of a turn.
     func finishTurn()
 
     /// When `prepareTurn` or `finishTurn` must run although no event arrives.
@@ -23,7 +23,7 @@ protocol NodeComponent {
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool
 
-    /// For the simulator: something the component still holds although the cluster is idle, which is a leak. Nil if there is nothing.
+    /// For the simulator: describes a resource that the component still holds although the cluster is idle; nil if there is none.
     var leak: String? { get }
 }
 
@@ -60,6 +60,7 @@ enum TurnPhase: ComponentVisitor {
     }
 }
 
+/// Finds the earliest deadline of all components.
 struct EarliestDeadline: ComponentVisitor {
     let isActive: Bool
     var deadline: Instant = .never
@@ -94,6 +95,7 @@ struct DiskResult: ComponentVisitor {
     }
 }
 
+/// Finds the first component that reports a leak.
 struct FirstLeak: ComponentVisitor {
     var leak: String?
 

@@ -171,8 +171,9 @@ final class NodeComponents {
 
     /// Every `NodeComponent`, in the order in which each phase of a turn runs them.
     ///
-    /// Entries are applied before anything looks at the state. The budget for background work is set before the jobs that use it. The log is
-    /// written after everything that appends to it, and `logWriter` takes the disk completions that are left. Output is finished last.
+    /// Entries are applied before any component reads the state. The budget for background work is set before the jobs that use
+    /// it. The log is written after every component that appends to it, and `logWriter` takes the remaining disk completions.
+    /// Output is finished last.
     @inline(__always)
     func forEach(_ visitor: inout some ComponentVisitor) {
         visitor.visit(busyKeepalive)

@@ -2,7 +2,7 @@ import Base
 import Database
 import Storage
 
-/// What all components of a node share: identity, options, the current time, randomness, and the place where effects are collected.
+/// The state that all components of a node share: identity, options, the current time, randomness and the collected effects.
 final class NodeContext {
     let options: NodeOptions
     let id: NodeID

@@ -39,7 +39,7 @@ package struct NodeEffects {
     package var clientsMax: Int?
     /// Responses to HTTP requests.
     package var answers: [(request: HTTPRequestID, response: HTTPResponse)] = []
-    /// ACL LOAD and ACL SAVE.
+    /// ACL file reads and writes, for ACL LOAD and ACL SAVE.
     package var usersFiles: [UsersFileJob] = []
     /// For the operator's log.
     package var log: [LogLine] = []

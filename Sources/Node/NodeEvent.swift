@@ -43,7 +43,7 @@ package enum NodeEvent {
     case clientBytes(ConnectionID, ByteView)
     /// The client has closed its sending side and may still read. The node answers its commands, then closes the connection.
     case clientInputEnded(ConnectionID)
-    /// Precedes `clientInputEnded`: the client's host had received all output that left the node, except the last `unacknowledged` bytes.
+    /// Precedes `clientInputEnded`: the client's host has acknowledged all sent output except the last `unacknowledged` bytes.
     case clientAcknowledged(ConnectionID, unacknowledged: Int)
     /// The output that the node asked about (`NodeEffects.awaitOutput`) has been sent. Reported once per request.
     case clientOutputSent(ConnectionID)

@@ -25,11 +25,11 @@ package struct NodeOptions: Sendable {
     package var dialRetryMax = Nanoseconds.milliseconds(500)
     /// A command that arrives while no leader has been known for this long is refused (it is definitely not executed).
     package var noLeaderGrace = Nanoseconds.milliseconds(5_000)
-    /// Blocked clients of a node that has had no link to the leader for this long are skipped when data arrives. It leaves time
+    /// If a node has had no link to the leader for this long, its blocked clients are skipped when data arrives. This leaves time
     /// to redial.
     package var absenceTimeout = Nanoseconds.milliseconds(200)
-    /// After this long without a link, popped elements whose delivery the node has not confirmed are put back. It is longer than
-    /// a live node pauses.
+    /// After this long without a link, popped elements whose delivery the node has not confirmed are requeued. This is longer
+    /// than any expected pause of a live node.
     package var deliveryRequeueTimeout = Nanoseconds.milliseconds(30_000)
     /// Normally only one node of a pair dials. After this long without a link, the other one dials too (`PeerTransport`).
     package var reverseDialTimeout = Nanoseconds.milliseconds(5_000)
@@ -40,7 +40,8 @@ package struct NodeOptions: Sendable {
     package var damagedFiles: String?
     /// The largest difference at which two wall clocks are considered to agree (`ClusterClock`).
     package var clockTolerance = Nanoseconds.milliseconds(100)
-    /// How long client-side caches (CLIENT TRACKING) stay valid while no leader is known, when the node learns of no changes.
+    /// How long client-side caches (CLIENT TRACKING) stay valid while no leader is known. The node receives no changes during
+    /// that time.
     package var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
     /// The number of script instructions to run per turn. No result depends on it.
     package var scriptSlice = defaultScriptSlice
@@ -49,7 +50,7 @@ package struct NodeOptions: Sendable {
     /// their instruction count suggests, so a slice also ends after `scriptTime`. Nil in simulations.
     package var scriptClock: (@Sendable () -> Instant)?
     static let scriptTime = Nanoseconds.milliseconds(20)
-    /// The instruction quota after which a logged script waits for an order to continue or stop (`ScriptQuota`). It must be the
+    /// The instruction quota after which a logged script waits for a decision to continue or stop (`ScriptQuota`). It must be the
     /// same on all nodes for the cluster's whole life.
     package var scriptQuota = defaultScriptQuota
     package static let defaultScriptQuota = 5_000_000

@@ -2,7 +2,7 @@
 ///
 /// A reply can let a stalled client continue, whose commands then need another round.
 final class ProposalRounds {
-    /// What is left after this many rounds waits for the next turn, so that the sockets are served in between.
+    /// Work that remains after this many rounds waits for the next turn, so that the sockets are served in between.
     private static let roundsMax: Int = 4
 
     private let context: NodeContext

@@ -192,7 +192,7 @@ package struct CutVerification {
         }
     }
 
-    /// A voter whose part is missing is assumed to hold the entry.
+    /// Checks that each committed entry is in the logs of a quorum. A voter whose part is missing is assumed to hold the entry.
     private func checkCommits(_ check: inout Check) {
         for part in parts {
             let state = part.state

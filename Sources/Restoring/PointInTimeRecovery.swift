@@ -7,18 +7,19 @@ import Storage
 
 /// The state of a stopped cluster after a chosen log entry, rebuilt from its nodes' directories (docs/guides/recovery.md).
 ///
-/// The history is the most up-to-date log among the nodes. If they are a quorum, it holds every committed entry (Leader Completeness; paper,
-/// section 5.4.3). Entries after the chosen one are never executed, so one that crashes the state machine does no harm.
+/// It uses the most up-to-date log among the given nodes. If they are a quorum, that log holds every committed entry (Leader
+/// Completeness; paper, section 5.4.3). Entries after the chosen one are never executed, so one that crashes the state machine
+/// does no harm.
 package struct PointInTimeRecovery {
     package enum Target: Equatable, Sendable {
         case endOfLog
         /// This entry is the last one applied.
         case index(LogIndex)
-        /// No entry later than this is applied.
+        /// No entry with a later timestamp is applied.
         case time(WallTime)
     }
 
-    /// What the log holds after the recovered state.
+    /// The log entries after the recovered state, which are discarded.
     package struct ExcludedEntries {
         /// The last entry of the log.
         package let lastIndex: LogIndex
@@ -48,7 +49,7 @@ package struct PointInTimeRecovery {
 
     /// - Parameters:
     ///   - nodes: at least one.
-    ///   - allowsMinority: without a quorum, also go beyond what the nodes know to be committed.
+    ///   - allowsMinority: without a quorum, also apply entries that the nodes do not know to be committed.
     package init(
         _ nodes: [StoppedNode], to target: Target, allowsMinority: Bool, commands: CommandTable,
         scriptQuota: Int = NodeOptions.defaultScriptQuota
@@ -161,8 +162,8 @@ package struct PointInTimeRecovery {
         return excluded
     }
 
-    /// Applies entries as they are read. Entries after the target still deliver their orders (`ScriptQuota`) to a long script,
-    /// so that a script that SCRIPT KILL ended also ends here.
+    /// Applies entries as they are read. A long script still gets its decisions (`ScriptQuota`) from entries after the target, so
+    /// that a script that SCRIPT KILL ended also ends here.
     private final class Replay {
         private let machine: StateMachine
         private let last: LogIndex

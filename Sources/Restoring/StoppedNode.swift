@@ -4,7 +4,8 @@ import Database
 import Node
 import Storage
 
-/// The data directory of a stopped node, read without changing it: the shape of its log and the headers of its state files.
+/// The data directory of a stopped node, read without changing it: the index range and terms of its log, and the headers of its
+/// state files.
 package struct StoppedNode {
     package private(set) var identity: NodeIdentity
     /// The log holds the entries after this one.
@@ -27,7 +28,7 @@ package struct StoppedNode {
 
     /// Reads and verifies the whole log.
     ///
-    /// - Parameter progress: gets the bytes that are read and their total, now and whenever the files are read again.
+    /// - Parameter progress: called with the bytes read and the total, now and whenever the files are read again.
     package init(
         _ source: any RecoverySource, identity: NodeIdentity, progress: @escaping (Int, Int) -> Void = { _, _ in }
     ) throws(StorageError) {
@@ -81,7 +82,7 @@ package struct StoppedNode {
 
     var lastTerm: Term { term(at: lastIndex) ?? baseTerm }
 
-    /// The members at the end of the log; nil if the directory does not say.
+    /// The members at the end of the log; nil if the directory does not record them.
     var configuration: Configuration? { configurations.last?.configuration }
 
     /// Nil outside the log.
@@ -131,7 +132,7 @@ package struct StoppedNode {
 
     // MARK: readers
 
-    /// Works out the final shape of the log from its records.
+    /// Computes the log's final index range, terms and configurations from its WAL records.
     private struct LogScan: RecoveryVisitor {
         var node: StoppedNode
 

@@ -3,15 +3,15 @@ import Database
 
 /// A node's access control settings at start-up.
 package struct AccessOptions: Sendable {
-    /// Whether a new cluster starts in protected mode if this node is its first leader. For drivers whose clients have real
-    /// addresses.
+    /// Whether a new cluster starts in protected mode if this node is its first leader. Only drivers whose clients have real
+    /// network addresses set this.
     package var protectsNewCluster = false
     /// Overrides the cluster's protected-mode parameter on this node.
     package var protectedMode: Bool?
     /// Random bytes from which ACL GENPASS derives passwords. The node's own generator is unsuitable, because its output appears
     /// in the log.
     package var secret: [UInt8] = []
-    /// The file of ACL LOAD and ACL SAVE.
+    /// The path of the ACL file, for ACL LOAD and ACL SAVE.
     private(set) var filePath: String?
     /// The initial users of a cluster that has never had any set. This node also uses them until it has the cluster's users.
     private(set) var firstUsers: Users?

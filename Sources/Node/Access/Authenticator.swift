@@ -3,10 +3,11 @@ import Consensus
 import Database
 import RESP
 
-/// Logs clients in (docs/internals/access.md).
+/// Authenticates clients (docs/internals/access.md).
 ///
-/// A node may be stale without knowing it, so a login is a read: it counts once the node has applied a read index that was requested after the
-/// login arrived. That also holds for a client that sends no password and is the user `default`.
+/// A node's copy of the users may be stale, so a login is treated as a linearizable read. The users are *confirmed* for a command
+/// once the node has applied a read index that it requested after the command arrived. This also applies to a client that sends
+/// no password and becomes the user `default`.
 final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
 
@@ -17,10 +18,10 @@ final class Authenticator: NodeComponent {
     private let subscribers: Subscribers
     private let users: UserDirectory
     private let denials: DenialRecorder
-    /// Connections whose next command is looked at again, at `activeDeadline` at the latest.
+    /// Connections whose next command is retried, at `activeDeadline` at the latest.
     private var waiting: [ConnectionID] = []
     private(set) var activeDeadline: Instant = .never
-    /// One of them could not request a read index, because there was no leader.
+    /// A waiting connection could not request a read index, because there was no leader.
     private var awaitsLeader: Bool = false
     private var throttle: LoginThrottle = LoginThrottle()
 
@@ -51,13 +52,13 @@ final class Authenticator: NodeComponent {
             && !users.awaitsFirstUsers
     }
 
-    /// Whether the current command should stop waiting for that.
+    /// Whether the current command should stop waiting for the users to be confirmed.
     func cannotConfirm(_ connection: ClientConnection) -> Bool {
         replica.isRefusingCommands
             || users.awaitsFirstUsers && context.now.instant - connection.login.command.seenAt > context.options.noLeaderGrace
     }
 
-    /// Has the current command looked at again when the users are confirmed, and periodically until they are.
+    /// Retries the current command when the users are confirmed, and periodically until then.
     func awaitConfirmation(_ connection: ClientConnection) -> Dispatch {
         if replica.leader == nil {
             awaitsLeader = true
@@ -99,7 +100,8 @@ final class Authenticator: NodeComponent {
         }
     }
 
-    /// A command has exceeded the parser's limits for unauthenticated clients. Returns true if stale users may be the reason; it is then parsed again.
+    /// Call when a command exceeds the parser's limits for unauthenticated clients. Returns true if stale users may be the cause;
+    /// the command is then parsed again later.
     func retriesParsing(_ connection: ClientConnection, after error: ProtocolError, rest: Int) -> Bool {
         guard error == .unauthenticatedBulkLength || error == .unauthenticatedMultibulkLength else { return false }
         noteCommand(of: connection, rest: rest)
@@ -111,11 +113,12 @@ final class Authenticator: NodeComponent {
 
     // MARK: a connection's user
 
+    /// Whether the connection is authenticated, or would be according to this node's unconfirmed copy of the users.
     func isOrWouldBeAccepted(_ connection: ClientConnection) -> Bool {
         connection.login.isAccepted || users.claimedUser(connection, in: users.known) != nil
     }
 
-    /// Accepts a connection if the users do. They must be confirmed.
+    /// Authenticates the connection if the current users accept its login. The users must be confirmed.
     func resolveLogin(_ connection: ClientConnection) {
         if connection.login.isAccepted { return }
         if let user = users.claimedUser(connection, in: replica.machine.users) { return accept(connection, as: user) }
@@ -130,7 +133,7 @@ final class Authenticator: NodeComponent {
         connection.parser.isAuthenticated = true
     }
 
-    /// For a new connection, and for RESET.
+    /// Resets the login state of a new connection, or of one that sent RESET.
     func logOut(_ connection: ClientConnection) {
         if connection.bytesIn > 0 { connection.login.since = connection.login.command.place }
         connection.login.isAccepted = false
@@ -146,7 +149,8 @@ final class Authenticator: NodeComponent {
         connection.parser.isAuthenticated = false
     }
 
-    /// The users have changed. Closes the connections whose user is gone, or that receive something their user may no longer see.
+    /// Call when the users have changed. Closes each connection whose user was deleted, or may no longer use the connection's
+    /// subscriptions or MONITOR.
     func applyUserChanges() {
         let current: Users = replica.machine.users
         var closing: [ClientConnection] = []
@@ -181,7 +185,7 @@ final class Authenticator: NodeComponent {
         }
     }
 
-    /// Returns false after replying with the error; the connection keeps its user then.
+    /// Checks the credentials. On failure it replies with an error and returns false, and the connection keeps its user.
     func logIn(_ connection: ClientConnection, with credentials: Credentials) -> Bool {
         guard let user = users.known[name: credentials.name], user.accepts(credentials.hash) else {
             throttle.failed(throttleKey(credentials, connection), at: context.now.instant)

@@ -6,7 +6,8 @@ import RESP
 /// Checks a command before it is dispatched: is its client authenticated, may it run the command, and does its
 /// listener serve it? (docs/internals/access.md)
 final class CommandAdmission {
-    /// How long a status command waits for confirmed users before the known ones decide, and how long if those would refuse it.
+    /// How long a status command waits for confirmed users before it is checked against the node's possibly stale copy. The
+    /// longer wait applies if that copy would refuse the command.
     private static let confirmationWait: Nanoseconds = .milliseconds(100)
     private static let confirmationWaitBeforeRefusal: Nanoseconds = .milliseconds(750)
     /// After this long without a leader, the node is not merely starting or between two leaders.
@@ -48,7 +49,7 @@ final class CommandAdmission {
         sentinelPort = SentinelPort(context: context, clients: clients, recorder: recorder)
     }
 
-    /// Nil if the command may proceed. It begins `rest` bytes before the end of the input.
+    /// Returns nil if the command may proceed. The command begins `rest` bytes before the end of the input.
     func admit(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch? {
         if let outcome = authorize(command, arguments, from: connection, rest: rest) { return outcome }
         switch connection.listener {
@@ -71,7 +72,7 @@ final class CommandAdmission {
         let credentials: Credentials? = connection.transaction == nil ? Credentials(in: arguments, of: local) : nil
         if let credentials, let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
         {
-            // Clients that have given up must not queue up ahead of the right password.
+            // Drop clients that have closed their sending side, so that their attempts don't delay one with the right password.
             guard connection.hasInputEnded && connection.isIdle else { return authenticator.retry(connection, at: next) }
             return refuseAndClose(connection, "ERR too many wrong passwords from this host, try again")
         }
@@ -96,10 +97,11 @@ final class CommandAdmission {
         let user: User? = users.claimedUser(connection, in: known)
         let denial: Denial? = user?.denial(of: command, arguments, replica.table)
         if !authenticator.isConfirmed(connection) {
-            // A password waits equally long, right or wrong: the delay would reveal it before the attempt is counted.
+            // Right and wrong passwords wait equally long. Otherwise the delay would reveal the result before the attempt is
+            // counted.
             let passes: Bool = !hasCredentials && user != nil && denial == nil
             if !knownUsersDecide(command, connection, passes: passes) { return awaitOrRefuse(command, arguments, connection) }
-            // Closed, or the commands after a refused MULTI or SELECT could be executed without it.
+            // Close the connection. Otherwise the commands after a refused MULTI or SELECT could run without it.
             if !passes && !users.hasClusterUsers && known.standard.isOpen { return refuseAndClose(connection, loadingError) }
         }
         if users.isDeniedByProtectedMode(connection, known) {
@@ -122,15 +124,17 @@ final class CommandAdmission {
 
     // MARK: without confirmed users
 
+    /// Whether this node can't expect to confirm the users soon: its disk is full, it has diverged, or it has long had no leader.
     private var isCutOff: Bool {
         if disk.isStuck || replica.isDiverged { return true }
         return replica.raft.leader == nil
             && replica.leaderlessSince.map { context.now.instant - $0 >= CommandAdmission.cutOffAfter } ?? false
     }
 
-    /// Whether the users that the node knows may decide. They do for what an operator needs from a cluster in trouble, never for a command on data.
+    /// Whether the command may be checked against this node's unconfirmed copy of the users. This is allowed for commands that an
+    /// operator needs during an outage, and never for data commands.
     ///
-    /// - Parameter passes: whether they would admit the command.
+    /// - Parameter passes: whether that copy would admit the command.
     private func knownUsersDecide(_ command: Command, _ connection: ClientConnection, passes: Bool) -> Bool {
         let local: LocalCommand? = context.traits.local(command)
         if connection.transaction != nil { return local == .discard }
@@ -163,7 +167,7 @@ final class CommandAdmission {
 
     // MARK: passwords
 
-    /// A password stays in the input of the node that it was sent to; the log gets only hashes. Nil if the command may proceed.
+    /// Keeps plain-text passwords out of the Raft log, which gets only hashes. Returns nil if the command may proceed.
     private func keepPasswordsOutOfLog(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch? {
         switch command.access {
         case .setUser:
@@ -180,7 +184,7 @@ final class CommandAdmission {
         case .setParameter where (1..<arguments.count).contains(where: { arguments[$0].equalsIgnoringCase("requirepass") }):
             return refuse(command, arguments, connection, "ERR 'requirepass' is set with CONFIG SET")
         case .dryRun where connection.transaction == nil && context.traits.wrapsSecrets(command, arguments):
-            // A read next to writes would go through the log, so this one runs alone.
+            // A read that is pipelined with writes would go through the log, so this command runs alone.
             if !connection.isIdle { return .mustWait }
             connection.awaitsOutcome = true
             return nil

@@ -33,7 +33,7 @@ final class DenialRecorder {
         note(denial, place, clients[connection])
         var counts: NodeStatistics.CommandCount = context.statistics.commandCounts[command.index]
         counts.rejected += 1
-        // It was counted as a call when it was taken, and as a failure by its reply.
+        // The command was counted as a call at dispatch, and as a failure because of its error reply. Undo both.
         if place == .toplevel && counts.calls > 0 && counts.failed > 0 {
             counts.calls -= 1
             counts.failed -= 1

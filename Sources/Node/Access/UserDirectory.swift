@@ -2,14 +2,15 @@ import Base
 import Consensus
 import Database
 
-/// The users that a node goes by: the cluster's, or those it was started with until the cluster has any.
+/// The users that this node checks clients against: the cluster's users, or its start-up users until the cluster has any.
 final class UserDirectory: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
-    /// The cluster version at which the first users were proposed. Their rules may name commands of a later one.
+    /// The cluster version at which the first users were proposed. Their rules may name commands of a later version, so they are
+    /// proposed again after an upgrade.
     private var proposedAt: ClusterVersion?
-    /// Whether this incarnation has had the cluster's users.
+    /// Whether the cluster's users have been available since the process started.
     private var isLoaded: Bool = false
     private var hasWarned: Bool = false
 
@@ -19,16 +20,16 @@ final class UserDirectory: NodeComponent {
         self.proposer = proposer
     }
 
-    /// The node was started with users, and the cluster has none yet. Until it has, no client is accepted.
+    /// The node was started with users, and the cluster has none yet. No client is authenticated until the cluster has users.
     var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet }
 
-    /// Whether the state machine has users that were the cluster's at some time. That of a new or emptied node has not.
+    /// Whether the state machine holds the cluster's users, possibly stale. False on a new node, and on one that lost its data.
     var hasClusterUsers: Bool { !replica.raft.isResyncing && !replica.machine.isBlank && !awaitsFirstUsers }
 
-    /// The best that the node knows without asking the leader.
+    /// The most recent users available without asking the leader.
     var known: Users { (awaitsFirstUsers ? context.options.access.firstUsers : nil) ?? replica.machine.users }
 
-    /// Whether protected mode is on. A node that can't tell behaves as in a new cluster.
+    /// Whether protected mode is on. A node that lacks the cluster's state uses the setting for a new cluster.
     var isProtected: Bool {
         if let own = context.options.access.protectedMode { return own }
         return replica.machine.accessParameters.isProtected || !hasClusterUsers && context.options.access.protectsNewCluster
@@ -39,14 +40,14 @@ final class UserDirectory: NodeComponent {
             && !ClientAddress.isLoopback(ClientAddress.host(of: connection.address))
     }
 
-    /// The user that a connection which is not accepted yet would be; nil for none.
+    /// The user that an unauthenticated connection would be logged in as; nil if its login would fail.
     func claimedUser(_ connection: ClientConnection, in users: Users) -> User? {
         if isDeniedByProtectedMode(connection, users) { return nil }
         guard let claim = connection.login.claim else { return users.standard.isOpen ? users.standard : nil }
         return users[name: claim.name].flatMap { $0.accepts(claim.hash) ? $0 : nil }
     }
 
-    /// For the operator, if any host on the network is let in; otherwise empty.
+    /// A warning for the operator if any host on the network can connect without a password; otherwise empty.
     var warning: String {
         let server: ServerInformation = context.options.server
         let hosts: [String] = [server.clientAddress, server.listeners.cluster?.host ?? "", server.listeners.sentinel?.host ?? ""]

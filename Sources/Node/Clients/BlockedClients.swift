@@ -2,12 +2,12 @@ import Base
 import Database
 import RESP
 
-/// Replies to blocking commands (docs/internals/blocking.md). The state machine decides who waits and who is served.
+/// Replies to blocking commands (docs/internals/blocking.md). The state machine decides which clients block and which are served.
 ///
-/// A popped element is a *pending delivery* until its reply has left this node, which then confirms it
-/// (`InternalCommand.deliveriesConfirmed`). Until then the other nodes may requeue it if they take this node for gone. So the
-/// reply is written at once only while that can't have happened (`Proposer.holdsDeliveryLease`); otherwise the node claims the
-/// element through the log first (`InternalCommand.claimDelivery`).
+/// A popped element is a *pending delivery* until this node has sent its reply and confirmed that
+/// (`InternalCommand.deliveriesConfirmed`). Until then, the other nodes may requeue the element if they consider this node dead.
+/// So the reply is written at once only while this node holds a lease that rules this out (`Proposer.holdsDeliveryLease`).
+/// Otherwise the node first claims the element through the log (`InternalCommand.claimDelivery`).
 final class BlockedClients: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
@@ -25,7 +25,7 @@ final class BlockedClients: NodeComponent {
         self.recorder = recorder
     }
 
-    /// A command with the `blocking` flag is proposed. If it can block, later commands wait for its outcome.
+    /// Call when a command with the `blocking` flag is proposed. If it can block, later commands wait for its outcome.
     func noteCommand(_ command: Command, _ arguments: Arguments, of connection: ClientConnection) {
         if command.kind == .once {
             innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
@@ -37,7 +37,7 @@ final class BlockedClients: NodeComponent {
         connection.hasReplicatedState = true
     }
 
-    /// The connection's command found no data.
+    /// Marks the connection as blocked, because its command found no data.
     func block(_ connection: ClientConnection) {
         if let index = replica.machine.commandIndex { recorder.deferReply(index, replica.machine.arguments, connection) }
         connection.isBlocked = true
@@ -57,13 +57,13 @@ final class BlockedClients: NodeComponent {
         if !connection.isClosing { clients.close(connection, .atOnce) }
     }
 
-    /// Whether the state machine has the connection's only unanswered command as blocked.
+    /// Whether the connection has exactly one unanswered command, and that command is blocked in the state machine.
     func isBlockedInState(_ connection: ClientConnection) -> Bool {
         connection.proposalsInFlight == 1 && connection.claimed == nil
             && replica.machine.isWaiting(context.reference(to: connection))
     }
 
-    /// For the simulator: the first blocked connection that the state machine does not know.
+    /// For the simulator: the first connection that is blocked here but not in the state machine.
     var unknownBlockedClient: ConnectionID? {
         if count == 0 { return nil }
         return clients.all.filter {
@@ -106,8 +106,8 @@ final class BlockedClients: NodeComponent {
         clients.didAnswer(connection)
     }
 
-    /// A command has popped an element without blocking, and its reply is in the output from `start` on. Returns false, and takes the reply back,
-    /// if it must not be sent yet.
+    /// Call when a command has popped an element without blocking, and its reply begins at `start` in the output. If the reply
+    /// must not be sent yet, removes it from the output and returns false.
     func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int) -> Bool {
         if context.lifecycle.hasEndedIncarnation {
             connection.output.truncate(to: start)
@@ -143,7 +143,7 @@ final class BlockedClients: NodeComponent {
         if connection.pendingDeliveries.isEmpty { connection.hasUnrecoverableDelivery = false }
     }
 
-    /// Keeps a reply until the log says whether its element still belongs to the client.
+    /// Holds a reply back, and proposes a claim to find out whether its element still belongs to the client.
     private func claim(_ delivery: UInt64, _ connection: ClientConnection, _ reply: ByteView) {
         connection.claimed = (delivery, reply.array)
         proposer.propose(.claimDelivery, delivery, connection.id.rawValue)
@@ -165,7 +165,7 @@ final class BlockedClients: NodeComponent {
         }
     }
 
-    /// The element that was popped for the client is requeued, or has been.
+    /// Closes the connection without a reply. The element that was popped for it has been or will be requeued.
     private func closeUnanswered(_ connection: ClientConnection) {
         context.log(
             .notice,

@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// Replies to clients while a script is suspended: the commands about the script, and after `busy-reply-threshold` a BUSY error for
-/// nearly all others.
+/// Answers commands while a script is suspended. It executes SCRIPT KILL, FUNCTION KILL and FUNCTION STATS. After
+/// `busy-reply-threshold`, nearly all other commands get a BUSY error.
 final class BusyScriptCommands {
     private let context: NodeContext
     private let replica: Replica
@@ -72,7 +72,7 @@ final class BusyScriptCommands {
 
     private func isBusy(for command: Command) -> Bool {
         if !scripts.isOverdue || command.flags.contains(.allowBusy) || isStatusCommand(command) { return false }
-        // Without a leader, clients are told that instead. A snapshot needs no leader, but would wait for the script.
+        // Without a leader, clients get the no-leader error instead. A snapshot needs no leader, but would wait for the script.
         return replica.leader != nil && !replica.isRefusingCommands || context.traits.local(command) == .snapshotTake
     }
 

@@ -1,6 +1,6 @@
 import Base
 
-/// A short history of the state machine's change count, by this node's clock. It tells which changes had been delivered to
+/// A short history of the state machine's change count, by this node's clock. Used to find which changes had been delivered to
 /// clients by a given instant.
 struct ChangeMarks {
     private typealias Mark = (instant: Instant, changes: UInt64)

@@ -41,7 +41,7 @@ final class ClientConnection {
     var listener: ClientListener = .ordinary
     var mode: ConnectionMode = ConnectionMode()
     var sentinelSubscriptions: SentinelSubscriptions = SentinelSubscriptions()
-    /// The proposal after which its PUBSUB is answered (`ClusterPort`).
+    /// The proposal that must be applied before its PUBSUB command is answered (`ClusterPort`).
     var awaitedProposal: UInt64?
     var libraryName: [UInt8] = []
     var libraryVersion: [UInt8] = []
@@ -49,7 +49,7 @@ final class ClientConnection {
     var proposalsInFlight = 0
     /// Reads that wait for a read index.
     var readsInFlight = 0
-    /// How many of those two kinds have been answered. It is also the *position* of the one that is answered next.
+    /// How many proposals and reads have been answered. This is also the *position* of the next one to be answered.
     var answeredCount: UInt64 = 0
     /// The next command must wait: for earlier replies, for capacity, or for the client to read its output.
     var isStalled = false
@@ -68,7 +68,7 @@ final class ClientConnection {
     var registeredName: [UInt8] = []
     /// While messages are still in its output: the sequence number up to which all its messages were sent.
     var sentThrough: UInt64?
-    /// Where the messages end in the output of a named subscriber.
+    /// For a named subscriber: maps output offsets to message sequence numbers.
     var receipts: MessageReceipts?
     /// After an orderly close: the sequence number up to which the client has received all messages.
     var receivedThrough: UInt64?
@@ -80,8 +80,8 @@ final class ClientConnection {
     var isBlocked = false
     /// Popped elements whose replies are not sent yet (`BlockedClients`), each with the output offset at which its reply ends.
     var pendingDeliveries: [(number: UInt64, end: Int)] = []
-    /// One of the pending deliveries exists only in its reply. That is not so for BLMOVE: the element is in the destination list,
-    /// where a reconnecting worker looks for it.
+    /// The element of a pending delivery exists only in its reply. This does not apply to BLMOVE: its element is in the
+    /// destination list, where a reconnecting worker can find it.
     var hasUnrecoverableDelivery = false
     /// A reply that is held until it is known whether its popped element still belongs to this client.
     var claimed: (handover: UInt64, reply: [UInt8])?
@@ -107,7 +107,7 @@ final class ClientConnection {
     var queuedReplies: QueuedReplies?
     /// Whether `queuedReplies` holds any.
     var hasQueuedReplies: Bool = false
-    /// Replies of `CLIENT REPLY OFF`, or of the one command after `SKIP`, are not written.
+    /// The next two are set by `CLIENT REPLY OFF` and `CLIENT REPLY SKIP`, which suppress all replies or the next one.
     var repliesAreOff = false
     var skipsNextReply = false
     /// `CLIENT REPLY SKIP` applies to the command that the node is answering now.
@@ -131,7 +131,7 @@ final class ClientConnection {
     var isClosing = false
     /// The driver was told to close it after sending its output.
     var isLeaving = false
-    /// Whether this turn's effects (or the held ones) already name the connection.
+    /// Whether the connection is already listed in this turn's output effects, or in those that `ReplyGate` holds.
     var isListedForOutput = false
     /// The driver was told to pause reading from it (`ClientTable.regulateReading`).
     var isReadingPaused = false
@@ -176,7 +176,8 @@ final class ClientConnection {
         return true
     }
 
-    /// A refused or skipped command uses up CLIENT CACHING NO. After CACHING YES, tracking one key too many does no harm.
+    /// Call for a refused or skipped command, which still consumes a preceding CLIENT CACHING NO. CACHING YES stays in effect,
+    /// because tracking an extra key is harmless.
     func noteUnexecutedCommand() {
         if let tracking, tracking.options.contains(.optOut), transaction == nil {
             tracking.endCaching(nextPosition: nextPosition)
@@ -190,7 +191,7 @@ final class ClientConnection {
         skipsReply = true
     }
 
-    /// Updates `recentReplyBytesMax`. Small replies make a large one fade gradually.
+    /// Updates `recentReplyBytesMax`, which decays with each smaller reply.
     @inline(__always)
     func noteReply(bytes: Int) {
         if bytes < ClientConnection.largeReplyBytes && recentReplyBytesMax == 0 { return }

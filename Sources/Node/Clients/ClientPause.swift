@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// Clients that wait for a point in time: CLIENT PAUSE and DEBUG SLEEP.
+/// Delays clients for CLIENT PAUSE and DEBUG SLEEP.
 final class ClientPause: NodeComponent {
     private let context: NodeContext
     private let replica: Replica

@@ -4,11 +4,11 @@ import RESP
 
 /// The replica's `ReplySink`: executes the commands of this node's clients with their connection's output as the reply buffer.
 final class ClientReplies: ReplySink {
-    /// A command whose script continues in a later turn. Others may write to the connection until then.
+    /// A command whose script continues in a later turn. Until then, other output may be written to the connection.
     private struct SuspendedCommand {
         let connection: ClientConnection
         let discards: Bool
-        /// Its reply so far (the beginning of a transaction's), and where that began in the output.
+        /// Its partial reply (the first replies of a transaction), and the output offset at which that reply began.
         let reply: [UInt8]
         let start: Int
     }
@@ -52,7 +52,7 @@ final class ClientReplies: ReplySink {
     func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
         guard let connection = clients[item.connection] else {
             if item.kind == .internalCommand, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
-            // An internal command, or the client has left; it is executed all the same.
+            // This is an internal command, or the client has disconnected. Execute it anyway.
             machine.execute(reply: discardingWriter)
             return false
         }
@@ -69,7 +69,7 @@ final class ClientReplies: ReplySink {
         if connection.tracking != nil, case .command(let command) = machine.resolution {
             tracker.noteRead(command, machine.arguments, by: connection)
         }
-        // A write replies with no more than it removes, and that must not be lost.
+        // The reply of a plain write is not limited: it returns at most the data that it removed, which must not be lost.
         if !machine.isPlainWrite { clients.limitReply(connection) }
         if case .transaction = item.kind {
             transaction.begin(
@@ -86,7 +86,7 @@ final class ClientReplies: ReplySink {
         return tracker.hasPendingReads
     }
 
-    /// The item is executed, and its reply is in the output from `start` on.
+    /// Completes an executed item, whose reply begins at `start` in the output.
     @inline(__always)
     private func finish(
         _ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from start: Int, _ machine: StateMachine
@@ -110,7 +110,7 @@ final class ClientReplies: ReplySink {
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         connection.proposalsInFlight -= 1
         if !discards { clients.didReply(connection) }
-        // The offer of a script's source is not the answer to that script.
+        // A proposal that only caches a script's source does not answer the script command.
         if !connection.hasOfferedScript { clients.didAnswer(connection) }
     }
 
@@ -202,15 +202,16 @@ final class ClientReplies: ReplySink {
 
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
-        // This node has not seen what changed in between.
+        // This node does not know which keys differ between the old state and the new one.
         tracker.invalidateAll()
         closeClientsWithUnknownReplies(machine)
         authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.changes)
     }
 
-    /// A state file says which of this node's commands were executed, but not what they replied. Their connections are closed, which leaves the
-    /// outcome unknown to the client (docs/design.md, 4.5). Connections whose commands all come later notice nothing.
+    /// Closes the connections whose commands were executed before the installed state file was taken. The file does not contain
+    /// their replies, so the outcome stays unknown to the client (docs/design.md, 4.5). Connections with only later commands are
+    /// unaffected.
     private func closeClientsWithUnknownReplies(_ machine: StateMachine) {
         guard let last = machine.lastApplied(of: context.id), last.incarnation == context.incarnation else { return }
         let served: [UInt64] = clients.all.filter { ($0.isBlocked || $0.claimed != nil) && !blocked.isBlockedInState($0) }.map(
@@ -222,7 +223,7 @@ final class ClientReplies: ReplySink {
                 if !connection.isBlocked { blocked.block(connection) }
                 continue
             }
-            // The client would take later replies for the missing ones.
+            // The client would mistake later replies for the missing ones.
             connection.repliesAreOff = true
             (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
             clients.close(connection, .afterOutput)

@@ -2,11 +2,12 @@ import Base
 import Database
 import RESP
 
-/// This node's client connections: their output, their flow control, the lists of those that wait, and the one way to close one.
+/// This node's client connections: their output, their flow control and the lists of stalled ones. Every close goes through here.
 ///
-/// A node works ahead of a client by about `clientAheadBytesMax` of replies. A client with more unsent output than that is a *slow reader* until
-/// all of it has left. Its reads, and its writes that reply with stored data, wait until then; writes with short replies continue up to the output
-/// limit, because applications send millions of those without reading. A command that is in the log is always executed and answered.
+/// A node buffers about `clientAheadBytesMax` of replies per client. A client with more unsent output is a *slow reader* until
+/// all of it is sent. Its reads wait until then, and so do its writes that reply with stored data. Writes with short replies
+/// continue up to the output limit, because applications send millions of those without reading. A command that is in the log is
+/// always executed and answered.
 final class ClientTable: NodeComponent {
     enum Closing {
         case atOnce
@@ -20,18 +21,19 @@ final class ClientTable: NodeComponent {
     private var resumable: [ConnectionID] = []
     /// Connections that wait for capacity in the proposal queue.
     private var waitingForCapacity: [ConnectionID] = []
-    /// Connections for which the driver is to report when their output has left.
+    /// Connections for which the driver must report when their output has been sent.
     private var awaitedOutput: [ConnectionID] = []
     /// The largest reply that this node builds, and the most input that it buffers for one client.
     private(set) var memoryLimit: Int = MemoryBudget.unlimited
-    /// The limit at the last measurement, and the output that slow readers have built up since: many may ask for a large reply at once.
+    /// The limit at the last memory measurement, and the output that slow readers have accumulated since. That output lowers
+    /// `memoryLimit`, because many clients may request a large reply at once.
     private var measuredLimit: Int = MemoryBudget.unlimited
     private var unsent: [ConnectionID: Int] = [:]
     private var unsentBytes: Int = 0
-    /// The same for large inputs that are still arriving.
+    /// The sizes of large commands that are still arriving, counted since the last memory measurement.
     private var largeInputs: [ConnectionID: Int] = [:]
     private var largeInputBytes: Int = 0
-    /// Messages written in this turn. Every subscriber gets its own copy.
+    /// The bytes of pub/sub messages written in this turn. Every subscriber gets its own copy.
     private var pushedBytes: Int = 0
 
     init(_ context: NodeContext) {
@@ -79,7 +81,7 @@ final class ClientTable: NodeComponent {
 
     // MARK: replies
 
-    /// Something was written to the connection's output.
+    /// Call after writing to the connection's output. Schedules the output for sending, and detects a slow reader.
     @inline(__always)
     func didReply(_ connection: ClientConnection) {
         if !connection.isListedForOutput {
@@ -217,8 +219,8 @@ final class ClientTable: NodeComponent {
     /// Whether all input waits, because the node is starting or stopping.
     var isDispatchSuspended: Bool { context.lifecycle.isStopping || !context.lifecycle.isActive }
 
-    /// Pauses reading from a client while more than `clientWaitingBytesMax` of its input waits for something that ends without the client's
-    /// help: earlier replies, capacity, a pause, or the node's start.
+    /// Pauses reading from a client that has more than `clientWaitingBytesMax` of input buffered, if its wait ends without any
+    /// action by the client. Such a client waits for earlier replies, capacity, the end of a pause, or the node's start.
     ///
     /// A wait that only the client can end never pauses reading. An incomplete command needs more bytes. Most libraries send a whole pipeline
     /// before they read a reply, so a slow reader must be allowed to finish. A blocked command may wait forever, and the client's close would go
@@ -272,7 +274,7 @@ final class ClientTable: NodeComponent {
         if connection.isStalled && !connection.awaitsReader && connection.isIdle && !connection.isPaused { resume(connection.id) }
     }
 
-    /// The reply that a local command owed has been written.
+    /// Call after writing the deferred reply of a local command.
     func endWait(_ connection: ClientConnection) {
         connection.waiting = nil
         didReply(connection)

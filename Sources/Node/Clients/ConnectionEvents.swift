@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The life of a client connection: opening, the driver's reports on its output, half-close, idle timeout and closing.
+/// Handles the events of a client connection: open, the driver's output reports, half-close, idle timeout and close.
 final class ConnectionEvents: NodeComponent {
     /// Output capacity that is kept for a client's next replies.
     private static let outputBytesKept: Int = 16 << 20
@@ -59,7 +59,7 @@ final class ConnectionEvents: NodeComponent {
         monitors.remove(connection)
         tracker.stop(connection)
         blocked.unblock(connection)
-        // Whatever was sent belongs to the client, even if it closed at once.
+        // An element whose reply was sent counts as delivered, even if the client closed right afterwards.
         if connection.output.isEmpty { blocked.confirmSent(connection) }
         transactions.drop(connection)
         // A command that is going into the log in fragments is executed first.
@@ -82,11 +82,11 @@ final class ConnectionEvents: NodeComponent {
     /// The client was gone before its last replies arrived. Their elements are requeued when the connection is closed.
     func outputLost(_ id: ConnectionID) { clients[id]?.pendingDeliveries.removeAll() }
 
-    /// The output that the node waited for has been sent: a pending delivery, or all of it.
+    /// Call when the driver has sent the awaited output: the reply of a pending delivery, or the whole buffer.
     func outputSent(_ id: ConnectionID) {
         guard let connection = clients.open(id.rawValue) else { return }
         blocked.confirmSent(connection)
-        // There is more to wait for, or replies are held and the driver has not seen them.
+        // More output is unsent, or `ReplyGate` holds replies that the driver has not seen.
         if !connection.output.isEmpty { return clients.awaitOutput(of: id) }
         if connection.awaitsReader {
             clients.resume(id)

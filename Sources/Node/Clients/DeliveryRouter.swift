@@ -3,7 +3,7 @@ import Consensus
 import Database
 import RESP
 
-/// Passes on what a command produced for clients other than its own (`Deliveries`).
+/// Routes the side effects of a command (`Deliveries`), such as messages, invalidations and replies to blocked clients.
 final class DeliveryRouter {
     private let context: NodeContext
     private let replica: Replica
@@ -35,7 +35,7 @@ final class DeliveryRouter {
     ///
     /// - Parameter item: the item that produced the deliveries, if one did.
     func deliver(after item: StateMachine.Item? = nil) {
-        // A suspended item delivers when it has finished.
+        // The deliveries of a suspended item wait until it has finished.
         if replica.machine.isSuspended { return }
         let deliveries: Deliveries = replica.machine.execution.deliveries
         let isOwn: Bool = item.map { $0.owner == context.id && $0.incarnation == context.incarnation } ?? false
@@ -53,7 +53,7 @@ final class DeliveryRouter {
             case .log(let level, let range):
                 context.log(level < 2 ? .debug : level == 2 ? .notice : .warning, "script log: \(bytes(range).text)")
             case .called(let command, let database, let hasFailed, let range):
-                // Commands of an earlier incarnation count for no client.
+                // Script calls count in the statistics only if a client of this incarnation ran the script.
                 if item != nil && !isOwn { continue }
                 recorder.noteScriptCall(
                     command._withUnsafeGuaranteedRef { $0.index }, database: database, hasFailed: hasFailed, bytes(range))
@@ -66,9 +66,10 @@ final class DeliveryRouter {
         deliveries.removeAll()
     }
 
-    /// A state file has skipped messages that were never applied here. Subscribers get them from the history, or are disconnected.
+    /// Call after installing a state file, which skips the messages in the entries that it covers. Subscribers get those messages
+    /// from the history, or are disconnected.
     ///
-    /// - Parameter sequence: how far this node had applied.
+    /// - Parameter sequence: the sequence number that this node had applied before.
     func sendMissedMessages(after sequence: UInt64) {
         let all: [ClientConnection] = subscribers.all
         if all.isEmpty { return }

@@ -151,7 +151,7 @@ final class Dispatcher {
         }
         if scripts.runningSince != nil, let outcome = busyScript.take(command, arguments, from: connection) { return outcome }
         if connection.isSlowReader && mustWaitForReader(connection, resolution) { return .mustWaitForClientRead }
-        // RESET makes the state machine forget the client, and with it the deliveries that the client has not received yet.
+        // RESET removes the client from the state machine, including its pending deliveries, so those must be sent first.
         if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
         if let transaction = connection.transaction {
             if isReplyQueueFull(connection) { return .mustWait }
@@ -173,7 +173,7 @@ final class Dispatcher {
 
     /// Nil if the write goes into the log.
     private func takeOutsideLog(_ command: Command, _ connection: ClientConnection) -> Dispatch? {
-        // CLIENT UNBLOCK is the only such write of CLIENT.
+        // CLIENT UNBLOCK is the only CLIENT subcommand that gets here.
         if command.containerKind != .client { return volatileChannels.take(command, arguments, from: connection) }
         guard let id = parseInteger(arguments[2]), let error = describer.errorForRemoteClient(UInt64(bitPattern: id)) else {
             return nil
@@ -199,7 +199,7 @@ final class Dispatcher {
     /// Nil if the command may proceed.
     private func admit(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch? {
         if connection.isSlowReader {
-            // A client that has not authenticated gets no buffers to fill.
+            // An unauthenticated client may not accumulate output.
             if !authenticator.isOrWouldBeAccepted(connection) {
                 clients.close(connection, .atOnce)
                 return .taken
@@ -233,7 +233,7 @@ final class Dispatcher {
         let (errors, start) = (context.statistics.errorReplies, connection.output.count)
         let runsAhead: Bool = !connection.isIdle
         local.run(command, arguments, for: connection)
-        // Counted and shown afterwards: CONFIG RESETSTAT counts itself, and RESET is not shown to the monitor that it ends.
+        // Count and show the command after it ran: CONFIG RESETSTAT counts itself, and a monitor does not see its own RESET.
         recorder.count(command)
         if context.statistics.errorReplies > errors || clients.countIfError(connection, from: start) {
             recorder.noteFailed(command.index)

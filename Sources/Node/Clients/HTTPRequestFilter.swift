@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-/// Closes client connections that send HTTP. Any web page can make a browser send a request to a local port, and the lines of its body would be
-/// commands here. As in Redis, `POST` or `Host:` as a command ends the connection. A browser sends its whole head at once, so usually nothing
-/// before those lines is executed either.
+/// Closes client connections that send HTTP. Any web page can make a browser send a request to a local port, and the lines of its
+/// body would run as commands. As in Redis, a command named `POST` or `Host:` closes the connection. A browser sends all its
+/// headers at once, so usually the lines before those are not executed either.
 final class HTTPRequestFilter {
     private static let logInterval: Nanoseconds = .milliseconds(60_000)
     /// How many bytes at the start of a connection are searched.
@@ -32,7 +32,7 @@ final class HTTPRequestFilter {
         return true
     }
 
-    /// Closes the connection if its first bytes are an HTTP request of any method. A RESP client pays for a look at one byte.
+    /// Closes the connection if its first bytes are an HTTP request of any method. For a RESP client this checks only one byte.
     func closes(_ connection: ClientConnection, forFirstBytes input: ByteView) -> Bool {
         let head: ByteView = input.slice(0, min(input.count, HTTPRequestFilter.headBytesMax))
         var start: Int = 0

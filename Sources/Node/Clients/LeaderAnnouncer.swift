@@ -10,6 +10,7 @@ final class LeaderAnnouncer: NodeComponent {
     private let clients: ClientTable
     private let subscribers: Subscribers
     private let deliveries: DeliveryRouter
+    /// The last leader that this node has seen.
     private var announced: NodeID?
 
     init(

@@ -5,7 +5,7 @@ struct MessageReceipts {
     /// The messages of one turn, which are sent in one write.
     private struct Write {
         let turn: UInt64
-        /// The client has all messages up to this sequence number if it has the earlier writes.
+        /// A client that has received all earlier writes has all messages up to this sequence number.
         let before: UInt64
         /// The offset in the output stream at which its last message ends.
         var end: Int
@@ -15,6 +15,7 @@ struct MessageReceipts {
     private static let writesMax: Int = 64
 
     private var writes: RingBuffer<Write> = RingBuffer()
+    /// The end offset of the last write that was dropped from `writes`.
     private var forgottenEnd: Int = 0
     private var lastSequence: UInt64 = 0
 
@@ -33,7 +34,8 @@ struct MessageReceipts {
         lastSequence = max(lastSequence, through)
     }
 
-    /// The sequence number up to which a client has all messages if it received `bytes` of output; nil if that is too long ago.
+    /// The sequence number up to which a client has all messages if it received `bytes` of output; nil if that offset is no
+    /// longer tracked.
     ///
     /// - Parameter delivered: the sequence number up to which the node has written messages to the output.
     func position(received bytes: Int, delivered: UInt64) -> UInt64? {

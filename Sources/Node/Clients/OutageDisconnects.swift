@@ -1,7 +1,7 @@
-/// Disconnects the clients that a node can neither answer nor refuse once it has been out of service for `noLeaderGrace`.
+/// Disconnects the clients with commands in flight once the node has been out of service for `noLeaderGrace`.
 ///
-/// A write that was taken before the outage may be in an unreachable log, and is proposed again when a majority is back. An error would claim
-/// that it was not executed, so its connection is closed instead.
+/// A write that was accepted before the outage may be in the log of an unreachable node, and is proposed again when a quorum is
+/// back. An error reply would imply that it was not executed, so the connection is closed instead.
 final class OutageDisconnects: NodeComponent {
     private let context: NodeContext
     private let replica: Replica

@@ -42,7 +42,7 @@ struct OutputLimits {
             unreachable("every client class has output limits")
         }
         self.hard = hard
-        // Redis reads a soft limit without a time as none.
+        // As in Redis, a soft limit with a time of 0 is disabled.
         self.soft = soft == 0 || seconds == 0 ? Int.max : soft
         softTime = .milliseconds(seconds * 1000)
     }

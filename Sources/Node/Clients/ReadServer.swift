@@ -3,11 +3,11 @@ import Consensus
 import Database
 import RESP
 
-/// Takes reads into the read index queue, and executes them when they are confirmed.
+/// Queues reads for a read index, and executes them once it is confirmed and applied.
 ///
-/// A confirmed read is *postponed* while its client is a slow reader, or while an earlier script of the same connection is unanswered. Read-only
-/// scripts come this way too (docs/internals/scripting.md). They were classified by a state that may have been stale, so their route is decided
-/// again at the read index.
+/// A confirmed read is *postponed* while its client is a slow reader, or while an earlier script of the same connection is
+/// unanswered. Read-only scripts also take this path (docs/internals/scripting.md). They were classified against a possibly stale
+/// state, so their route is decided again at the read index.
 final class ReadServer: NodeComponent {
     /// A read-only script that continues in a later turn.
     struct SuspendedRead {
@@ -33,13 +33,13 @@ final class ReadServer: NodeComponent {
     private let writes: WriteSubmitter
     private let local: LocalCommands
     private(set) var suspended: SuspendedRead?
-    /// Connections whose postponed reads are looked at again in the next turn without a suspended script.
+    /// Connections whose postponed reads are retried in the next turn that has no suspended script.
     private var awaitingScript: Set<ConnectionID> = []
     /// The read that is being served.
     private let arguments: Arguments = Arguments()
     /// The current command of a transaction.
     private let innerArguments: Arguments = Arguments()
-    /// For the simulator, while it is not nil: when each batch was taken, and the index that it was served at.
+    /// Recorded for the simulator unless nil: when each batch was opened, and the applied index at which it was served.
     var served: [(since: Instant, from: LogIndex)]?
 
     init(
@@ -65,8 +65,9 @@ final class ReadServer: NodeComponent {
     // MARK: taking
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        // It must see the connection's unanswered writes, so it follows them through the log. So does PUBSUB after any client's: libraries
-        // don't wait for the reply to SUBSCRIBE before they count subscribers on another connection.
+        // A read must see the connection's unanswered writes, so it follows them through the log. PUBSUB follows the writes of
+        // any client, because libraries don't wait for the reply to SUBSCRIBE before they count subscribers on another
+        // connection.
         if connection.proposalsInFlight > 0 || command.flags.contains(.pubsub) && proposer.queue.bytes > 0 {
             markCoverage("readBehindWrites")
             return writes.take(command, arguments, from: connection)
@@ -87,15 +88,17 @@ final class ReadServer: NodeComponent {
         return .taken
     }
 
-    /// Takes a script that only reads, or that this node does not know yet. Nil if the script goes into the log.
+    /// Takes a script that only reads, or that this node has not cached yet. Nil if the script goes into the log.
     func takeScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
-        // It may need the log later, as one whole item. And a read whose reply is skipped would not be executed.
+        // The script may have to go into the log later, so it must fit into one item. With CLIENT REPLY SKIP, the read path would
+        // not execute it at all.
         guard
             command.scope == .read
                 || !replica.machine.scriptMayWrite(command, arguments) && !connection.skipsNextReply
                     && arguments.byteCount <= context.options.limits.unfragmentedBytesMax
         else { return nil }
-        // Unlike other reads it does not follow writes through the log, where it could not call the node's own commands.
+        // Unlike other reads, a script does not follow writes through the log, because it could not call node-local commands
+        // there.
         if connection.proposalsInFlight > 0 { return .mustWait }
         defer { connection.scriptBatch = queue.openBatch?.number ?? 0 }
         return take(command, arguments, from: connection)
@@ -201,7 +204,7 @@ final class ReadServer: NodeComponent {
         clients.didAnswer(connection)
     }
 
-    /// The read in `arguments` is executed, and its reply is in the output from `start` on.
+    /// Completes the executed read in `arguments`, whose reply begins at `start` in the output.
     private func finish(
         _ connection: ClientConnection, _ command: Command, database: Int, since: Instant, from start: Int,
         _ machine: StateMachine
@@ -225,7 +228,7 @@ final class ReadServer: NodeComponent {
         let bytes = ByteBuffer(capacity: 64)
         var ends: [Int] = []
         events.forEachKey { key in
-            // No item can hold such a key whole, so no client can be subscribed to its channel.
+            // Such a key does not fit into one item, so no client can be subscribed to its channel.
             if key.count > bytesMax { return }
             if bytes.isEmpty {
                 bytes.append(byte: InternalCommand.keysMissed.rawValue)
@@ -252,7 +255,7 @@ final class ReadServer: NodeComponent {
             }
             let waiting: ReadQueue.Batch = holdReads(of: connection)
             if let index = batch.index, index <= replica.machine.appliedIndex {
-                // It is confirmed, and only waits for its own connection.
+                // The read is confirmed, and only waits for earlier replies of its connection.
                 batch.decode(read, into: arguments)
                 postpone(read, connection, of: batch)
             } else {
@@ -295,7 +298,7 @@ final class ReadServer: NodeComponent {
             execute(read, for: connection, of: waiting, replica.machine)
         }
         if waiting.served < waiting.reads.count { return }
-        // Later reads stay after a script that went into the log.
+        // Later reads stay postponed until the script that went into the log is answered.
         if connection.proposalsInFlight > 0 && connection.readsInFlight > 0 { return awaitScript(connection) }
         connection.postponed = nil
     }

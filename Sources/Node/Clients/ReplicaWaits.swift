@@ -60,7 +60,7 @@ final class ReplicaWaits: NodeComponent {
         let wait = Wait(
             client: connection.id, index: replica.raft.commitIndex, replicas: replicas, until: until,
             reportsLocalDisk: reportsLocalDisk)
-        // Earlier releases don't know the probe.
+        // Earlier releases don't support the probe.
         if isOver(wait, connection) || replica.machine.clusterVersion < .fifth { return reply(wait, connection) }
         connection.waiting = .replicas
         waits.append(wait)
@@ -152,7 +152,7 @@ final class ReplicaWaits: NodeComponent {
         }
     }
 
-    /// The peer may come back without its disk, so its confirmation no longer counts.
+    /// The peer may restart with an empty disk, so its confirmation no longer counts.
     func linkEnded(to peer: NodeID) { peers.removeAll { $0.id == peer } }
 
     private func send(_ probe: LogProbe, to peer: NodeID) {

@@ -1,11 +1,12 @@
 import Base
 import HTTP
 
-/// Holds replies back during a strict snapshot (docs/design.md, 7.7). Between this node's record and the last marker no reply leaves, so that no
-/// client can carry something that happened after the record to a node that has not recorded yet.
+/// Holds replies back during a strict snapshot (docs/design.md, 7.7). No reply is sent between recording this node's state and
+/// receiving the last marker. Otherwise a client could carry information from after the cut to a node that has not recorded its
+/// state yet.
 ///
-/// Replies are written as usual, but the driver is not told of them and finds no output when it asks. Older replies that a slow client has not read
-/// are held too, for a fraction of a second at most.
+/// Replies are written as usual, but the driver is not notified and sees an empty output buffer. Older replies that a slow client
+/// has not read are held too, for a fraction of a second at most.
 final class ReplyGate: NodeComponent {
     private let context: NodeContext
     private let clients: ClientTable
@@ -39,7 +40,7 @@ final class ReplyGate: NodeComponent {
         heldSince = context.now.instant
     }
 
-    /// The held replies leave with this turn's.
+    /// Ends the hold. The held replies are sent with this turn's replies.
     func release() {
         guard let since = heldSince.take() else { unreachable("only held replies are released") }
         context.statistics.holdTime.record(context.now.instant - since)

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// This node's pub/sub clients (docs/internals/pubsub.md). The state machine has the subscriptions; this writes the messages to the
-/// connections, and reports how far named subscribers have got so that they can resume on any node.
+/// This node's pub/sub clients (docs/internals/pubsub.md). The state machine holds the subscriptions. This type writes messages
+/// to the connections, and reports the positions of named subscribers so that they can resume on any node.
 final class Subscribers: NodeComponent {
     private static let reportInterval: Nanoseconds = .milliseconds(250)
 
@@ -13,7 +13,7 @@ final class Subscribers: NodeComponent {
     private let proposer: Proposer
     private let clients: ClientTable
     private let gate: ReplyGate
-    /// The sequence number (`StateMachine.changes`) over time, and before this turn's entries.
+    /// The history of the sequence number (`StateMachine.changes`), and its value before this turn's entries were applied.
     private var marks: ChangeMarks
     private var sequenceBeforeTurn: UInt64
     /// The sequence number of the last message for a named subscriber, and the one that was last reported as received.
@@ -36,7 +36,7 @@ final class Subscribers: NodeComponent {
 
     // MARK: subscriptions
 
-    /// Commands of the client that are still in flight may change this.
+    /// Whether the connection has subscriptions. Its commands in flight may still change that.
     func isSubscribed(_ connection: ClientConnection) -> Bool { connection.maySubscribe && !counts(of: connection).isEmpty }
 
     func counts(of connection: ClientConnection) -> SubscriptionCounts {
@@ -71,7 +71,7 @@ final class Subscribers: NodeComponent {
         proposer.propose(bytes, argumentEnds: [1, 9, bytes.count])
     }
 
-    /// RESET: the state machine forgets the connection. Messages that are applied before it does are not delivered.
+    /// For RESET: removes the connection from the state machine. Messages that are applied before the removal are not delivered.
     func reset(_ connection: ClientConnection) {
         connection.sentinelSubscriptions = SentinelSubscriptions()
         if !connection.hasReplicatedState { return }
@@ -108,7 +108,7 @@ final class Subscribers: NodeComponent {
         }
         if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
         clients.didReply(connection)
-        // While replies are held, it is not the client that is slow.
+        // While `ReplyGate` holds replies, a large output does not mean that the client is slow.
         if connection.output.count > context.configuration.subscriberLimits.lowest && !gate.isHolding {
             enforceOutputLimit(connection)
         } else if connection.slowSince != nil {
@@ -148,7 +148,7 @@ final class Subscribers: NodeComponent {
         clients.closeForOutputLimit(connection)
     }
 
-    /// A node that is out of service gets no messages, and PING would not tell its subscribers so.
+    /// Closes all subscribers. A node that is out of service receives no messages, and subscribers can't detect that with PING.
     func disconnectAll() {
         let subscribers: [ClientConnection] = all
         if subscribers.isEmpty { return }
@@ -159,7 +159,8 @@ final class Subscribers: NodeComponent {
 
     // MARK: positions for resuming
 
-    /// Notes which messages a subscriber has received at an orderly close, so that the next one of its name does not get them again.
+    /// Notes which messages a subscriber has received at an orderly close, so that the next subscriber with the same name does
+    /// not get them again.
     ///
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
@@ -167,10 +168,11 @@ final class Subscribers: NodeComponent {
         connection.receivedThrough = receipts.position(received: bytes, delivered: deliveredThrough)
     }
 
-    /// Makes the state machine forget a closed connection, and remember its position.
+    /// Proposes to remove a closed connection from the state machine, and to store its position for resuming.
     func reportClosed(_ closed: ClientConnection) {
         if !closed.hasReplicatedState && !closed.isWatching { return }
-        // After a broken connection it is unknown what arrived: the client may have gone a little before this node noticed.
+        // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
+        // noticed.
         var position: UInt64 = closed.receivedThrough ?? marks.changes(.milliseconds(50), before: context.now.instant)
         if !closed.output.isEmpty || closed.hasLostOutput {
             let sent: UInt64? =
@@ -187,7 +189,7 @@ final class Subscribers: NodeComponent {
             ? reportedAt + Subscribers.reportInterval : .never
     }
 
-    /// Reports up to where named subscribers have all messages. If this node crashes, no node can ask it.
+    /// Reports the sequence number up to which named subscribers have all messages, so that they can resume if this node crashes.
     @inline(__always)
     func reportProgress(atOnce: Bool) {
         if atOnce { reportedAt = Instant(nanoseconds: 0) }
@@ -216,7 +218,7 @@ final class Subscribers: NodeComponent {
 }
 
 extension NodeContext {
-    /// How the state machine names a connection of this node.
+    /// The state machine's identifier for a connection of this node.
     func reference(to connection: ClientConnection) -> ClientReference {
         ClientReference(owner: id, incarnation: incarnation, connection: connection.id.rawValue)
     }

@@ -4,8 +4,8 @@ import RESP
 
 /// Puts clients' commands into the proposal queue, with backpressure.
 ///
-/// A command of more than `unfragmentedBytesMax` goes in fragments, a few at a time. All commands of a node are numbered in one order, so its other
-/// clients would otherwise wait for the whole of it.
+/// A command larger than `unfragmentedBytesMax` is proposed in fragments, a few at a time. All commands of a node share one
+/// sequence, so the node's other clients would otherwise wait for the whole command.
 final class WriteSubmitter: NodeComponent {
     /// The command that is going into the log in fragments. It keeps its connection alive: a command that was received whole is executed even if
     /// its client leaves.
@@ -22,9 +22,9 @@ final class WriteSubmitter: NodeComponent {
         var lastNumber: UInt64 = 0
     }
 
-    /// This many commands of a connection may be in flight without a look at how large their replies may be.
+    /// A connection may have this many commands in flight before their expected reply sizes are checked.
     private static let uncheckedMax: Int = 16
-    /// A turn's reads are not moved into the log if they are longer than this together.
+    /// A turn's reads are not moved into the log if their total size exceeds this.
     private static let movedReadBytesMax: Int = 1 << 20
 
     private let context: NodeContext
@@ -113,8 +113,8 @@ final class WriteSubmitter: NodeComponent {
 
     // MARK: running ahead of replies
 
-    /// Whether a command may go into the log while earlier ones are unanswered. Its reply will be written whatever the client does, so the
-    /// expected replies must stay small.
+    /// Whether a command may go into the log while earlier ones are unanswered. Its reply is buffered even if the client does not
+    /// read, so the expected replies must stay small.
     @inline(__always)
     private func mayRunAhead(_ command: Command, _ arguments: Arguments, of connection: ClientConnection) -> Bool {
         if connection.proposalsInFlight == 0 || isUnchecked(connection.proposalsInFlight, connection) { return true }
@@ -185,7 +185,8 @@ final class WriteSubmitter: NodeComponent {
     func isSendingLargeCommand(of connection: ClientConnection) -> Bool { large?.connection === connection }
     var leak: String? { large == nil ? nil : "a large command" }
 
-    /// Why a command of this size can't go through the log: every node holds its fragments before it can check the memory budget.
+    /// The error if a command of this size can't go through the log; otherwise nil. It is checked here because every node must
+    /// buffer all fragments before it can check the memory budget.
     func refusal(ofLargeCommand bytes: Int) -> String? {
         let budget: MemoryBudget = replica.machine.execution.budget
         if bytes <= budget.workBytes { return nil }

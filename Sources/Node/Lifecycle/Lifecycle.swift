@@ -1,4 +1,4 @@
-/// Where a node is between its start and its exit.
+/// The node's start-up and shutdown state.
 struct Lifecycle {
     var isIncarnationDurable: Bool = false
     /// WAL records that must be durable before the node sends anything more (`RejoinGuard`).

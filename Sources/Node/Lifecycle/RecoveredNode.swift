@@ -3,7 +3,8 @@ import Consensus
 import Database
 import Storage
 
-/// What a node reads from its data directory at start-up: the newest intact state file (`StateRecovery`), and the log after it (`ReplicaRecovery`).
+/// The state that a node reads from its data directory at start-up: the newest intact state file (`StateRecovery`), and the log
+/// after it (`ReplicaRecovery`).
 struct RecoveredNode {
     let states: StateRecovery
     let log: WriteAheadLog

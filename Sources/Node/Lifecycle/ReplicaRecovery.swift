@@ -17,7 +17,7 @@ struct ReplicaRecovery: RecoveryVisitor {
     private let stateTerm: Term
     /// Set if the log must restart after the state file, because it ends before the file's last entry or has another term there.
     private(set) var restart: (index: LogIndex, term: Term)?
-    /// Entries kept for the log cache and for what is not applied yet, contiguous up to `state.lastIndex`.
+    /// Entries kept for the log cache or because they are not applied yet. Contiguous up to `state.lastIndex`.
     private var tail = RingBuffer<Entry>()
     private var tailBytes = 0
     private let cacheBytesMax: Int
@@ -84,7 +84,8 @@ struct ReplicaRecovery: RecoveryVisitor {
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
             while !machine.apply(entry, replies: discardingWriter, marker: applyMarker) {
                 let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
-                // The script's next order is in a later WAL record, or will come from the leader. The script resumes then.
+                // The next decision for the script is in a later WAL record, or will come from the leader. The script resumes
+                // then.
                 if !machine.scanForScriptDecisions(among: (0...known).map { tail[$0] }) { return }
             }
             state.appliedIndex = next

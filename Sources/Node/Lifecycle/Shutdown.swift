@@ -20,7 +20,7 @@ final class Shutdown: NodeComponent {
     private let subscribers: Subscribers
     private let writes: WriteSubmitter
     private let view: NodeView
-    /// When the node stops waiting.
+    /// When the node stops waiting for commands in flight and exits.
     private(set) var activeDeadline: Instant = .never
     private var hasSealedLog: Bool = false
 
@@ -48,7 +48,7 @@ final class Shutdown: NodeComponent {
         context.lifecycle.isStopping = true
         let now: Instant = context.now.instant
         activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now
-        // The pause after a failed state file may be longer than that.
+        // The retry delay after a failed state file write may be longer than the grace period.
         if store.isStateOnlyInMemory { store.endPause() }
         context.log(.notice, "stopping: refusing new commands and finishing those in flight")
         if replica.raft.role == .leader, !transport.connectedPeers.isEmpty,
@@ -77,7 +77,8 @@ final class Shutdown: NodeComponent {
         context.effects.exit = 0
     }
 
-    /// Tells the state machine that this node's connections end, so that it pops nothing more for them. Pending deliveries get time to leave first.
+    /// Tells the state machine that this node's connections are closing, so that it pops no more elements for them. Pending
+    /// deliveries get time to be sent first.
     private func endIncarnation() {
         if context.now.instant + .milliseconds(1_000) < activeDeadline,
             clients.all.contains(where: { !$0.pendingDeliveries.isEmpty })

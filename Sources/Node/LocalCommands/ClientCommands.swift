@@ -25,7 +25,7 @@ struct ClientCommands: LocalCommandFamily {
         case .clientUnpause:
             pause.end()
             connection.writer.ok()
-        // The only capability, `redirect`, is about replicas that refuse writes. No node does.
+        // The only capability, `redirect`, concerns replicas that refuse writes. Here every node accepts writes.
         case .clientCapabilities: connection.writer.ok()
         case .clientHelp: CommandHelp.reply("CLIENT", Self.clientHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")

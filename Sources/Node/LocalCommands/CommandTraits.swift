@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// What a node needs to know about each command, looked up by `Command.index`.
+/// Per-command properties that the node uses for dispatch, looked up by `Command.index`.
 final class CommandTraits {
     /// Shown in place of a secret.
     static let redacted: String = "(redacted)"
@@ -30,7 +30,7 @@ final class CommandTraits {
     /// Nil for a command that the state machine executes.
     @inline(__always) func local(_ command: Command) -> LocalCommand? { locals[command.index] }
 
-    /// Whether a command may have a password among its arguments, ends a login, or writes the users to a file.
+    /// Whether a command may have a password among its arguments, changes the connection's login, or writes the users to a file.
     @inline(__always) func mayHoldSecrets(_ index: Int) -> Bool { secretHolders[index] }
 
     /// Whether `CommandAdmission` must see a command even if its user is unrestricted.
@@ -58,7 +58,7 @@ final class CommandTraits {
         }
     }
 
-    /// Whether the command inside KV.ONCE or ACL DRYRUN is one with passwords, whether or not its arguments are valid.
+    /// Whether the command inside KV.ONCE or ACL DRYRUN can contain passwords, whether or not its arguments are valid.
     func wrapsSecrets(_ command: Command, _ arguments: Arguments) -> Bool {
         let first: Int = command.access == .once ? 2 : 3
         guard let outer = table.find(arguments[first]), first + 1 < arguments.count else { return false }

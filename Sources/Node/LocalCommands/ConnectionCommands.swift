@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// Commands about the connection itself. They are answered as soon as all earlier commands of the connection are.
+/// Commands that act on the connection itself, such as PING, SELECT, AUTH and HELLO. They are answered locally, in command order.
 struct ConnectionCommands: LocalCommandFamily {
     let call: LocalCall
     let clients: ClientTable

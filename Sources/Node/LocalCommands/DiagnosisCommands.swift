@@ -178,7 +178,7 @@ struct DiagnosisCommands: LocalCommandFamily {
 }
 
 extension LatencyMonitor {
-    /// "5s", "12m", "3h", "2d".
+    /// Formats an age in its largest unit: "5s", "12m", "3h", "2d".
     static func age(_ seconds: Int64) -> String {
         switch max(seconds, 0) {
         case ..<60: "\(max(seconds, 0))s"

@@ -141,7 +141,7 @@ final class LocalCommands: ScriptNode {
 
     // MARK: read-only scripts
 
-    /// Lets the next read-only script call the local commands that only report.
+    /// Lets the next read-only script call the local commands that change nothing, such as INFO.
     func serveScripts(of machine: StateMachine, for connection: ClientConnection) {
         machine.setScriptNode(self)
         scriptAddress = connection.localAddress

@@ -39,9 +39,9 @@ struct RedisClusterCommands: LocalCommandFamily {
         }
     }
 
-    /// The error for a connection that must be told that cluster mode is off: it has selected a database other than 0, which
-    /// Redis Cluster lacks, or it was already told that this server is standalone. The second case does not apply to slot maps,
-    /// because Cluster clients ask for them on any of their connections.
+    /// The "cluster support disabled" error, or nil. A connection gets it if it has selected a database other than 0, which Redis
+    /// Cluster lacks, or if it was already told that this server is standalone. The second case does not apply to slot maps,
+    /// because Cluster clients request them on any of their connections.
     private func clusterRejectionReason(_ local: LocalCommand) -> String? {
         if connection.database != 0 { return Self.disabled + " for a connection that selected a database other than 0" }
         if connection.mode.isProbing && (local == .clusterNodes || local == .clusterInfo) {
@@ -124,7 +124,7 @@ struct RedisClusterCommands: LocalCommandFamily {
             + (index == 0 ? " 0-\(KeySlot.count - 1)" : "")
     }
 
-    /// The member that an argument names; nil after replying with an error.
+    /// The member whose name is the command's argument; nil after replying with an error.
     private func memberNamed() -> NodeID? {
         let wanted = arguments[2].text.lowercased()
         if let node = raft.configuration.members.first(where: { self.node.name(of: $0) == wanted }) { return node }

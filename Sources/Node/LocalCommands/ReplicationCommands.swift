@@ -86,7 +86,7 @@ struct ReplicationCommands: LocalCommandFamily {
     }
 
     private func wait(for replicas: Int64, milliseconds: Int64, reportsLocalDisk: Bool) {
-        // A century, which keeps the deadline within range.
+        // Cap the timeout at a century, so that the deadline can't overflow.
         let timeout: Nanoseconds = .milliseconds(UInt64(min(milliseconds, 100 * 365 * 86_400_000)))
         waits.wait(connection, replicas: Int(replicas), timeout: mayBlock ? timeout : nil, reportsLocalDisk: reportsLocalDisk)
     }

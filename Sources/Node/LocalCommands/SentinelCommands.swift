@@ -40,7 +40,7 @@ struct SentinelCommands: LocalCommandFamily {
         }
     }
 
-    /// Never sends a client to a node that refuses commands. The client then asks another Sentinel.
+    /// Replies with null if this node refuses commands, so that the client asks another Sentinel.
     private func replyWithMasterAddress() {
         guard !node.replica.isRefusingCommands, let main = node.servingNodes(for: connection).first else {
             return connection.writer.nullArray()

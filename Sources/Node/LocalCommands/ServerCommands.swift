@@ -3,7 +3,7 @@ import Consensus
 import Database
 import RESP
 
-/// MEMORY, LOLWUT, and the commands of Redis's replication, which are refused.
+/// MEMORY, SHUTDOWN and LOLWUT, and the replies to the unsupported MIGRATE and MODULE.
 struct ServerCommands: LocalCommandFamily {
     let call: LocalCall
     let shutdown: Shutdown

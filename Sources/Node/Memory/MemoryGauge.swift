@@ -1,20 +1,20 @@
 import Base
 import Database
 
-/// What a driver measures of the process's memory, a few times a second.
+/// The driver's measurement of the process's memory, taken a few times a second.
 package struct MemorySample: Equatable, Sendable {
     package var residentBytes: Int = 0
     /// How much more the process may allocate under its own limits; nil without any.
     package var privateFreeBytes: Int?
-    /// How much is left of what it shares with other processes: the machine's RAM or a cgroup.
+    /// The free part of the memory that the process shares with others: the machine's RAM or a cgroup.
     package var sharedFreeBytes: Int?
-    /// Identifies what is shared. Nodes that report the same pool split it.
+    /// Identifies that shared memory. Nodes that report the same pool split its free memory evenly.
     package var pool: UInt64 = 0
 
     package init() {}
 }
 
-/// How much memory a node has, as it reports to its peers.
+/// A node's memory limits, as it reports them to its peers.
 struct MemoryReport: Equatable {
     /// The most that the process can use; 0 if unknown.
     var limitBytes: Int = 0
@@ -29,7 +29,7 @@ struct MemoryReport: Equatable {
     func availableBytes(data: Int) -> Int { dataLimitBytes - data }
     func usedBytes(data: Int) -> Int { max(0, limitBytes - reserveBytes - availableBytes(data: data)) }
 
-    /// What one command may use temporarily. Buffers grow by doubling, so it takes up to twice as much for a moment.
+    /// How much temporary memory one command may use. Buffers grow by doubling, so the command may briefly need twice as much.
     func workBytes(data: Int) -> Int { max(MemoryReport.workBytesMin, (availableBytes(data: data) + reserveBytes) / 4) }
     static let workBytesMin: Int = 1 << 20
 
@@ -38,7 +38,7 @@ struct MemoryReport: Equatable {
     /// A state file, snapshot or digest holds the old value of every key that changes before it is encoded. Writes that outpace the
     /// encoding would double the data, and evicting would free nothing.
     ///
-    /// - Parameter held: bytes of the state machine that are not data.
+    /// - Parameter held: the state machine's memory other than the data, such as those old values.
     func catchUpBytes(held: Int, data: Int) -> Int {
         if limitBytes == 0 { return 0 }
         let excess: Int = held - max(MemoryReport.workBytesMin, availableBytes(data: data) / 8)
@@ -48,13 +48,14 @@ struct MemoryReport: Equatable {
     private static let catchUpBytesMax: Int = 4 << 20
 }
 
-/// Works out this node's `MemoryReport` from the driver's samples.
+/// Computes this node's `MemoryReport` from the driver's samples.
 ///
 /// The resident size alone is not enough, because the allocator keeps freed memory: writes would never resume after a delete. So the gauge
 /// measures the overhead (resident less accounted bytes) when the accounted bytes peak, and treats the rest of the resident size as freed. Only half
 /// of that counts as available, because small gaps can't hold large values.
 struct MemoryGauge {
     private(set) var report: MemoryReport = MemoryReport()
+    /// The accounted and resident bytes when the accounted bytes were highest.
     private var peak: (accounted: Int, resident: Int) = (0, 0)
 
     /// - Parameters:

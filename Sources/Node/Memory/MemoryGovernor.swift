@@ -1,17 +1,17 @@
 import Base
 import Database
 
-/// The leader's decisions about memory: the budget for writes, and which keys to evict (docs/internals/memory.md). They go through the
-/// log, one round at a time, so that the next round sees the effect of the last.
+/// Makes the leader's memory decisions: the budget for writes, and which keys to evict (docs/internals/memory.md). The decisions
+/// go through the log one round at a time, so that each round sees the effect of the previous one.
 struct MemoryGovernor {
-    /// Keys in one round. Choosing them takes a few milliseconds.
+    /// The most keys evicted in one round. Choosing them takes a few milliseconds.
     private static let evictionsMax: Int = 4096
 
     private var pool: EvictionPool = EvictionPool()
     /// The number of the last proposed internal command.
     var proposedThrough: UInt64 = 0
 
-    /// The report of the node with the least memory in the best quorum; nil if that quorum has no known limit.
+    /// Takes the quorum of nodes with the most memory, and returns its smallest node; nil if that node has no known limit.
     static func limitingNode(_ reports: [(node: NodeID, report: MemoryReport)], isQuorum: ((NodeID) -> Bool) -> Bool) -> (
         node: NodeID, report: MemoryReport
     )? {
@@ -38,7 +38,7 @@ struct MemoryGovernor {
         }
         if let (node, report) = limitingNode {
             let available: Int = report.availableBytes(data: data)
-            // Charges are estimates. Granting half keeps the node safe when real growth is twice as large.
+            // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
             wanted.workBytes = report.workBytes(data: data)
             (wanted.node, wanted.nodeLimitBytes) = (Int(node.rawValue), report.limitBytes)
@@ -60,11 +60,12 @@ struct MemoryGovernor {
         from machine: StateMachine, data: Int, limitingNode: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
         into output: ByteBuffer
     ) {
-        // A burst of buffers must not empty the cache: below a quarter of the node's limit, writes are refused instead.
+        // A spike in buffer memory must not evict all keys. Eviction stops at a quarter of the node's limit, and writes are
+        // refused instead.
         let capacity: Int = limitingNode.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
         let target: Int = min(machine.execution.memory.limit, capacity)
         if !machine.execution.memory.evicts || data <= target { return }
-        // A little more than needed, so that not every write is followed by an eviction entry.
+        // Evict a little more than needed, so that not every write causes an eviction entry.
         let bytes: Int = data - target + min(target / 256, 256 << 10)
         pool.choose(
             bytes: bytes, countMax: MemoryGovernor.evictionsMax, from: machine.execution, at: time, random: &random, into: output)

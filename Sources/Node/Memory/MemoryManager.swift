@@ -18,12 +18,13 @@ final class MemoryManager: NodeComponent {
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
     private var limitingNode: (node: NodeID, report: MemoryReport)?
-    /// The state that the governor last looked at; nil after a new measurement.
+    /// The applied index at which the governor last ran; nil after a new measurement.
     private var governedAt: LogIndex?
     private var readsSentAt: Instant = Instant(nanoseconds: 0)
-    /// What was last logged.
+    /// The last logged values of the two memory conditions, so that only changes are logged.
     private var isLow: Bool = false
     private var isRefusing: Bool = false
+    /// A reused buffer for the eviction command.
     private let notice: ByteBuffer = ByteBuffer(capacity: 16)
 
     init(
@@ -41,7 +42,8 @@ final class MemoryManager: NodeComponent {
 
     var report: MemoryReport { gauge.report }
 
-    /// How much state background jobs must encode in this turn because the old values that they hold fill memory.
+    /// How many bytes of state the background jobs must encode in this turn, because the old values that they hold are filling
+    /// memory.
     var catchUpBytes: Int {
         let data: Int = replica.machine.dataBytes
         return report.catchUpBytes(held: replica.machine.usedMemory - data, data: data)
@@ -71,7 +73,7 @@ final class MemoryManager: NodeComponent {
     }
 
     private func logChanges(_ own: MemoryReport, data: Int) {
-        // Hysteresis: a node at the threshold must not fill its log.
+        // Hysteresis, so that a node near the threshold does not flood its log output.
         let threshold: Int = own.limitBytes / 100 * (isLow ? 60 : 65)
         if (own.limitBytes != 0 && own.usedBytes(data: data) > threshold) != isLow {
             isLow.toggle()
@@ -92,7 +94,7 @@ final class MemoryManager: NodeComponent {
             + "\(MemoryBudget.text(report.limitBytes)) limit; writes are refused when a quorum reaches 80 %"
     }
 
-    /// What `kvctl status` shows; empty when all is well.
+    /// The memory warning that `kvctl status` shows; empty if there is none.
     var warning: String {
         let budget: MemoryBudget = replica.machine.execution.budget
         if budget.nodeRemaining <= 0 {
@@ -103,7 +105,7 @@ final class MemoryManager: NodeComponent {
         return isLow ? usageText : ""
     }
 
-    /// On the leader: proposes a new budget and evictions where the applied state calls for them.
+    /// On the leader: proposes a new budget and evictions if the applied state requires them.
     func beforeProposing() {
         guard replica.raft.role == .leader else { return }
         let machine: StateMachine = replica.machine

@@ -1,4 +1,4 @@
-/// Bytes of "1k" (1000), "1kb" (1024), "5mb", "1gb" and so on; nil for anything else.
+/// Parses a size such as "1k" (1000 bytes), "1kb" (1024), "5mb" or "1gb"; nil if the text is invalid.
 package func parseMemorySize(_ text: String) -> Int64? {
     let text = text.lowercased()
     let units: [(String, Int64)] = [

@@ -4,7 +4,8 @@ import RESP
 
 /// Counts commands and their latencies, for INFO, SLOWLOG and LATENCY. Latencies are measured from turn to turn (`SlowLog` says why).
 final class CommandRecorder: NodeComponent {
-    /// Consecutive commands of one kind with the same latency, as those of a batch are. They go into the histograms together.
+    /// Consecutive calls of one command with the same latency, which is typical of a batch. They are added to the histograms
+    /// together.
     private struct Run {
         var index: Int = -1
         var latency: Nanoseconds = Nanoseconds(0)
@@ -69,7 +70,9 @@ final class CommandRecorder: NodeComponent {
     func noteFailed(_ index: Int) { context.statistics.commandCounts[index].failed += 1 }
     func noteRejected(_ command: Command) { context.statistics.commandCounts[command.index].rejected += 1 }
 
-    /// - Parameter commandArguments: the call as monitors see it; empty if there are none.
+    /// Counts a command that a script called.
+    ///
+    /// - Parameter commandArguments: the call, formatted for MONITOR; empty if there are no monitors.
     func noteScriptCall(_ index: Int, database: Int, hasFailed: Bool, _ commandArguments: ByteView) {
         context.statistics.commandCounts[index].calls += 1
         if hasFailed { noteFailed(index) }
@@ -110,7 +113,7 @@ final class CommandRecorder: NodeComponent {
         noteAnswered(deferredCommand.index, scratch, connection, taken: deferredCommand.taken)
     }
 
-    /// The same for a command that was blocked. That time is not latency.
+    /// Like `noteDeferredReply`, for a command that was blocked. The blocked time does not count as latency.
     func noteDeferredReplyAfterBlocking(_ connection: ClientConnection) {
         connection.deferredCommand?.taken = context.now.instant
         noteDeferredReply(connection)

@@ -9,7 +9,7 @@ package struct HTTPRequestID: Hashable, Comparable, Sendable {
     package static func < (a: HTTPRequestID, b: HTTPRequestID) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// The paths of `kvd --http`. All are read-only. The driver has the sockets and parses the requests.
+/// Serves the paths of `kvd --http`. All are read-only. The driver owns the sockets and parses the requests.
 final class HTTPEndpoints: NodeComponent {
     /// How long a majority may take to confirm a readiness probe.
     private static let readyTimeout: Nanoseconds = .milliseconds(1_000)

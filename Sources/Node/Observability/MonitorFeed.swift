@@ -8,7 +8,7 @@ final class MonitorFeed {
     private let replica: Replica
     private let clients: ClientTable
     private let gate: ReplyGate
-    /// In the order in which they sent MONITOR.
+    /// The MONITOR connections, ordered by id.
     private var monitors: OrderedSet<ConnectionID> = OrderedSet()
     /// Cached, because it is checked for every command.
     private(set) var isActive: Bool = false
@@ -39,7 +39,7 @@ final class MonitorFeed {
         replica.reportScriptCalls(isActive)
     }
 
-    /// Administrative commands and passwords are not shown.
+    /// Shows a command to the monitors. Administrative commands and passwords are not shown.
     func show(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, database: Int? = nil) {
         if command.flags.contains(.admin) { return }
         // Redis sets this flag on scripts because it shows them at a different point. Here they are shown on arrival, like all

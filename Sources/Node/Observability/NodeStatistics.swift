@@ -6,12 +6,13 @@ struct NodeStatistics {
     var turns: UInt64 = 0
     var connectionsReceived: UInt64 = 0
     var connectionsRejected: UInt64 = 0
-    /// By `Denial.Reason`.
+    /// Access denials, indexed by `Denial.Reason`.
     var denials: [UInt64] = [0, 0, 0, 0]
     var clientsClosedForOutputLimit: UInt64 = 0
     /// Clients that sent HTTP.
     var httpRequestsOnClientPort: UInt64 = 0
-    /// Clients that were closed because this node can't answer their commands: no leader is known, or a state file covered them.
+    /// Clients that were closed because this node can't answer their commands: no leader is known, or an installed state file
+    /// already included the commands.
     var clientsClosedForUnknownOutcome: UInt64 = 0
     /// State files from other nodes that replaced this node's state.
     var stateFilesInstalled: UInt64 = 0
@@ -52,7 +53,7 @@ struct NodeStatistics {
     struct CommandCount {
         let name: String
         var calls: UInt64 = 0
-        /// Wrong number of arguments.
+        /// Refused before execution, for example for a wrong number of arguments.
         var rejected: UInt64 = 0
         /// Answered with an error.
         var failed: UInt64 = 0

@@ -3,14 +3,14 @@ import Consensus
 import Database
 import Storage
 
-/// A node as INFO, the metrics, the dashboard and the local commands see it. Its components are `ReadOnly`: a command that changes
-/// one is given that component explicitly. The exceptions are the context and `replyError`.
+/// The view of a node that INFO, the metrics, the dashboard and the local commands use. Its components are `ReadOnly`: a command
+/// that changes one is given that component explicitly. The exceptions are the context and `replyError`.
 final class NodeView {
-    /// A node that takes clients, at the address that one client can reach.
+    /// A node that serves clients, with an address that the requesting client can reach.
     struct ServingNode {
         let id: NodeID
         let address: ClientAddress
-        /// How much of the log it is known to have; only the leader knows that for its peers.
+        /// The last log index that it is known to have. Only the leader knows this for its followers.
         let offset: LogIndex?
     }
 
@@ -89,13 +89,13 @@ final class NodeView {
         return "\(options.clusterID)" + String(repeating: "0", count: 8 - number.utf8.count) + number
     }
 
-    /// The voters that this node is connected to, and itself if it votes.
+    /// The number of voters that this node is connected to, including itself if it is a voter.
     var connectedVoterCount: Int { replica.raft.configuration.voters.count { $0 == id || transport.openLink(to: $0) != nil } }
 
     /// Answers a local command with an error, and counts it.
     func replyError(_ connection: ClientConnection, _ text: String) { clientTable.replyError(connection, text) }
 
-    // MARK: nodes that take clients
+    // MARK: nodes that serve clients
 
     var addresses: AddressBook { AddressBook(context: context, transport: transport) }
 
@@ -124,10 +124,11 @@ final class NodeView {
         }
     }
 
-    /// The nodes for a Sentinel or Cluster client: first the one that it is sent to, then the others in order of id.
+    /// The nodes for a Sentinel or Cluster client: first the one reported as the master, then the others in order of id.
     ///
-    /// Every node serves every command, so any running one is correct. All nodes name the leader, which saves a hop. If there is none, or the
-    /// client can't reach it, the answering node names itself. So a client is never sent to a dead node and need not wait for an election.
+    /// Every node serves every command, so any running node can be the master. All nodes report the leader, which saves a hop. If
+    /// there is no leader, or the client can't reach it, this node reports itself. So a client is never sent to a dead node and
+    /// need not wait for an election.
     func servingNodes(for connection: ClientConnection) -> [ServingNode] {
         var nodes: [ServingNode] = otherNodes(for: connection)
         if let own = addresses.address(of: id, on: connection.listener.dataListener, for: connection) {
@@ -161,7 +162,7 @@ final class NodeView {
 
     var divergenceWarning: String? { replica.resync?.divergence.map { "this node's data has diverged and is resyncing: \($0)" } }
 
-    /// What an operator must know about this node's storage; empty when all is well.
+    /// The warnings about this node's files, disk and clock, for the operator; empty if there are none.
     var storageWarning: String {
         [
             divergenceWarning,

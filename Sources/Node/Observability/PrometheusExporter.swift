@@ -131,7 +131,7 @@ struct PrometheusName {
         }
     }
 
-    /// A value in the metric's unit.
+    /// Formats a value, converted to the Prometheus base unit.
     func scaled(_ value: Metric.Value) -> String {
         guard digits > 0, case .integer(let number) = value else { return value.text }
         return (number < 0 ? "-" : "") + Metric.Value.decimal(number.magnitude, digits: digits).text

@@ -1,6 +1,7 @@
 import Base
 
-/// A component whose properties can be read, but not set. It has only those methods that are listed below, which change nothing.
+/// A wrapper through which a component's properties can be read but not set. It forwards only the non-mutating methods listed
+/// below.
 ///
 /// The protection is shallow: a property that is itself an object, such as a `ClientConnection`, is returned as it is.
 @dynamicMemberLookup

@@ -2,7 +2,7 @@ import Base
 import Consensus
 import Database
 
-/// A frame that the driver repeats on links, between whole frames, for as long as a turn with a script lasts.
+/// A frame that the driver sends repeatedly on these links, between whole frames, until a turn that runs a script ends.
 package struct BusyKeepaliveRequest: Sendable {
     package var frame: [UInt8]
     package var links: [PeerLinkID]
@@ -10,8 +10,9 @@ package struct BusyKeepaliveRequest: Sendable {
     package init(frame: [UInt8], links: [PeerLinkID]) { (self.frame, self.links) = (frame, links) }
 }
 
-/// A script can pause between instructions, but not within the compiler, a library function or a command. Meanwhile the driver tells the peers
-/// that this node is alive (docs/decisions/0057-pulses.md).
+/// Keeps peers from timing out during a long turn. A script can pause between instructions, but not within the compiler, a
+/// library function or a command. Meanwhile the driver tells the peers that this node is alive (docs/decisions/0057-pulses.md).
+/// The payload is:
 ///
 ///     UInt64 term | UInt8 1 from the leader, else 0
 final class BusyKeepalive: NodeComponent {
@@ -21,7 +22,7 @@ final class BusyKeepalive: NodeComponent {
     /// The driver's callback, if it can send busy keepalives.
     var begin: ((BusyKeepaliveRequest) -> Void)?
     private var mayStart: Bool = false
-    /// The last turn used them, so it may have been long.
+    /// The last turn started busy keepalives, so it may have been long.
     private var wasStarted: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica) {
@@ -48,12 +49,14 @@ final class BusyKeepalive: NodeComponent {
                 frame: frame.view.array, links: transport.links.values.filter { $0.isOpen && $0.hasSentFrame }.map(\.id)))
     }
 
-    /// After a long turn any input counts as an answer: the real answers may be queued after megabytes of proposals.
+    /// After a long turn, any input from a peer counts as a Raft response: the real responses may be queued after megabytes of
+    /// proposals.
     func noteInput(on link: PeerLink) {
         if wasStarted, link.isOpen, let peer = link.peer { replica.noteBusy(peer) }
     }
 
-    /// The leader's counts as a heartbeat; a follower's keeps the leader from stepping down.
+    /// Handles a busy keepalive. One from the leader counts as a heartbeat; one from a follower keeps the leader from stepping
+    /// down.
     func take(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let leads = reader.integer(UInt8.self) else {

@@ -30,7 +30,7 @@ struct ClusterClock {
         var quorum = Int.max
     }
 
-    /// Microseconds by which clocks that agree may differ.
+    /// The most microseconds by which two clocks may differ and still agree.
     private let tolerance: Int64
     private(set) var voters = Voters()
     /// This node's wall clock offset at the last `judge`.
@@ -58,7 +58,7 @@ struct ClusterClock {
 
     /// The current cluster time.
     ///
-    /// - Parameter log: the newest time that the log is known to have.
+    /// - Parameter log: the newest timestamp known to be in the log.
     mutating func time(_ now: Now, log: WallTime) -> WallTime {
         own = now.wall
         let offset = ClusterClock.offset(now.wall, at: now.instant)
@@ -82,6 +82,7 @@ struct ClusterClock {
         judge(at: instant)
     }
 
+    /// Decides whether to trust this node's wall clock, and chooses a replacement offset if not.
     private mutating func judge(at instant: Instant) {
         let offset = ClusterClock.offset(own, at: instant)
         judgedOffset = offset

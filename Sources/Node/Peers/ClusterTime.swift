@@ -44,12 +44,13 @@ final class ClusterTime {
         else { return }
         let now: Instant = context.now.instant
         link.peerInstant = (Instant(nanoseconds: told), now)
-        // This process was paused after it read its clock, and the frame is newer than that reading: the peer would seem to be ahead.
+        // The echoed time is later than `now`, so this process was paused after it read its clock. Skip the reading: the peer
+        // would seem to be ahead.
         if Instant(nanoseconds: returned) - now > Nanoseconds(context.options.clockTolerance.rawValue / 4) { return }
         let shown = WallTime(microseconds: wall)
         let readAfter: Instant = min(max(Instant(nanoseconds: returned), link.openedAt), now)
         var offsets = ClusterClock.offset(shown, at: now)...ClusterClock.offset(shown, at: readAfter)
-        // One late frame must not widen what was already known.
+        // One delayed frame must not widen the known range.
         if let known = peer.clock?.offsets(at: now), known.overlaps(offsets) { offsets = offsets.clamped(to: known) }
         peer.clock = ClusterClock.Reading(offsets: offsets, takenAt: now)
         compareClocks()
@@ -68,13 +69,13 @@ final class ClusterTime {
             with: .init(others: readings, includesOwn: members.voters.contains(context.id), quorum: members.majority), at: now)
         set(Now(instant: now, wall: clock.own))
         let warning: String? = warning
-        // A clock at the edge of the tolerance must not fill the log.
+        // A clock near the tolerance limit must not flood the log output.
         if (warning != nil) == isWarningLogged || now < nextLogAt { return }
         (isWarningLogged, nextLogAt) = (warning != nil, now + .milliseconds(10_000))
         context.log(warning == nil ? .notice : .warning, warning ?? "this node's clock agrees with the cluster's time again")
     }
 
-    /// What is wrong with this node's clock, or with the log's time.
+    /// A warning about this node's clock or the log's time; nil if there is none.
     var warning: String? {
         let milliseconds: Int64 = abs(clock.ahead) / 1000
         var span: String { milliseconds < 10_000 ? "\(milliseconds) ms" : "\(milliseconds / 1000) s" }

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import Storage
 
-/// Opens a link. Both sides send a hello first, and nothing else is believed before it is checked: protocol version, cluster, sender and
-/// receiver.
+/// Opens a peer link. Both sides send a hello first. No other frame is accepted until the hello's protocol version, cluster,
+/// sender and receiver are checked.
 final class Handshake {
     private let context: NodeContext
     private let disk: Disk
@@ -49,7 +49,7 @@ final class Handshake {
         transport.listForOutput(link)
     }
 
-    /// False if the hello is rejected, or must wait until this node has made the meeting durable.
+    /// False if the hello contradicts the link's authentication, or must wait until the first contact with its sender is durable.
     func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool {
         if let authenticatedPeer = link.authenticatedPeer, authenticatedPeer.node != hello.sender {
             transport.reject(link, "it claims to be node \(hello.sender), but authenticated as node \(authenticatedPeer.node)")
@@ -57,7 +57,7 @@ final class Handshake {
         }
         let newPeer: Peer? = membership.admitUnknownNode(hello)
         if rejectionReason(hello, on: link) == nil { return !rejoin.recordsFirstContact(before: hello) }
-        // This node would wait forever to meet a rejected one.
+        // Remove a rejected new peer, or this node would wait forever for a handshake with it.
         if let newPeer { transport.remove(newPeer) }
         return true
     }
@@ -75,11 +75,11 @@ final class Handshake {
         transport.close(link)
     }
 
-    /// The other side says why it rejected this node's hello.
+    /// Handles a refusal frame, which gives the reason why the peer rejected this node's hello.
     func receiveRejection(_ payload: ByteView, on link: PeerLink) {
         defer { transport.close(link) }
         if let node = link.peer {
-            // A node that this one only probed may lag just as much, which is not an error.
+            // A node from `Membership.nodesAheadOfLog` may lag as much as this one. Its rejection is not an error.
             guard let peer = transport[node], peer.lastFailure != payload.text else { return }
             peer.lastFailure = payload.text
         }
@@ -90,15 +90,15 @@ final class Handshake {
         if hello.clusterID == context.options.clusterID, hello.receiver == context.id, membership.wasRemoved(hello.sender) {
             return membership.sendRemoval(of: hello.sender, on: link)
         }
-        // The answer to an inquiry, from a node that is not ahead. No rejection is sent: earlier releases take any frame as proof that
-        // their hello was accepted.
+        // This node dialled one of `Membership.nodesAheadOfLog`, and that node's log is not ahead after all. Send no rejection:
+        // earlier releases take any frame as proof that their hello was accepted.
         if link.isDialled, link.peer.flatMap({ transport[$0] }) == nil { return transport.close(link) }
         if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason) }
         guard let peer = transport[hello.sender] else { return transport.close(link) }
         if !rejoin.checkForDataLoss(hello) { return }
         rejoin.noteHandshakeCompleted(peer)
         if let earlier = peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
-            // If both nodes have dialled, both keep the link of the larger id.
+            // If both nodes have dialled, both keep the link that the node with the larger id dialled.
             if old.isDialled && !old.isOpen && !link.isDialled && context.id > hello.sender { return transport.close(link) }
             // The peer opened a new link before this node noticed the end of the old one.
             transport.close(old)
@@ -113,7 +113,7 @@ final class Handshake {
         sendClientAddress(on: link)
         if hello.release.newest >= .fifth { sendListenerAddresses(on: link) }
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
-        // Before any vote, so that an elected leader knows the clocks of a majority.
+        // Send a keepalive before any vote, so that an elected leader knows the clocks of a majority.
         keepalives.send(on: link)
         replica.linkChanged(to: peer.id, isConnected: true)
         proposer.linkChanged(to: peer.id)
@@ -149,7 +149,8 @@ final class Handshake {
         if let expected = link.peer, expected != hello.sender {
             return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
         }
-        // A second process with the id of a running node must not get in: that node would seem to have lost what the second one remembers.
+        // Reject a second process with the id of a running node. Otherwise the running node would later seem to have lost the
+        // votes and acknowledgements of the second process.
         guard let known = transport.openLink(to: peer.id), known.id != link.id, peer.incarnation != hello.incarnation,
             context.now.instant - known.heardAt < Nanoseconds(Keepalives.interval.rawValue * 2)
         else { return nil }

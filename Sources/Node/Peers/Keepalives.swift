@@ -51,10 +51,10 @@ final class Keepalives: NodeComponent {
         let now: Instant = context.now.instant
         if activeDeadline == .never { activeDeadline = now }
         guard activeDeadline <= now else { return }
-        // A node that was paused itself could not hear anything.
+        // If this node was paused, the silence on its links is not the peers' fault.
         let wasPaused: Bool = now - activeDeadline > Keepalives.interval
         activeDeadline = now + Keepalives.interval
-        // The peers' promises must also survive a power loss of all nodes.
+        // The peers' last known votes and acknowledgements must survive a power loss of all nodes.
         for peer in transport.peers { rejoin.persistKnownState(of: peer) }
         time.compareClocks()
         recorder.flush()
@@ -75,13 +75,14 @@ final class Keepalives: NodeComponent {
         absentNodes.renewLiveness()
     }
 
-    /// A leader gives up sooner on a node with blocked clients, because other clients are queued after them.
+    /// A leader closes a silent link sooner if the peer has blocked clients, because other clients are queued after them.
     private func silenceMax(of peer: NodeID) -> Nanoseconds {
         replica.canServe && replica.machine.hasWaiting(peer)
             ? context.options.raft.electionTimeoutMax : context.options.linkSilenceMax
     }
 
-    /// A keepalive has the term, a leader's durable index (for `KnownPeerState`), disk space, connectivity, the clock and node health.
+    /// Sends a keepalive. It carries the term, a leader's durable index (for `KnownPeerState`), disk space, connectivity, the
+    /// clock and node health.
     func send(on link: PeerLink, _ health: NodeHealth? = nil) {
         transport.send(.keepalive, on: link) { output in
             output.append(integer: replica.raft.term.rawValue)
@@ -111,8 +112,8 @@ final class Keepalives: NodeComponent {
         }
     }
 
-    /// A large frame from the leader delays its heartbeats, so a part of such a frame counts as one. That can only postpone an election, and the
-    /// answer keeps the leader from stepping down (Raft thesis, section 6.2).
+    /// A large frame from the leader delays its heartbeats, so a partly received frame counts as a heartbeat. That can only
+    /// postpone an election, and the response keeps the leader from stepping down (Raft thesis, section 6.2).
     func notePartialFrame(on link: PeerLink) {
         // Only long frames count: a former leader also sends short ones, and would keep its followers from electing another.
         guard link.input.count > 1024, link.isOpen, let peer = link.peer, peer == replica.raft.leader,

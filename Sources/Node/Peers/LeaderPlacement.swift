@@ -15,7 +15,7 @@ final class LeaderPlacement {
         self.replica = replica
     }
 
-    /// The nodes that this one has open links to.
+    /// Encodes the ids of the nodes to which this node has open links.
     func encodeConnectivity(into buffer: ByteBuffer) {
         let connected: [Peer] = transport.connectedPeers
         buffer.append(byte: UInt8(connected.count))
@@ -32,7 +32,8 @@ final class LeaderPlacement {
         return nodes
     }
 
-    /// Transfers the leadership if a peer has reached more voters for longer than it takes all nodes to notice a broken link.
+    /// Transfers leadership if a peer has been connected to more voters than this node, for long enough that all nodes have
+    /// noticed any broken link.
     func transferIfPeerIsBetterConnected() {
         let (configuration, connected, now) = (replica.raft.configuration, transport.connectedPeers, context.now.instant)
         func voterCount(_ nodes: [NodeID], except node: NodeID) -> Int { nodes.count { $0 != node && configuration.isVoter($0) } }

@@ -4,7 +4,7 @@ import Storage
 
 /// Keeps the transport's peers in line with the Raft configuration (`Raft+Membership`).
 ///
-/// The log decides who is a member. The nodes that this one was started with count only as the first configuration, and for their addresses.
+/// The log defines the membership. The nodes given at start-up only provide the initial configuration and addresses.
 final class Membership: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
@@ -35,7 +35,8 @@ final class Membership: NodeComponent {
 
     func followConfiguration() {
         let members: [NodeID] = replica.raft.peerIDs
-        // A learner may follow a leader that its log does not know yet (Raft thesis, section 4.1).
+        // Keep the leader even if this node's log does not list it yet: a learner may follow such a leader (Raft thesis, section
+        // 4.1).
         for peer in transport.peers
         where !members.contains(peer.id) && !(replica.raft.leader == peer.id && isNewerThanLog(peer.id)) {
             dropRemovedPeer(peer)
@@ -76,12 +77,13 @@ final class Membership: NodeComponent {
         }
     }
 
-    // MARK: nodes that the log does not know yet
+    // MARK: nodes that are not in the log yet
 
     private func isNewerThanLog(_ node: NodeID) -> Bool { node > replica.raft.configuration.newestID }
 
-    /// An unknown node may have been added while this one was away, and may be the only one left that can tell it so. It is admitted if it may
-    /// have more of the log. Uncommitted entries here don't count: they may be from a lost term, and longer than all that came after.
+    /// Adds the sender of a hello as a peer although the log does not list it. It may have been added while this node was down,
+    /// and may be the only remaining node that has that entry. It is admitted if its log extends beyond this node's commit index.
+    /// Uncommitted local entries don't count: they may be from a lost term, and outnumber all later entries.
     func admitUnknownNode(_ hello: PeerHello) -> Peer? {
         guard hello.clusterID == context.options.clusterID, hello.receiver == context.id, transport[hello.sender] == nil,
             isNewerThanLog(hello.sender),
@@ -91,13 +93,14 @@ final class Membership: NodeComponent {
         return add(hello.sender)
     }
 
-    /// The nodes that this one was started with, and whose addition its log has not reached yet.
+    /// The nodes given at start-up whose addition this node's log has not reached yet.
     var nodesAheadOfLog: [NodeID] {
         context.options.members.map(\.id).filter { $0 != context.id && isNewerThanLog($0) && transport[$0] == nil }
     }
 
-    /// A new node replays the log from its start, and meanwhile knows only members that may be long gone. If it is removed then, no node dials
-    /// it any more. So without a leader it dials the nodes that it was started with: they let it catch up, or tell it of its removal.
+    /// A new node replays the log from its start, and meanwhile knows only members that may be long gone. If it is removed during
+    /// that time, no node dials it any more. So without a leader it dials the nodes given at start-up, which let it catch up or
+    /// report its removal.
     func beforeProposing() {
         if context.lifecycle.isStopping { return }
         let nodes: [NodeID] = replica.raft.leader == nil ? nodesAheadOfLog : []
@@ -114,7 +117,8 @@ final class Membership: NodeComponent {
 
     // MARK: removal
 
-    /// The peer's removal is committed and applied, or its addition was rolled back or is still to come in this log.
+    /// Drops a peer that is not in the configuration: its removal is applied, or its addition was rolled back or comes later in
+    /// the log.
     private func dropRemovedPeer(_ peer: Peer) {
         transport.remove(peer)
         let isCertain: Bool = wasRemoved(peer.id)
@@ -125,7 +129,7 @@ final class Membership: NodeComponent {
         if link.isOpen && isCertain { sendRemoval(of: peer.id, on: link) } else { transport.close(link) }
     }
 
-    /// Whether a node has been removed for good, as opposed to not being known here yet.
+    /// Whether a node's removal is committed. False for a node whose addition this log has not reached yet.
     func wasRemoved(_ node: NodeID) -> Bool {
         let committed: Configuration = replica.raft.configuration(at: replica.raft.commitIndex)
         return node <= committed.newestID && !committed.members.contains(node) && transport[node] == nil
@@ -141,7 +145,7 @@ final class Membership: NodeComponent {
         transport.closeAfterOutput(link)
     }
 
-    /// A member says that this node was removed. Returns whether the node must now begin to shut down.
+    /// Handles a member's report that this node was removed. Returns whether the node must now shut down.
     func receiveRemoval(_ payload: ByteView, on link: PeerLink) -> Bool {
         var reader = ByteReader(payload)
         let cluster: ClusterID = context.options.clusterID

@@ -101,7 +101,7 @@ package enum MessageCodec {
         }
     }
 
-    /// The message in `payload`, or nil when it is not exactly one.
+    /// Decodes `payload`; nil unless it is exactly one valid message.
     package static func decode(_ payload: ByteView, from: NodeID, to: NodeID) -> Message? {
         var reader = ByteReader(payload)
         guard let tag = reader.integer(UInt8.self), let kind = Kind(rawValue: tag),

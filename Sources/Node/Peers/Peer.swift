@@ -2,10 +2,10 @@ import Base
 import Consensus
 import Storage
 
-/// What a node knows about another member.
+/// This node's state for another member.
 final class Peer {
     let id: NodeID
-    /// Its peer address. Empty until the log names it, if the member was added while this node was away.
+    /// Its peer address. If the member was added while this node was down, this is empty until the log provides it.
     var address: String
 
     // The connection (`PeerTransport`).

@@ -64,7 +64,7 @@ final class PeerRouter: PeerTransportDelegate {
         keepalives.notePartialFrame(on: link)
     }
 
-    /// Processes what was buffered while the node was not active.
+    /// Processes the input that was buffered while the node was not active.
     func resumeLinks() {
         for link in transport.orderedLinks where !link.input.isEmpty { bytesArrived(link.id, .empty) }
     }
@@ -108,7 +108,8 @@ final class PeerRouter: PeerTransportDelegate {
         case .stateFileRequest where isOwnGroup: sender.receiveRequest(frame.payload, from: peer, on: link)
         case .stateFilePiece where isOwnGroup: fetcher.receiveChunk(frame.payload, from: peer, on: link)
         case .snapshot where isOwnGroup:
-            // What Raft decided to send before the record that may follow belongs before the marker on the channels.
+            // The message may make this node record its state. Raft messages produced before that must precede the marker on the
+            // channels.
             raft.drain()
             snapshots.receiveMessage(frame.payload, from: peer)
         default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is unexpected")

@@ -1,7 +1,7 @@
 import Base
 import DistributedSnapshot
 
-/// What `PeerTransport` reports upwards.
+/// Receives frames and link events from `PeerTransport`.
 protocol PeerTransportDelegate: AnyObject {
     /// Whether the hello at the front of a link's input can be processed now. If not, it stays in the input.
     func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool
@@ -12,12 +12,12 @@ protocol PeerTransportDelegate: AnyObject {
     func colour(ofFrameTo peer: NodeID) -> SnapshotID
 }
 
-/// The links to the other nodes: dialling, framing and closing. It knows nothing about Raft or about what a frame means.
+/// Manages the links to the other nodes: dialling, framing and closing. It does not depend on Raft or interpret payloads.
 ///
 /// There is one link per pair of nodes, and the node with the larger id dials.
 final class PeerTransport: NodeComponent {
     private static let helloTimeout: Nanoseconds = .milliseconds(5_000)
-    /// Links that have not completed their handshake; further ones are refused.
+    /// The most links that may be in their handshake at once. Further connections are refused.
     private static let handshakesMax: Int = 64
     /// How often the same rejection is logged.
     private static let rejectionLogInterval: Nanoseconds = .milliseconds(60_000)
@@ -49,10 +49,10 @@ final class PeerTransport: NodeComponent {
 
     func add(_ peer: Peer) { peers.insert(peer, at: peers.firstIndex { peer.id < $0.id } ?? peers.count) }
 
-    /// Forgets a peer. Its link, if it has one, is for the caller to close.
+    /// Removes a peer. The caller must close its link, if it has one.
     func remove(_ peer: Peer) { peers.removeAll { $0 === peer } }
 
-    /// Reports that a removed peer's link is no longer in use, and returns it for a last frame.
+    /// Reports that a removed peer's link is no longer in use, and returns the link so that the caller can send a last frame.
     func releaseLink(ofRemoved peer: Peer) -> PeerLink? {
         guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return nil }
         if link.isOpen { delegate.linkEnded(link, to: peer, isMember: false) }
@@ -61,8 +61,8 @@ final class PeerTransport: NodeComponent {
 
     // MARK: dialling
 
-    /// If the usual direction fails for long, the other node dials too. It may know an address that the first one lacks, or it may have been
-    /// removed, and then no node dials it any more.
+    /// When to dial a peer next. After `reverseDialTimeout` without a link, the node with the smaller id dials too. It may know
+    /// an address that the other node lacks, or it may have been removed, in which case no node dials it any more.
     private func dialDue(_ peer: Peer) -> Instant {
         if peer.link != nil || peer.isDialling { return .never }
         if context.id > peer.id { return peer.dialAt }
@@ -119,7 +119,7 @@ final class PeerTransport: NodeComponent {
         links[id.rawValue] = PeerLink(id: id, isDialled: false, address: address, peer: nil, openedAt: context.now.instant)
     }
 
-    /// The handshake has succeeded.
+    /// Marks a link as open after a successful handshake.
     func open(_ link: PeerLink, to peer: Peer) {
         link.peer = peer.id
         link.isOpen = true
@@ -148,7 +148,7 @@ final class PeerTransport: NodeComponent {
         close(link)
     }
 
-    /// The link stays until the driver has sent its output and reports its end.
+    /// Closes a link after its output is sent. It stays in `links` until the driver reports the close.
     func closeAfterOutput(_ link: PeerLink) {
         link.isClosing = true
         context.effects.closePeers.append(link.id)
@@ -156,7 +156,7 @@ final class PeerTransport: NodeComponent {
 
     /// Tells the other side why its hello is rejected, and closes the link.
     func reject(_ link: PeerLink, _ reason: String) {
-        // A misconfigured node dials again and again.
+        // Rate-limit the log line, because a misconfigured node redials constantly.
         if rejectionLoggedAt.count >= PeerTransport.handshakesMax { rejectionLoggedAt.removeAll(keepingCapacity: true) }
         if rejectionLoggedAt[reason].map({ context.now.instant - $0 >= PeerTransport.rejectionLogInterval }) ?? true {
             rejectionLoggedAt[reason] = context.now.instant
@@ -199,7 +199,7 @@ final class PeerTransport: NodeComponent {
         link.input.append(bytes)
     }
 
-    /// Passes the complete frames to the delegate; in place, unless earlier bytes are waiting.
+    /// Passes complete frames to the delegate. They are not copied unless earlier bytes are buffered.
     func receive(_ bytes: ByteView, on link: PeerLink) {
         if link.input.isEmpty {
             let consumed: Int = receiveFrames(bytes, on: link)

@@ -4,19 +4,19 @@ import Storage
 
 /// Detects that this node has lost data that it had promised to keep (docs/design.md, 10.3).
 ///
-/// Each node remembers the last incarnation, votes and acknowledgements of its peers (`KnownPeerState`), and its hello tells the receiver what
-/// it remembers of it. If that is more than the receiver's disk held at start-up, its directory was emptied or replaced by an older copy, or
-/// the end of its log was damaged. The node then neither votes nor serves until it has resynced (`Raft+Resync`), and it makes that fact
-/// durable before it sends anything more.
+/// Each node stores the last incarnation, votes and acknowledgements of its peers (`KnownPeerState`), and sends each peer's entry
+/// to that peer in its hello. If the entry is newer than the receiver's disk at start-up, the receiver's directory was emptied or
+/// replaced by an older copy, or the end of its log was damaged. The receiver then neither votes nor serves until it has resynced
+/// (`Raft+Resync`). It makes the data-loss mark durable before it sends anything more.
 final class RejoinGuard {
     private let context: NodeContext
     private let disk: Disk
     private let transport: PeerTransport
     private let replica: Replica
-    /// What the disk held at start-up, or when the resync completed.
+    /// The Raft state on disk at start-up, or when the resync completed.
     private var recovered: (hardState: HardState, lastIndex: LogIndex)
     private let committedAtStart: LogIndex
-    /// How the node knows that it lost data, for the operator; empty if it has not.
+    /// The evidence that this node lost data, for the operator; empty if it has not.
     private(set) var lossReason: String = ""
     /// An earlier incarnation had a higher number than this one, so the node must restart.
     private(set) var needsNewIncarnation: Bool = false
@@ -30,7 +30,8 @@ final class RejoinGuard {
         committedAtStart = replica.raft.commitIndex
     }
 
-    /// A number that no earlier incarnation had, even if the disk has forgotten them all: the clock in milliseconds, or the last number plus one.
+    /// A number that no earlier incarnation had, even after a disk loss: the wall clock in milliseconds, or the last number plus
+    /// one if that is higher.
     static func newIncarnation(after last: Incarnation, wall: WallTime) -> Incarnation {
         Incarnation(max(last.rawValue + 1, UInt64(clamping: wall.milliseconds)))
     }
@@ -44,8 +45,9 @@ final class RejoinGuard {
         if last == Incarnation(0) { checkMissingLog() }
     }
 
-    /// The peers may remember what this node forgot, so it must not vote before it has heard them. A node with an empty directory can't tell a
-    /// new cluster from one that has lost other directories too, so it waits until all members have met.
+    /// This node may have lost promises that its peers know of, so it must not vote before it has received their hellos. A node
+    /// with an empty directory can't distinguish a new cluster from one in which other nodes lost their data too, so it waits for
+    /// a handshake with every member.
     private func withholdVote() {
         // A random first term keeps the log of a node that started alone from being mistaken for that of a cluster that it is added to.
         replica.skipTerms(context.random.next() & 0xFFFF)
@@ -61,8 +63,8 @@ final class RejoinGuard {
         }
     }
 
-    /// A restored state has no log and no sessions. A state with sessions belongs to a node whose log was removed, and with it everything after
-    /// the state file and all of the node's promises.
+    /// Call if there is no log. That is normal for a restored state, which has no sessions. If the state has sessions, the node's
+    /// log was removed, and with it all entries after the state file and all of the node's votes and acknowledgements.
     private func checkMissingLog() {
         if let place = context.options.damagedFiles {
             return noteDataLoss("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
@@ -75,8 +77,8 @@ final class RejoinGuard {
 
     // MARK: hellos
 
-    /// Before a node first talks to a peer in an incarnation, it logs that. What the peer remembers of it is then never more than what is on
-    /// its disk. Returns true if the hello must wait for that write.
+    /// Writes a WAL record before this incarnation first talks to a peer, so that the peer never knows of an incarnation that is
+    /// not on this node's disk. Returns true if the hello must wait for that write.
     func recordsFirstContact(before hello: PeerHello) -> Bool {
         guard let peer = transport[hello.sender], peer.knownState.knownIn != context.incarnation,
             loss(shownBy: hello) == nil || replica.raft.isResyncing
@@ -88,8 +90,8 @@ final class RejoinGuard {
         return true
     }
 
-    /// Compares what a peer remembers of this node with what the disk held. Returns false if all links were closed, because the node must
-    /// first make the data loss durable.
+    /// Compares the peer's last known state of this node with the recovered state. Returns false if all links were closed,
+    /// because the node must first make the data-loss mark durable.
     func checkForDataLoss(_ hello: PeerHello) -> Bool {
         let knownState: KnownPeerState = hello.knownState
         var loss: String? = loss(shownBy: hello)
@@ -113,7 +115,7 @@ final class RejoinGuard {
         return false
     }
 
-    /// What the sender remembers of this node that the disk did not hold; nil if nothing is missing.
+    /// Describes the state that the sender knows of and this node's disk lacks; nil if nothing is missing.
     private func loss(shownBy hello: PeerHello) -> String? {
         let (knownState, term) = (hello.knownState, recovered.hardState.term)
         if knownState.incarnation == context.incarnation || isSuperseded(knownState) { return nil }
@@ -123,7 +125,8 @@ final class RejoinGuard {
                 ? "its directory was empty, and this node has been a member before"
                 : "its directory has no record of incarnation \(knownState.incarnation), which connected to that node"
         }
-        // The directory may be new, or may have been emptied before the sender ever met this node. A node that can't tell must not vote.
+        // The directory may be new, or may have been emptied before the sender first connected. The two cases look the same, so
+        // the node must not vote.
         if replica.isBlank, known == Incarnation(0), hello.lastIndex > .zero {
             return "its directory was empty, and the cluster has a log"
         }
@@ -136,8 +139,9 @@ final class RejoinGuard {
         return nil
     }
 
-    /// Whether this incarnation has seen a newer term commit something. What it forgot of older terms can then mislead no node any more, and
-    /// without its vote the others might be stuck for good. The commit index on the disk proves nothing: the disk may be an older copy.
+    /// Whether this incarnation has seen a commit in a term newer than `knownState`. Promises lost from older terms can then no
+    /// longer mislead any node, and without this node's vote the others might be stuck forever. The recovered commit index proves
+    /// nothing, because the disk may be an older copy.
     private func isSuperseded(_ knownState: KnownPeerState) -> Bool {
         let commitIndex: LogIndex = replica.raft.commitIndex
         if commitIndex <= committedAtStart { return false }
@@ -145,7 +149,7 @@ final class RejoinGuard {
             && replica.raft.term(at: commitIndex) ?? .zero > max(knownState.term, knownState.votedIn)
     }
 
-    /// A peer's hello has shown no data loss.
+    /// Call when a peer's hello has passed `checkForDataLoss`.
     func noteHandshakeCompleted(_ peer: Peer) {
         peer.hasCompletedHandshake = true
         if transport.peers.allSatisfy(\.hasCompletedHandshake) { replica.endWithholding() }
@@ -166,8 +170,8 @@ final class RejoinGuard {
         disk.noteAppend()
     }
 
-    /// The clock was set back and the disk has forgotten a later incarnation. This one's commands would be skipped as old, so it sends nothing
-    /// more, and the next start gets a higher number.
+    /// Call when the clock was set back and the disk has lost a higher incarnation number. This incarnation's commands would be
+    /// skipped as old, so the node sends nothing more and exits. The next start gets a higher number.
     private func restart(above known: Incarnation) {
         let reason: String = "incarnation \(context.incarnation) is lower than the earlier \(known): the clock was set back"
         context.log(.error, "\(reason); exiting, start the node again")
@@ -176,7 +180,8 @@ final class RejoinGuard {
         context.lifecycle.awaitedRecords += 1
     }
 
-    /// The leader's log and this one differ in a committed entry. Whichever gave way, acknowledged writes would be lost.
+    /// Exits because a committed entry differs between this log and the leader's. Overwriting either would lose acknowledged
+    /// writes.
     func exitForConflictingCommit(at index: LogIndex) {
         context.log(
             .error,
@@ -186,7 +191,7 @@ final class RejoinGuard {
     }
 
     func resyncCompleted() {
-        // Peers that this node has not met yet may also remember incarnations that its disk forgot. Those no longer matter.
+        // Peers that have not connected yet may also know incarnations that this node's disk lost. Those no longer matter.
         for peer in transport.peers {
             peer.knownState.knownIn = context.incarnation
             persistKnownState(of: peer)
@@ -199,9 +204,9 @@ final class RejoinGuard {
         context.log(.notice, "this node has its state back: it votes and serves clients again")
     }
 
-    // MARK: what this node remembers of its peers
+    // MARK: last known peer state
 
-    /// A peer has sent more than its hello, so it has checked what this node remembers of it.
+    /// Call when a peer has sent a frame after its hello, which shows that it has checked this node's `KnownPeerState` for it.
     func noteHelloAccepted(by node: NodeID) {
         guard let peer = transport[node], peer.knownState.incarnation != peer.incarnation else { return }
         peer.knownState.incarnation = peer.incarnation

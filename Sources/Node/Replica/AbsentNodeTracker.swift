@@ -4,13 +4,16 @@ import Database
 
 /// Handles the blocked clients and pending deliveries of nodes that have no link to the leader.
 ///
-/// After `absenceTimeout` the leader declares such a node absent, and its blocked clients are skipped. Elements that were popped for them by entries
-/// that the node can't know to be committed are requeued at once. The rest is requeued when the node restarts, or after `deliveryRequeueTimeout`.
+/// After `absenceTimeout` the leader declares such a node absent, and its blocked clients are skipped. An element that was popped
+/// for them is requeued at once if the node can't know that its entry is committed. Other elements are requeued when the node
+/// restarts, or after `deliveryRequeueTimeout`.
 ///
-/// A node that is alive after all must not send a reply whose element was requeued. Two rules prevent that:
-/// - The leader declares a node absent only while there is no link, and names the highest commit index that it ever sent to the node.
-/// - It also names the node's last applied command, and the declaration is void if a later one has been applied. So once a command is applied
-///   that the node sent on its current link, no declaration from before that link counts (`Proposer.holdsDeliveryLease`).
+/// A node that turns out to be alive must not send a reply whose element was requeued. Two rules prevent that:
+/// - The leader declares a node absent only while there is no link. The declaration includes the highest commit index that the
+///   leader ever sent to the node.
+/// - The declaration also includes the node's last applied command, and is void if a later one has been applied. So once a
+///   command that the node sent on its current link is applied, all declarations from before that link are void
+///   (`Proposer.holdsDeliveryLease`).
 final class AbsentNodeTracker: NodeComponent {
     /// How long a declaration may take before it is proposed again.
     private static let retryInterval: Nanoseconds = .milliseconds(500)
@@ -34,7 +37,7 @@ final class AbsentNodeTracker: NodeComponent {
         self.reads = reads
     }
 
-    /// The state machine says which nodes these are: this node may never have seen them in a configuration.
+    /// Updates `removed` from the state machine's sessions, because this node may never have seen those nodes in a configuration.
     func trackRemovedNodes() {
         let known: [(id: NodeID, since: Instant)] = removed
         removed = replica.machine.nodesWithSessions.filter { $0 != context.id && transport[$0] == nil }.map { node in
@@ -62,7 +65,8 @@ final class AbsentNodeTracker: NodeComponent {
         }
     }
 
-    /// The state machine forgets them with the first command of the new incarnation.
+    /// Whether the state machine still has clients of this node's earlier incarnation. The first command of the new incarnation
+    /// removes them.
     private var hasClientsOfEarlierIncarnation: Bool {
         let machine: StateMachine = replica.machine
         guard let last = machine.lastApplied(of: context.id)?.incarnation, last < context.incarnation else { return false }
@@ -98,7 +102,8 @@ final class AbsentNodeTracker: NodeComponent {
 
     private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer }
 
-    /// When a node that has had no link since an instant is to be declared absent, or gone. Never if no client depends on it.
+    /// When to declare a node absent that has had no link since `since`, or to requeue its deliveries if it is absent already.
+    /// Never if no client depends on it.
     private func absenceDue(_ node: NodeID, since: Instant?) -> Instant {
         guard let since else { return .never }
         let machine: StateMachine = replica.machine
@@ -113,7 +118,7 @@ final class AbsentNodeTracker: NodeComponent {
         return max(due, retryAt(node))
     }
 
-    /// When the clients of a removed node are to be forgotten. Their pending deliveries are requeued first.
+    /// When to drop the clients of a removed node. Their pending deliveries are requeued first.
     private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
         let machine: StateMachine = replica.machine
         guard machine.clusterVersion >= .second, !machine.hasPendingDeliveries(node),

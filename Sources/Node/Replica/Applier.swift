@@ -3,7 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// Applies committed entries. Only the node that has a command's client writes the reply; the other nodes discard it.
+/// Applies committed entries. Only the node to which a command's client is connected writes the reply; the other nodes discard
+/// it.
 final class Applier: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
@@ -100,7 +101,8 @@ final class Applier: NodeComponent {
         return count
     }
 
-    /// On the leader: sends the commit index at once to the nodes whose clients get something from the applied entries.
+    /// On the leader: sends the commit index at once to nodes whose clients get a reply, message or invalidation from the applied
+    /// entries.
     private func announceToWaitingNodes(_ deliveries: Deliveries) {
         if deliveries.nodesToNotify.isEmpty && deliveries.trackingNodes.isEmpty { return }
         for node in deliveries.nodesToNotify + deliveries.trackingNodes {
@@ -109,7 +111,8 @@ final class Applier: NodeComponent {
         deliveries.entriesApplied()
     }
 
-    /// Applies or continues an entry. Returns false if a script is suspended, or if this release can't follow the log any further.
+    /// Applies or continues an entry. Returns false if a script is suspended, or if this release does not support the new cluster
+    /// version.
     private func apply(_ entry: Entry, to machine: StateMachine, _ sink: any ReplySink) -> Bool {
         let deliveries: Deliveries = machine.execution.deliveries
         if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }

@@ -4,8 +4,8 @@ import Database
 /// Records which log entry the node is applying, in memory that outlives the process: the driver maps a file there. The next start can then
 /// tell that the process died in that entry, whether by a trap, an abort or the OOM killer's SIGKILL.
 ///
-/// An ordinary entry costs two stores. Only for the entry in which the previous process died is each command written down before it
-/// executes, so the second crash names the command. No result depends on the marker, and it need not survive a power loss.
+/// An ordinary entry costs two memory stores. Individual commands are recorded only for the entry in which the previous process
+/// died, so a second crash identifies the command. No result depends on the marker, and it need not survive a power loss.
 package struct ApplyMarker {
     /// The node has died more than once in the same entry.
     package struct CrashLoop: Equatable, Sendable {
@@ -15,7 +15,7 @@ package struct ApplyMarker {
         package let command: String?
     }
 
-    /// The size of the memory.
+    /// The size of the mapped memory.
     package static let byteCount: Int = 4096
 
     /// The 64-bit words at the start of the memory. The command's text follows them.
@@ -34,7 +34,8 @@ package struct ApplyMarker {
 
     private let memory: UnsafeMutableRawPointer
 
-    /// - Parameter memory: `byteCount` bytes, aligned to 8 and valid while the node runs: zeros, or what an earlier process left there.
+    /// - Parameter memory: `byteCount` bytes, aligned to 8 and valid while the node runs. They are zeros, or the marker of an
+    ///   earlier process.
     package init(memory: UnsafeMutableRawPointer) { self.memory = memory }
 
     private subscript(word: Word) -> UInt64 {
@@ -57,18 +58,19 @@ package struct ApplyMarker {
         return crashes < 2 ? nil : CrashLoop(index: LogIndex(index), crashes: crashes, command: text.isEmpty ? nil : text)
     }
 
-    /// The node begins or resumes an entry. Returns whether its commands are to be noted.
+    /// Call when the node begins or resumes an entry. Returns whether the caller must call `noteCommand` for each of its
+    /// commands.
     @inline(__always)
     func enter(_ index: LogIndex) -> Bool {
         self[.applying] = index.rawValue
         return self[.suspect] == index.rawValue
     }
 
-    /// The node has applied the entry, or has suspended it to do other work.
+    /// Call when the node has applied the entry, or has suspended it to do other work.
     @inline(__always)
     func leave() { self[.applying] = 0 }
 
-    /// The suspect entry was applied without a crash.
+    /// Call when the suspect entry was applied without a crash.
     func clearSuspect() { self[.suspect] = 0 }
 
     /// Notes the command that `machine` is about to execute.
@@ -85,6 +87,6 @@ package struct ApplyMarker {
         self[.textBytes] = UInt64(text.count)
     }
 
-    /// The entry's commands have finished.
+    /// Call when the entry's commands have finished.
     func clearCommand() { self[.textBytes] = 0 }
 }

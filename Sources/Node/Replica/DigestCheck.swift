@@ -2,12 +2,14 @@ import Base
 import Database
 import RESP
 
-/// The periodic comparison of replicas (docs/internals/divergence.md): when a round is due, this node's digest, and the results.
+/// The state of the periodic comparison of replicas (docs/internals/divergence.md): when a round is due, this node's digest, and
+/// the results.
 ///
 /// The leader proposes `InternalCommand.digestRequested`. Each replica takes a point-in-time view after that entry, computes its
 /// digest in slices and proposes `InternalCommand.digestComputed`.
 final class DigestCheck {
-    /// While nothing is written, rounds are this many intervals apart. They don't stop: RAM can fail without a write.
+    /// While nothing is written, rounds are this many intervals apart. They continue, because RAM can be corrupted without a
+    /// write.
     private static let idleFactor: UInt64 = 6
 
     private let id: NodeID
@@ -17,13 +19,14 @@ final class DigestCheck {
     private var changesAtLastRound: UInt64?
     /// The voters named by a request in the entry that is being applied.
     private var requestedVoters: [NodeID]?
+    /// The point-in-time view whose digest is being computed.
     private var record: StateView?
     private var findings: [DigestTally.Finding] = []
 
     /// Rounds in which a majority confirmed this node's digest, and the index of the latest.
     private(set) var confirmedCount: UInt64 = 0
     private(set) var confirmedIndex: LogIndex = .zero
-    /// Digests, of any node, that this node saw differ from the majority's.
+    /// How many reported digests, of any node, differed from the majority's.
     private(set) var mismatchCount: UInt64 = 0
 
     /// - Parameter interval: nil if this node, as leader, begins no rounds.
@@ -39,7 +42,7 @@ final class DigestCheck {
     var hasFindings: Bool { !findings.isEmpty }
     var conflict: String? { tally.conflict }
 
-    /// Whether the leader requests a round now. After true, the next one is due an interval later.
+    /// Whether the leader must request a round now. If so, the next one is due an interval later.
     func takeDueRound(now: Instant, changes: UInt64) -> Bool {
         guard let interval, !isComputing else { return false }
         let isIdle = changes == changesAtLastRound && conflict == nil
@@ -48,7 +51,7 @@ final class DigestCheck {
         return true
     }
 
-    /// Looks at an applied internal command. Other kinds, and malformed ones, are ignored.
+    /// Handles an applied `digestRequested` or `digestComputed`. Other internal commands, and malformed ones, are ignored.
     func observe(_ arguments: Arguments, from owner: NodeID) {
         guard arguments[0].count == 1, let notice = InternalCommand(rawValue: arguments[0][0]),
             notice == .digestRequested || notice == .digestComputed,
@@ -58,12 +61,14 @@ final class DigestCheck {
         if notice == .digestRequested {
             requestedVoters = numbers.map { NodeID(UInt32(truncatingIfNeeded: $0)) }
         } else if numbers.count == 3, owner != id {
-            // This node's own report may describe a state that it has replaced since. Only `advance` counts for it.
+            // This node's own report may describe a state that it has replaced since, so its own digest is counted only in
+            // `advance`.
             count(Digest(high: numbers[1], low: numbers[2]), of: owner, index: LogIndex(numbers[0]))
         }
     }
 
-    /// Begins the requested round, after its entry is applied. A node that is still computing, or has no view left, only counts the others.
+    /// Begins the requested round, after its entry is applied. A node that is still computing, or can't open a point-in-time
+    /// view, only counts the digests of the others.
     func beginRound(of machine: StateMachine, now: Instant) {
         guard let voters = requestedVoters else { return }
         requestedVoters = nil
@@ -72,7 +77,8 @@ final class DigestCheck {
         if record == nil { record = machine.openView() }
     }
 
-    /// Digests about `budgetBytes` of the state. Returns the arguments of `InternalCommand.digestComputed` at the end.
+    /// Digests about `budgetBytes` of the state. When the digest is complete, returns the arguments of
+    /// `InternalCommand.digestComputed`.
     func advance(budgetBytes: Int) -> [UInt64]? {
         // The digest is a by-product of encoding; the bytes are not needed.
         guard let record, record.encode(into: ByteBuffer(capacity: budgetBytes), budgetBytes: budgetBytes),
@@ -88,7 +94,7 @@ final class DigestCheck {
         return findings
     }
 
-    /// Forgets all rounds, because the state that they are about is being replaced.
+    /// Drops all rounds, because the state machine is being replaced.
     func reset() {
         record?.cancel()
         (record, requestedVoters, changesAtLastRound) = (nil, nil, nil)

@@ -8,9 +8,9 @@ package struct DigestTally {
     package enum Finding: Equatable {
         /// A majority of the voters has this node's digest.
         case confirmed(LogIndex)
-        /// A majority of the voters has another digest than this node.
+        /// A majority of the voters agrees on a digest that differs from this node's.
         case diverged(LogIndex, own: Digest, majority: Digest)
-        /// A majority of the voters has another digest than a peer.
+        /// A majority of the voters agrees on a digest that differs from a peer's.
         case peerDiverged(NodeID, LogIndex)
         /// Voters disagree, and no digest has a majority so far.
         case conflict(String)
@@ -30,14 +30,14 @@ package struct DigestTally {
         var votes: [Report] { reports.filter { voters.contains($0.node) } }
     }
 
-    /// A slow replica reports after later rounds have begun.
+    /// The number of rounds kept, because a slow replica may report after later rounds have begun.
     private static let roundsMax: Int = 8
 
     private let id: NodeID
     private var rounds: [Round] = []
     /// The latest round with a majority or a conflict. Older rounds don't change `conflict`.
     private var decidedIndex: LogIndex = .zero
-    /// The disagreement that no majority has settled, for the operator.
+    /// Describes a disagreement in which no digest has a majority, for the operator; nil if there is none.
     package private(set) var conflict: String?
 
     package init(id: NodeID) { self.id = id }

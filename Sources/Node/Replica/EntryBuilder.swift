@@ -9,10 +9,10 @@ final class EntryBuilder: NodeComponent {
     private let replica: Replica
     /// The next entry: a header and batches. Its time and seed are filled in when it is proposed.
     private let payload: ByteBuffer = ByteBuffer(capacity: 1 << 16)
-    /// The other nodes that have batches in it, and when its first batch arrived.
+    /// The other nodes that have batches in `payload`, and when its first batch arrived.
     private var payloadOwners: [NodeID] = []
     private var payloadSince: Instant = Instant(nanoseconds: 0)
-    /// Batches that did not fit into it, in order.
+    /// Batches that did not fit into `payload`, in order.
     private var waitingBatches: RingBuffer<[UInt8]> = RingBuffer()
     /// Uncommitted entries of this term that hold commands of other nodes.
     private var proposedFor: RingBuffer<(index: LogIndex, node: NodeID)> = RingBuffer()
@@ -22,7 +22,7 @@ final class EntryBuilder: NodeComponent {
     private(set) var proposedThrough: [(node: NodeID, incarnation: Incarnation, number: UInt64)] = []
     /// The entry that advances the log's time to a due expiry, until it is applied.
     private var expiryEntry: LogIndex?
-    /// The latest time that this node has given to an entry.
+    /// The latest timestamp that this node has given to an entry.
     private(set) var lastStamp: WallTime = WallTime(microseconds: 0)
     /// The next entry is held back, because it could not be sent yet anyway.
     private(set) var isHeldBack: Bool = false
@@ -34,7 +34,7 @@ final class EntryBuilder: NodeComponent {
         self.replica = replica
     }
 
-    /// Forgets what belongs to an earlier leadership. The owners of dropped batches propose them again.
+    /// Drops the state of an earlier leadership. The nodes that own the dropped batches propose them again.
     func leaderChanged() {
         dropBatches()
         proposedThrough.removeAll()
@@ -67,7 +67,7 @@ final class EntryBuilder: NodeComponent {
         let last: UInt64 = header.first + UInt64(header.count) - 1
         let known: Int? = proposedThrough.firstIndex { $0.node == peer }
         if let known, proposedThrough[known].incarnation == header.incarnation {
-            // Sent again on a new link, and already in an entry of this term.
+            // The batch was sent again on a new link, and is already in an entry of this term.
             if last <= proposedThrough[known].number { return markCoverage("proposedAgain") }
             // A gap is fine: an earlier leader's entries had those commands, and the sender has seen them applied.
             proposedThrough[known].number = last
@@ -105,13 +105,13 @@ final class EntryBuilder: NodeComponent {
 
     // MARK: entries
 
-    /// Has an entry proposed even if there are no commands.
+    /// Makes the next `propose` create an entry even if there are no commands.
     func requestEmptyEntry() { wantsEmptyEntry = true }
     func dropEmptyEntryRequest() { wantsEmptyEntry = false }
 
     /// Proposes the collected batches, usually as one entry.
     func propose(isLeading: Bool) {
-        // A former leader must not stay held back: it would ask for turns forever.
+        // Reset this first: a former leader that stayed held back would request turns forever.
         isHeldBack = false
         guard isLeading else { return }
         if payload.isEmpty && (isExpiryDue || wantsEmptyEntry) { beginPayload() }
@@ -128,7 +128,7 @@ final class EntryBuilder: NodeComponent {
         }
     }
 
-    /// An entry that would have to wait before it is sent may as well take the commands that arrive until then.
+    /// While the replication window is full, the entry could not be sent anyway, so it keeps collecting commands.
     private var shouldKeepBatching: Bool { payload.count < context.options.limits.entryBytesMax && replica.isWindowFull }
 
     /// Whether the entry that was held back can be proposed now.
@@ -160,7 +160,7 @@ final class EntryBuilder: NodeComponent {
         }
     }
 
-    /// Adds to `nodes` those whose commands are in the entries that were just committed.
+    /// Adds to `nodes` the owners of the commands in the entries that were just committed.
     func committed(through index: LogIndex, owners nodes: inout [NodeID]) {
         while let proposed = proposedFor.first, proposed.index <= index {
             if !nodes.contains(proposed.node) { nodes.append(proposed.node) }
@@ -186,7 +186,7 @@ final class EntryBuilder: NodeComponent {
 
     // MARK: expiry (docs/design.md, 4.7)
 
-    /// Whether something in the database is due, and no entry that advances the time is in flight.
+    /// Whether an expiry time has passed, and no entry that advances the log's time is in flight.
     private var isExpiryDue: Bool {
         guard replica.canServe, expiryEntry == nil, let deadline = replica.machine.nextExpiryTime else { return false }
         return deadline <= context.now.wall
@@ -199,7 +199,7 @@ final class EntryBuilder: NodeComponent {
         }
         let now: Now = context.now
         if deadline <= now.wall { return now.instant }
-        // A distant expiry time does not fit into a duration, so look again after an hour.
+        // A distant expiry time would overflow a duration, so check again after an hour.
         return now.instant + .microseconds(UInt64(min(deadline.microseconds - now.wall.microseconds, 3_600_000_000)))
     }
 

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// Batches this node's commands and sends them to the leader, which may be this node. After a change of leader or link it sends again
-/// everything that it has not seen applied; the command numbers make that harmless.
+/// Batches this node's commands and sends them to the leader, which may be this node. After a change of leader or link it resends
+/// all commands that are not applied yet. The state machine skips duplicates by their numbers.
 final class Proposer: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
@@ -15,7 +15,8 @@ final class Proposer: NodeComponent {
     private var sentTo: (leader: NodeID, term: Term)?
     /// Commands up to this number may predate that leader, or the current link to it.
     private var unconfirmedThrough: UInt64 = 0
-    /// A leader heard from this node at this instant or later, and everything committed by then is applied.
+    /// A leader heard from this node at this instant or later, and everything committed by then is applied. The delivery lease
+    /// runs from this instant.
     private(set) var contactAt: Instant = Instant(nanoseconds: 0)
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
@@ -62,10 +63,10 @@ final class Proposer: NodeComponent {
         bytes.removeAll()
     }
 
-    /// Sends what was added so far even if the window to the leader is full.
+    /// Lets the commands added so far be sent even if the window to the leader is full.
     func bypassWindow() { queue.bypassWindow() }
 
-    /// Makes the commands that this node proposes next get a later TIME than the reads that it has answered.
+    /// Ensures that the commands that this node proposes next see a later TIME than the reads that it has answered.
     @inline(__always)
     func announceReadTime() {
         if replica.machine.execution.origin.clock.hasUnannouncedRead { proposeReadTime() }
@@ -113,17 +114,17 @@ final class Proposer: NodeComponent {
         }
     }
 
-    /// Frames on the previous link may be lost.
+    /// If the link to the leader changed, resends the unapplied commands: frames on the previous link may be lost.
     func linkChanged(to peer: NodeID) {
         if sentTo?.leader == peer { sentTo = nil }
     }
 
     // MARK: progress
 
-    /// When a command was taken from its client. Must be asked in the order of the numbers.
+    /// When a command was dispatched. Call it with ascending numbers.
     func takenAt(_ number: UInt64) -> Instant? { queue.takenAt(number) }
 
-    /// Drops from the queue what the state machine has applied.
+    /// Removes the commands that the state machine has applied from the queue.
     func followStateMachine() {
         let machine: StateMachine = replica.machine
         guard var last = machine.lastApplied(of: context.id) else { return }
@@ -143,8 +144,8 @@ final class Proposer: NodeComponent {
     @inline(__always)
     func noteContact(_ instant: Instant) { contactAt = max(contactAt, instant) }
 
-    /// Whether an element that the current command popped for a client of this node can't have been requeued, and won't be before the
-    /// other nodes learn that the reply was sent (`AbsentNodeTracker`).
+    /// Whether a reply with a just-popped element may be sent at once. If true, the element can't have been requeued, and won't
+    /// be before the other nodes learn that the reply was sent (`AbsentNodeTracker`).
     var holdsDeliveryLease: Bool {
         guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation else {
             return false

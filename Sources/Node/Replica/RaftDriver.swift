@@ -52,7 +52,7 @@ final class RaftDriver: NodeComponent {
 
     private func drainOnce() {
         replica.drain(into: &effects)
-        // Moved out, because serving a read can lead to another drain.
+        // Move the effects out of the property, because serving a read can cause a nested drain.
         var drained = RaftEffects()
         swap(&drained, &effects)
         if let index = drained.conflictingCommit { return rejoin.exitForConflictingCommit(at: index) }

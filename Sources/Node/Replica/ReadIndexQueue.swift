@@ -2,8 +2,8 @@ import Base
 import Consensus
 import Database
 
-/// Confirms reads (docs/design.md, section 3). All reads of a turn share one request for a read index. They are served when it is granted
-/// and the state machine has reached it.
+/// Obtains read indexes for linearizable reads (docs/design.md, section 3). All reads of a turn share one request. They are
+/// served when the index is granted and the state machine has reached it.
 final class ReadIndexQueue: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
@@ -95,7 +95,7 @@ final class ReadIndexQueue: NodeComponent {
         return queue.failed[0].since + context.options.noLeaderGrace
     }
 
-    /// The entries that these reads wait for can't be appended to a full disk.
+    /// Refuses overdue reads while the disk is full, because the entries that they wait for can't be appended.
     func refuseOverdueIfDiskIsStuck() {
         if !disk.isStuck { return }
         while let batch = queue.next, isOverdue(batch) {

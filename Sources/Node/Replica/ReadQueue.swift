@@ -32,6 +32,7 @@ struct ReadQueue {
         var since = Instant(nanoseconds: 0)
         /// Set by the grant.
         var index: LogIndex?
+        /// The leader's wall time in the grant, at which the reads are executed.
         var wall = WallTime(microseconds: 0)
         /// For a batch without reads: called at the point where a read would be served.
         var probe: (() -> Void)?

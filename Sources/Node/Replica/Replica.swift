@@ -11,16 +11,17 @@ func inPlace<Value, Answer>(_ value: inout Value, _ question: (inout Value) -> A
 /// change only through the methods here.
 final class Replica: NodeComponent {
     let id: GroupID = .first
-    /// Set once during start-up; the node owns it.
+    /// The receiver of replies. Set once during start-up; `NodeComponents` owns it.
     unowned(unsafe) var sink: (any ReplySink)!
     private let context: NodeContext
     private let disk: Disk
     private(set) var raft: Raft
     private(set) var machine: StateMachine
-    /// They outlive a state machine that a state file replaces.
+    /// This node's settings for the state machine. Kept here so that they survive when a state file replaces the machine.
     private var localSettings: LocalSettings
     /// The commands of the cluster's current version.
     private(set) var table: CommandTable
+    /// The cluster version that `table` belongs to.
     private(set) var followedVersion: ClusterVersion = .first
     /// The cluster has a version that this release does not support.
     private(set) var isOutdated: Bool = false
@@ -44,12 +45,12 @@ final class Replica: NodeComponent {
 
     // MARK: status
 
-    /// The leader that commands can be sent to. Nil also while this node has lost data or diverged.
+    /// The leader that commands can be sent to. Nil if none is known, or while this node has lost data or diverged.
     var leader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
     /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
     var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
     var isDiverged: Bool { resync?.divergence != nil }
-    /// Whether reads must not look at the state machine now.
+    /// Whether reads must wait, because a script is suspended or the state machine is being replaced.
     var holdsBackReads: Bool { machine.isSuspended || resync != nil }
     /// Whether the Raft log is empty and no term has begun.
     var isBlank: Bool { raft.lastIndex == .zero && raft.term == .zero }
@@ -104,16 +105,16 @@ final class Replica: NodeComponent {
         resync = nil
     }
 
-    /// Gives a state machine that was just loaded this node's settings.
+    /// Applies this node's local settings to a newly loaded state machine.
     func configureNewMachine() { machine.configure(localSettings) }
 
-    /// Has the state machine report changed keys, for clients with client-side caching.
+    /// Turns the state machine's reports of changed keys on or off, for client-side caching.
     func reportChanges(_ isOn: Bool) {
         localSettings.reportsChanges = isOn
         machine.configure(localSettings)
     }
 
-    /// Has the state machine report the commands that scripts call, for MONITOR.
+    /// Turns the state machine's reports of the commands that scripts call on or off, for MONITOR.
     func reportScriptCalls(_ isOn: Bool) {
         localSettings.isMonitored = isOn
         machine.configure(localSettings)
@@ -183,7 +184,7 @@ final class Replica: NodeComponent {
         raft.changeMembers(change, known: addresses, now: context.now)
     }
 
-    /// Hands over the entries that were read for a lagging peer; none if the read failed.
+    /// Passes Raft the entries that were read from disk for a lagging peer. `entries` is empty if the read failed.
     func loaded(_ entries: [Entry], for peer: NodeID) {
         if entries.isEmpty { raft.loadFailed(for: peer) } else { raft.loaded(for: peer, entries: entries, now: context.now) }
     }
@@ -198,7 +199,7 @@ final class Replica: NodeComponent {
     func installed(_ file: StateFile, configuration: Configuration?) {
         switch raft.installed(index: file.index, term: file.term, configuration: configuration, now: context.now) {
         case .notNeeded:
-            // The log has the file's entries, but the state that they were to be applied to is gone.
+            // The log already has the file's entries, but the old state machine is gone, so the file's state is used.
             raft.applied(through: file.index)
             compact(through: file.index, term: file.term)
         case .kept: disk.log.compact(group: id, through: file.index, term: file.term)

@@ -1,7 +1,8 @@
 import Base
 import Database
 
-/// The one way in which the replica reaches this node's clients. It knows a client only by the number in a log item or a read batch.
+/// The replica's only interface to this node's clients. The replica identifies a client only by the connection number in a log
+/// item or a read batch.
 ///
 /// Replies are written in place: the sink executes a command of its own client with that client's output as the reply buffer.
 protocol ReplySink: AnyObject {
@@ -13,10 +14,10 @@ protocol ReplySink: AnyObject {
     func resumeRead() -> Bool
     /// Whether the suspended item is a command of this node's client.
     var hasSuspendedItem: Bool { get }
-    /// Passes on what an item produced for other clients. The item is nil at the end of an entry.
+    /// Routes an item's deliveries to other clients. The item is nil at the end of an entry.
     func deliver(after item: StateMachine.Item?)
 
-    /// These two bracket the entries that one turn applies.
+    /// These two are called before and after the entries that one turn applies.
     func willApplyEntries()
     func didApplyEntries()
     /// Applied commands have left the proposal queue.

@@ -30,7 +30,8 @@ final class ScriptSupervisor: NodeComponent {
         self.keepalive = keepalive
     }
 
-    /// Makes the scripts of a state machine pause by the driver's clock too, and send busy keepalives during long steps.
+    /// Makes the scripts of a state machine also yield after `NodeOptions.scriptTime`, and start busy keepalives before long
+    /// steps.
     func meterScripts(of machine: StateMachine) {
         var isLongRunning: (() -> Bool)?
         if let clock = context.options.scriptClock {
@@ -65,7 +66,7 @@ final class ScriptSupervisor: NodeComponent {
         proposer.bypassWindow()
     }
 
-    // MARK: what other clients are told
+    // MARK: BUSY errors
 
     /// Whether the script has run for longer than `busy-reply-threshold`.
     var isOverdue: Bool {

@@ -4,7 +4,7 @@ import Database
 import RESP
 
 extension StateMachine {
-    /// If a script is waiting for an order (`ScriptQuota`), looks for one in the committed entries that were not scanned yet.
+    /// If a script is waiting for a decision (`ScriptQuota`), looks for one in the committed entries that were not scanned yet.
     /// Returns whether it scanned any new entry.
     @discardableResult package func scanForScriptDecisions(among entries: some Sequence<Entry>) -> Bool {
         if !awaitsScriptDecision { return false }
@@ -17,7 +17,7 @@ extension StateMachine {
         return decisionsScannedThrough > before
     }
 
-    /// Applies the final entries of a log, for a restore. A script gets only the orders in these entries, and then runs to its
+    /// Applies the final entries of a log, for a restore. A script gets only the decisions in these entries, and then runs to its
     /// end.
     package func apply(_ entries: [Entry]) {
         let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)

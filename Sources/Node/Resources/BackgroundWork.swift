@@ -8,7 +8,7 @@ final class BackgroundBudget {
 
     init(_ options: StateFileOptions) { pace = BackgroundPace(options) }
 
-    /// A job begins on a state of about this size.
+    /// Call when a job begins on a state of about this size.
     func begin(stateBytes: Int) { pace.begin(stateBytes: stateBytes) }
     func duration(stateBytes: Int) -> Nanoseconds { pace.duration(stateBytes: stateBytes) }
 }

@@ -8,7 +8,7 @@ final class Disk: NodeComponent {
     private let context: NodeContext
     /// When something was last appended to the log; nil once the log is sealed (`LogWriter`).
     private(set) var appendedAt: Instant?
-    /// Since when the log has had no segment to write to.
+    /// Since when the log has had no segment to write to; nil while it has one.
     private var blockedSince: Instant?
     /// Outstanding reads of files that are being verified.
     private var readsBack: [(operation: UInt64, file: FileReadBack)] = []

@@ -11,7 +11,7 @@ import Storage
 final class DiskSpace: NodeComponent {
     private static let checkInterval: Nanoseconds = .milliseconds(1_000)
     private static let reserveMin: UInt64 = 1 << 20
-    /// Bytes that may wait for a log segment. A node that has more exits.
+    /// The most bytes that may wait for a new log segment. Above this, the node exits.
     private static let pendingBytesMax: Int = 256 << 20
 
     private let context: NodeContext
@@ -20,6 +20,7 @@ final class DiskSpace: NodeComponent {
     private let replica: Replica
     private let store: StateFileStore
     private let archive: SnapshotArchive
+    /// This node's free space and reserve.
     private(set) var own: DiskSpaceReport = DiskSpaceReport()
     private(set) var refused: RefusedWrites = .nothing
     /// The log's next segment could not be created.
@@ -44,11 +45,11 @@ final class DiskSpace: NodeComponent {
 
     var deadline: Instant { checkAt ?? .never }
 
-    /// Takes a measurement of the driver; there are several per second.
+    /// Takes the driver's measurement of free space. There are several per second.
     func measured(free: UInt64, fileSystem: UInt64) {
         (own.free, own.fileSystem) = (free + UInt64(archive.noteMeasurement()), fileSystem)
         let segmentBytes: Int = context.options.log.segmentBytes
-        // What is written before the next measurement takes space in the log and in the state file.
+        // Writes before the next measurement need space both in the log and in the state file.
         let growth: Int = disk.log.writtenBytes - writtenAtMeasurement
         writtenAtMeasurement = disk.log.writtenBytes
         own.needed = DiskSpace.reserveMin + UInt64(stateFileReserve + min(replica.machine.usedMemory, segmentBytes) + 4 * growth)
@@ -57,7 +58,8 @@ final class DiskSpace: NodeComponent {
         evaluate()
     }
 
-    /// Two state files are kept beside the one being written, and the log can't be shortened without them.
+    /// The disk space reserved for state files. Two are kept besides the one being written, and the log can't be compacted
+    /// without them.
     private var stateFileReserve: Int {
         let state: Int = replica.machine.usedMemory
         return max(state, state * (3 - min(store.files.count, 2)) - store.writingBytes)
@@ -68,7 +70,7 @@ final class DiskSpace: NodeComponent {
         ([own] + transport.peers.map(\.diskSpace)).reduce(0) { $0 + ($1.fileSystem == report.fileSystem ? $1.needed : 0) }
     }
 
-    /// Takes the failure to create a log segment; false if the operation was something else.
+    /// Handles the failure to create a log segment. Returns false if the operation was something else.
     func segmentRefused(_ operation: UInt64, _ reason: String) -> Bool {
         guard disk.log.segmentRefused(operation) else { return false }
         if !context.lifecycle.isIncarnationDurable { exitForLackOfSpace(reason) }
@@ -109,14 +111,14 @@ final class DiskSpace: NodeComponent {
         return own.level != .sufficient
     }
 
-    /// Recomputes this node's level, and which writes the cluster can take.
+    /// Recomputes this node's disk space level, and which writes are refused.
     func evaluate() {
         let (before, shared, log) = (own.level, reserve(on: own), disk.log)
         disk.noteLog(isBlocked: log.isOutOfSegments)
         if log.isOutOfSegments {
             own.level = .exhausted
         } else {
-            // Hysteresis: a disk that was low needs a quarter more.
+            // Hysteresis: a disk that was low needs 25 % more than the reserve to count as sufficient again.
             let wanted: UInt64 = before == .sufficient ? shared : shared + shared / 4
             own.level = own.fileSystem != 0 && own.free < wanted || lacksSegment ? .low : .sufficient
         }
@@ -140,7 +142,7 @@ final class DiskSpace: NodeComponent {
         evaluateCluster()
     }
 
-    /// A minority with full disks does not stop the others.
+    /// Refuses writes only if no quorum has enough disk space, so a minority with full disks does not stop the cluster.
     private func evaluateCluster() {
         let worst: DiskSpaceReport.Level = transport.connectedPeers.reduce(own.level) { max($0, $1.diskSpace.level) }
         var wanted: RefusedWrites = .nothing
@@ -165,8 +167,8 @@ final class DiskSpace: NodeComponent {
 
     // MARK: snapshots
 
-    /// The free space that snapshot parts never take: the reserve with the margin at which writes resume, and the log's next segment if the
-    /// log needs one. So parts are dropped before a write is refused.
+    /// The free space that snapshot parts must leave: the reserve, the margin at which writes resume, and the log's next segment
+    /// if the log needs one. So parts are dropped before a write is refused.
     var deniedToSnapshots: UInt64 {
         let reserve: UInt64 = reserve(on: own)
         return reserve + reserve / 4 + UInt64(disk.log.isSpareReady ? 0 : context.options.log.segmentBytes)
@@ -202,7 +204,7 @@ final class DiskSpace: NodeComponent {
             guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
             (command, arguments) = (inner, innerArguments)
         }
-        // Workers that drain a queue free space.
+        // Allow commands that move an element, because workers that drain a queue free space.
         if command.movesElement { return false }
         return command.flags.contains(.denyOOM)
             || command.categories.contains(.scripting) && replica.machine.scriptMayGrow(command, arguments)

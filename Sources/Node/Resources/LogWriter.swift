@@ -2,7 +2,7 @@ import Base
 import Consensus
 import Storage
 
-/// Writes what a turn appended to the write-ahead log, and reports it when it is durable.
+/// Writes the WAL records that a turn appended, and notifies Raft and the node's lifecycle when they are durable.
 final class LogWriter: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
@@ -11,6 +11,7 @@ final class LogWriter: NodeComponent {
     private let peers: PeerRouter
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    /// The log write in flight, for the `log-write` latency event.
     private var write: (operation: UInt64, since: Instant)?
 
     init(

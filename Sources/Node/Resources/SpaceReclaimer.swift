@@ -1,7 +1,7 @@
 import Base
 import Consensus
 
-/// Gets disk space back while it is low, by writing state files so that the log can be trimmed.
+/// Reclaims disk space while it is low, by writing state files so that the log can be compacted.
 final class SpaceReclaimer: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport

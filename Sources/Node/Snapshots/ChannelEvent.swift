@@ -16,7 +16,7 @@ package enum ChannelEvent: Sendable {
     case partCreated(SnapshotPart)
     /// The part is stored in its file.
     case partStored(SnapshotID)
-    /// The node dropped it to free disk space.
+    /// The node dropped the part to free disk space.
     case partDropped(SnapshotID)
     /// This node initiated the snapshot and has decided its outcome.
     case concluded(SnapshotManifest)

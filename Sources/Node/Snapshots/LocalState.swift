@@ -4,8 +4,8 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// What a node records of its group for a distributed snapshot, in one step (docs/design.md, 7.5). It excludes the database,
-/// which has its own point-in-time view, and the clients, whose in-flight commands are summarised in `proposals`.
+/// The state of a node's Raft group that is recorded for a distributed snapshot, in one step (docs/design.md, 7.5). It excludes
+/// the database, which has its own point-in-time view, and the clients, whose in-flight commands are summarised in `proposals`.
 package struct LocalState: Equatable, Sendable {
     package var nodeIncarnation: NodeIncarnation
     package var group: GroupID
@@ -33,7 +33,7 @@ package struct LocalState: Equatable, Sendable {
     package var progress: [PeerProgress]
 
     // The state machine.
-    /// The largest time applied.
+    /// The highest log timestamp applied.
     package var time: WallTime
     /// For each member, the last applied command of its incarnation.
     package var sessions: [SessionState]

@@ -5,8 +5,8 @@ import Storage
 
 /// Connects the `SnapshotParticipant` to the links, the reply gate and the part writer (docs/design.md, section 7).
 ///
-/// The participant hears of every channel and every frame, and its effects are executed before anything else is sent or received. The algorithm
-/// itself is not here.
+/// The participant is notified of every channel and every frame, and its effects are executed before anything else is sent or
+/// received. The algorithm itself is in `SnapshotParticipant`.
 final class SnapshotCoordinator: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
@@ -51,7 +51,7 @@ final class SnapshotCoordinator: NodeComponent {
 
     func channelClosed(to peer: NodeID) { update { $0.channelClosed(peer, now: context.now.instant) } }
 
-    /// Counts a frame that is about to be sent.
+    /// Counts a frame that is about to be sent, and returns its colour.
     func colour(ofFrameTo peer: NodeID) -> SnapshotID { participant.frameSent(to: peer) }
 
     /// Whether a frame may be processed. If not, its link is closed.
@@ -108,7 +108,8 @@ final class SnapshotCoordinator: NodeComponent {
         if replica.raft.isResyncing { return fail(id, "this node lost data and is resyncing, so it can't record a part") }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)
-        // The result of the current entry depends on nothing that arrives from now on, except for the quotas of its script.
+        // The view can be taken later: the result of the current entry depends on no future input, except for its script's
+        // quotas.
         if replica.machine.isSuspended { deferred.append((id, state, nil)) } else { beginPart(id, state) }
     }
 
@@ -160,7 +161,7 @@ final class SnapshotCoordinator: NodeComponent {
         return result
     }
 
-    /// Effects that an effect causes run after those that were already pending.
+    /// Executes the participant's pending effects. Effects caused by those run afterwards, in order.
     private func executeEffects() {
         if isExecutingEffects { return }
         isExecutingEffects = true

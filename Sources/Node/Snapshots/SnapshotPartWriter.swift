@@ -68,7 +68,8 @@ final class SnapshotPartWriter {
     var isIdle: Bool { archive.jobs.isEmpty && manifests.isEmpty }
     var canAdvance: Bool { archive.jobs.contains { canAdvance($0) } }
 
-    /// A part is starting. It must not be refused by a measurement from before the operator freed space.
+    /// Whether a part is starting and needs a fresh disk measurement. An older one may predate the operator freeing space, and
+    /// refuse the part.
     var wantsDiskMeasurement: Bool { archive.jobs.contains { $0.step == .state } }
 
     // MARK: parts

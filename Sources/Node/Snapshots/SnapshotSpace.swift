@@ -9,7 +9,7 @@ struct SnapshotSpace {
     /// Bytes of parts handed to the disk since the last measurement.
     private(set) var writtenBytes: Int = 0
 
-    /// A new measurement has arrived. Returns the bytes that it counts as used although they are about to be free.
+    /// Call when a new measurement arrives. Returns the bytes that it counts as used although they are about to be freed.
     mutating func measured() -> Int {
         writtenBytes = 0
         return removals.reduce(queuedBytes) { $0 + $1.bytes }
@@ -19,7 +19,7 @@ struct SnapshotSpace {
 
     mutating func dropped(_ bytes: Int) { queuedBytes += bytes }
 
-    /// The removal of all dropped files was requested. Removals complete in order, and `operation` is the last one.
+    /// Call when the removal of all dropped files was requested. Removals complete in order, and `operation` is the last one.
     mutating func requestedRemoval(through operation: UInt64) {
         if queuedBytes > 0 { removals.append((operation, queuedBytes)) }
         queuedBytes = 0

@@ -4,8 +4,8 @@ import RESP
 
 /// The commands that differ on the cluster port, other than local commands that describe the node.
 ///
-/// Cluster clients send PUBSUB to every node and add up the replies, so it reports only this node's subscribers. That needs no read index: the
-/// node itself proposes every change to them.
+/// Cluster clients send PUBSUB to every node and add up the replies, so here PUBSUB reports only this node's subscribers. That
+/// needs no read index, because this node proposes every change to its own subscriptions.
 struct ClusterPort {
     private enum SubscriberQuery: String {
         case channels = "pubsub|channels"
@@ -34,12 +34,12 @@ struct ClusterPort {
     let subscribers: Subscribers
     let authenticator: Authenticator
 
-    /// Whether the command must come here (`CommandTraits.needsAdmission`).
+    /// Whether the command must be routed through this type (`CommandTraits.needsAdmission`).
     static func handles(_ command: Command) -> Bool {
         command.kind == .select || SubscriberQuery(rawValue: command.fullName) != nil
     }
 
-    /// The error for a command that Redis Cluster lacks.
+    /// The error for a command that Redis Cluster does not allow; otherwise nil.
     func refusal(of command: Command, _ arguments: Arguments) -> String? {
         command.kind == .select && (parseInteger(arguments[1]) ?? 0) != 0 ? "ERR SELECT is not allowed in cluster mode" : nil
     }

@@ -3,10 +3,11 @@ import RESP
 
 /// The kind of Redis server that a connection sees (docs/decisions/0053-one-mode-a-connection.md).
 ///
-/// Most listeners have a fixed mode. The ordinary port answers SENTINEL and CLUSTER too, but not for a library that probes every server,
-/// because that would then treat the node only as a Sentinel or a cluster. The order of its commands gives such a library away.
+/// Most listeners have a fixed mode. The ordinary port also answers SENTINEL and CLUSTER, except to a client library that probes
+/// the server type. Such a library would treat the node only as a Sentinel or a cluster. It is recognized by the order of its
+/// commands.
 struct ConnectionMode {
-    /// As INFO and HELLO name it.
+    /// The mode names that INFO and HELLO report.
     enum Kind: String {
         case standalone, sentinel, cluster
     }
@@ -19,7 +20,7 @@ struct ConnectionMode {
         case sentinelQuery
     }
 
-    /// Nil if the client's commands decide.
+    /// Nil if the mode is inferred from the client's commands.
     let fixed: Kind?
     private var evidence: Evidence = .none
 
@@ -37,7 +38,7 @@ struct ConnectionMode {
     /// The mode that INFO reports.
     var reported: Kind { fixed ?? (evidence == .sentinelQuery ? .sentinel : .standalone) }
 
-    /// Whether CLUSTER NODES and CLUSTER INFO must be refused, although the listener has CLUSTER.
+    /// Whether CLUSTER NODES and CLUSTER INFO must be refused, although the listener supports CLUSTER.
     var isProbing: Bool { fixed == nil && evidence == .probe }
 
     /// Call for INFO and CONFIG GET, and for every command that the user may not run.

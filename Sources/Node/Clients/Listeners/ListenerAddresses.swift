@@ -31,7 +31,7 @@ package struct ListenerAddresses: Equatable, Sendable {
 
     var isEmpty: Bool { cluster == nil && sentinel == nil }
 
-    /// The address of a listener, given that of the ordinary port.
+    /// The address of a listener. `ordinary` is the address of the node's ordinary client port.
     func address(of listener: ClientListener, ordinary: ClientAddress?) -> ClientAddress? {
         switch listener {
         case .ordinary: ordinary

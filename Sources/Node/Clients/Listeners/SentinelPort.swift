@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// The commands of the Sentinel port: those that a Sentinel client needs, and none on data. Its connections are always guarded
-/// (`Login.needsAccessCheck`), so each of their commands comes here.
+/// The commands of the Sentinel port: those that a Sentinel client needs, and no data commands. Its connections always have
+/// `Login.needsAccessCheck` set, so all their commands pass through here.
 struct SentinelPort {
     private enum SubscriptionCommand: String {
         case subscribe, psubscribe, unsubscribe, punsubscribe

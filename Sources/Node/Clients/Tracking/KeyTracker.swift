@@ -3,10 +3,11 @@ import Consensus
 import Database
 import RESP
 
-/// Client-side caching: a client that has read a key here gets an invalidation when the key changes, through whichever node.
+/// Client-side caching: a client that has read a key on this node gets an invalidation when the key changes, whichever node the
+/// writer used.
 ///
-/// A key is noted before the read is executed, and a change is reported when its entry is applied, after the reply of the command that made it.
-/// Both follow the order of the state machine, so no reply with an old value comes after its invalidation.
+/// A key is tracked before the read is executed. A change is reported when its entry is applied, after the reply of the command
+/// that made it. Both follow the state machine's order, so a reply with an old value never comes after its invalidation.
 final class KeyTracker: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
@@ -19,7 +20,7 @@ final class KeyTracker: NodeComponent {
     private(set) var prefixes: TrackedPrefixes = TrackedPrefixes()
     /// The term whose leader was told that this node has tracking clients.
     private var reportedTerm: Term?
-    /// Keys that others have displaced from the table. They are invalidated at the end of the turn.
+    /// Keys that a hash collision has evicted from the table. They are invalidated at the end of the turn.
     private var displaced: [TrackingTable.EvictedKey] = []
     /// Keys that the current transaction or script has read, each with the number of deliveries before the read.
     private var pendingReads: [(position: Int, key: [UInt8], client: UInt64)] = []
@@ -59,7 +60,7 @@ final class KeyTracker: NodeComponent {
         tracking.prefixes = tracking.prefixes.ordered { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// The keys that the client has read stay in the table until they change.
+    /// Turns tracking off. The keys that the client has read stay in the table until they change.
     func stop(_ connection: ClientConnection) {
         guard let tracking = connection.tracking else { return }
         prefixes.remove(connection.id.rawValue, tracking.prefixes)
@@ -70,7 +71,7 @@ final class KeyTracker: NodeComponent {
         replica.reportChanges(false)
     }
 
-    /// Tells each new leader whether this node has tracking clients, which need to hear of commits at once.
+    /// Tells each new leader whether this node has tracking clients. If it has, the leader announces commits to it at once.
     func afterProposing() {
         let isTracking: Bool = clientCount > 0
         if isTracking == (reportedTerm != nil) && (!isTracking || reportedTerm == replica.raft.term) { return }
@@ -89,10 +90,11 @@ final class KeyTracker: NodeComponent {
         noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
     }
 
-    /// Call after each command of a tracking client. If it was a script that called a read command, its keys are noted at the position of that
-    /// call, so that what the script changes afterwards is invalidated. Its calls are among the deliveries from `start` on.
+    /// Call after each command of a tracking client. If the command was a script that called a read command, its keys are tracked
+    /// from the position of that call, so that the script's later changes invalidate them. The script's calls are among the
+    /// deliveries from `start` on.
     func noteFinished(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, from start: Int = 0) {
-        // A command that the last leader confirmed may finish long after it is gone. Its result must be invalidated too.
+        // A read that the last leader confirmed may finish long after that leader is gone. Its result must be invalidated too.
         hasFlushedWithoutLeader = false
         if !command.categories.contains(.scripting) || connection.tracking?.notesKeys(at: connection.answeredCount) != true {
             return
@@ -151,7 +153,7 @@ final class KeyTracker: NodeComponent {
 
     private func keyChanged(_ key: ByteView, by writer: UInt64) {
         if !prefixes.all.isEmpty { prefixes.changed(key, by: writer) }
-        // A NOLOOP client keeps its copy after its own write, so it must hear of the next change.
+        // A NOLOOP client keeps its copy after its own write, so it stays tracked for the next change.
         let keepsCopy: Bool = writer != 0 && clients[writer]?.tracking?.options.contains(.noLoop) == true
         for number in keys.changed(key, exceptClient: keepsCopy ? writer : nil) { invalidate(key, number) }
     }
@@ -170,7 +172,7 @@ final class KeyTracker: NodeComponent {
         forgotten.key.withView { key in for client in forgotten.clients { invalidate(key, client) } }
     }
 
-    /// Sends the BCAST clients what has changed since the last call.
+    /// Sends BCAST clients the keys that have changed since the last call.
     func broadcastChanges() {
         guard prefixes.hasChanges else { return }
         prefixes.takeChanges { prefix in
@@ -187,7 +189,7 @@ final class KeyTracker: NodeComponent {
         }
     }
 
-    /// For when databases were flushed or swapped, or this node does not know what has changed.
+    /// Invalidates all keys. Used when databases were flushed or swapped, or when the changed keys are unknown.
     func invalidateAll() {
         if clientCount == 0 { return }
         keys.removeAll()
@@ -209,7 +211,7 @@ final class KeyTracker: NodeComponent {
         }
     }
 
-    /// Without a leader this node hears of no changes, so after a while it invalidates everything.
+    /// Without a leader this node receives no changes, so it invalidates all keys after `cachesWithoutLeader`.
     private func flushIfLeaderless() {
         guard let since = replica.leaderlessSince else {
             hasFlushedWithoutLeader = false

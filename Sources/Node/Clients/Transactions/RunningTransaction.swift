@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// Accompanies a transaction of this node's client while the state machine executes it: answers its local commands, counts its commands, and
-/// shows them to monitors.
+/// Hosts a transaction of this node's client while the state machine executes it: answers its local commands, counts its
+/// commands, and shows them to monitors.
 final class RunningTransaction: TransactionHost {
     private struct State {
         let connection: ClientConnection
@@ -48,7 +48,7 @@ final class RunningTransaction: TransactionHost {
         recorder.noteTransactionEnded(ended.connection, database: ended.database)
     }
 
-    /// Stops accompanying the transaction; returns whether there was one.
+    /// Stops hosting the transaction. Returns whether one was running.
     @discardableResult func abandon() -> Bool { state.take() != nil }
 
     /// The reply so far has moved in the output while a script was suspended.
@@ -76,7 +76,8 @@ final class RunningTransaction: TransactionHost {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
         let database: Int = replica.machine.execution.database
-        // Only a transaction with SELECT holds back the commands that follow it, which may select a database themselves.
+        // Update the database only for SELECT. Without a SELECT in the transaction, later commands are not held back and may
+        // already have selected another database.
         if command.kind == .select { connection.database = database }
         state?.database = database
         recorder.noteExecutedInTransaction(command, commandArguments, connection, database: database)
@@ -86,7 +87,7 @@ final class RunningTransaction: TransactionHost {
         }
         if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
         if var taken = current.taken {
-            // DEBUG SLEEP has waited before EXEC was taken.
+            // DEBUG SLEEP waited before EXEC was dispatched, so add that time to its latency.
             if context.traits.local(command) == .debugSleep {
                 taken.nanoseconds -= min(taken.nanoseconds, ClientPause.sleepDuration(commandArguments)?.rawValue ?? 0)
             }

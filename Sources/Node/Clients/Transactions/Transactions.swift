@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// MULTI up to EXEC. The commands in between are checked and queued here, and EXEC proposes them as one item (`TransactionItem`).
-/// A transaction that only reads takes the read path instead.
+/// Handles the commands from MULTI to EXEC. They are checked and queued here, and EXEC proposes them as one item
+/// (`TransactionItem`). A read-only transaction takes the read path instead.
 final class Transactions: NodeComponent {
     private static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
 
@@ -184,7 +184,8 @@ final class Transactions: NodeComponent {
         _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
     ) -> String? {
         if let error = space.refusal(of: command, arguments) ?? limitExceeded(by: arguments, in: transaction) { return error }
-        // As in Redis. Earlier commands of the connection may still free memory, and EXEC decides in any case.
+        // As in Redis, check the memory limit when queueing. Skip this if commands in flight may still free memory; EXEC checks
+        // again.
         if connection.proposalsInFlight == 0, let error = replica.machine.execution.memoryRefusal(of: command) { return error }
         if context.traits.local(command) == .configSet, !rewriteClusterParameters(arguments) {
             return "ERR in a transaction, one CONFIG SET can't set both cluster-wide and per-node parameters"

@@ -60,7 +60,8 @@ extension InfoSection {
             },
         ])
 
-    /// The fields that a replica adds to the replication section. It accepts writes and is never stale.
+    /// The fields that a node adds to the replication section when it reports itself as a replica. It still accepts writes, and
+    /// its reads are never stale.
     static let replicaFigures: [Metric] = [
         .text("master_host", "Host of the leader's cluster port.") { $0.master?.host ?? "" },
         .gauge("master_port", "The leader's cluster port.") { Int($0.master?.port ?? 0) },

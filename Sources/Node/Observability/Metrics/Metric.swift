@@ -5,7 +5,7 @@ import Storage
 
 /// One value that a node reports about itself, in INFO or to Prometheus.
 ///
-/// Each is defined once, with its help text, in a `InfoSection`. INFO prints them, KV.STATUS and MEMORY STATS show some under
+/// Each is defined once, with its help text, in an `InfoSection`. INFO prints them, KV.STATUS and MEMORY STATS show some under
 /// other names (`MetricReply`), and docs/reference/figures.md is generated from them.
 struct Metric: Sendable {
     enum Kind: String, Sendable {
@@ -124,7 +124,7 @@ extension Metric {
 /// The source of the values for one reply.
 final class MetricSource {
     let node: NodeView
-    /// The client that asks. Some addresses depend on it.
+    /// The requesting client. Some addresses depend on it.
     let client: ClientConnection?
     private var knownScripts: ScriptMetrics?
 

@@ -48,6 +48,7 @@ final class FileReadBack {
         return (requestedBytes, min(max, byteCount - requestedBytes))
     }
 
+    /// Call when a read of `count` bytes was requested.
     func asks(for count: Int) {
         requestedBytes += count
         isReading = true

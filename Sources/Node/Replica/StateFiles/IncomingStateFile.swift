@@ -7,7 +7,7 @@ import Storage
 /// resumes on the next one.
 final class IncomingStateFile {
     let from: NodeID
-    /// The index that the file covers at least, according to the leader.
+    /// The minimum index that the file must cover.
     let index: LogIndex
     /// The file's id and size, once its first chunk has arrived.
     private(set) var fileID: UInt64 = 0
@@ -21,6 +21,7 @@ final class IncomingStateFile {
     private(set) var writer: StateFileWriter?
     /// Disk operations in flight.
     var operationsInFlight: [UInt64] = []
+    /// The disk operation that gives the local file its final name.
     var publication: UInt64?
     /// Set once the local file is published: reads it back to load it.
     var readBack: FileReadBack?

@@ -36,10 +36,11 @@ final class LogCompactor: NodeComponent {
     func trim() {
         // DEBUG RELOAD reads the log after its state file.
         if verifier.isRunning { return }
-        // The newest entries stay for peers that lag a little, unless disk space is low.
+        // Keep the newest entries for peers that lag slightly, unless disk space is low.
         let tail: Int = space.own.level == .sufficient ? context.options.stateFiles.tailBytes : 0
         var through: LogIndex = disk.log.lastIndex(keeping: tail, of: replica.id)
-        // Trim only through the older file, so that recovery can begin there if the newest is damaged. On a full disk the newest has to do.
+        // Trim only through the older file, so that recovery can begin there if the newest is damaged. On a full disk, trim
+        // through the newest.
         let kept: Int = space.own.level == .exhausted ? 1 : 2
         let (files, raft) = (store.files, replica.raft)
         through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
@@ -55,7 +56,7 @@ final class LogCompactor: NodeComponent {
 
     // MARK: a damaged log
 
-    /// Whether a state file begun now would cover the abandoned segments, and none does yet.
+    /// Whether a new state file is needed to cover the abandoned segments, and one begun now would cover them.
     var needsFileForRepair: Bool {
         guard store.logDamage != nil, let last = disk.log.lastAbandonedIndex(of: replica.id) else { return false }
         return last > store.newestIndex && last <= replica.machine.appliedIndex
@@ -69,7 +70,7 @@ final class LogCompactor: NodeComponent {
         if last > replica.raft.log.baseIndex, let term = replica.raft.term(at: last) {
             replica.compact(through: last, term: term)
         }
-        // Until they are removed, a restart would fail on them.
+        // The log counts as repaired only when those segments are removed, because a restart would fail on them.
         if disk.log.trimAbandoned() { store.noteLogRepaired() }
     }
 }

@@ -2,9 +2,10 @@ import Base
 import Consensus
 import Database
 
-/// The state machine can't be used until a state file replaces it (docs/internals/state-files.md).
+/// The period in which the state machine can't be used, until a state file replaces it (docs/internals/state-files.md).
 ///
-/// The Raft log is intact, so the node still votes and acknowledges entries. It applies nothing, reads nothing and records nothing.
+/// The Raft log is intact, so the node still votes and acknowledges entries. It does not apply entries, serve reads or open
+/// point-in-time views.
 struct Resync {
     /// Committed entries wait in memory. Above this size the node ignores further appends, like a follower with a slow link.
     static let backlogBytesMax: Int = 8 << 20
@@ -23,7 +24,7 @@ struct Resync {
         isFreed = true
     }
 
-    /// Whether to ask the leader for a state file now. It may have to write one first.
+    /// Whether to ask the leader for a state file now. The request is repeated, because the leader may have to write one first.
     mutating func takeDueRequest(now: Instant) -> Bool {
         if now < requestAt { return false }
         requestAt = now + Resync.requestInterval

@@ -22,7 +22,7 @@ final class SelfCheck {
     var readBack: FileReadBack?
     /// The log read in flight; nil if there is none, for example while the next entries are not yet durable.
     var reading: UInt64?
-    /// Entries that are read and not yet applied. Entries after the target may hold orders for a script before it.
+    /// Entries that are read and not yet applied. Entries after the target may hold decisions for a script before it.
     private var entries: [Entry] = []
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
@@ -73,7 +73,7 @@ final class SelfCheck {
             count += 1
         }
         entries.removeFirst(count)
-        // A script that waits for an order can't continue until more entries are read.
+        // A script that waits for a decision can't continue until more entries are read.
         return !machine.isSuspended || machine.awaitsScriptDecision && machine.decisionsScannedThrough >= lastRead
     }
 }

@@ -15,6 +15,7 @@ final class StateFileFetcher: NodeComponent {
     private let store: StateFileStore
     private let saver: StateFileSaver
     private let installer: StateInstaller
+    /// After a failure, no fetch begins before this instant.
     private var retryAt: Instant = Instant(nanoseconds: 0)
 
     init(
@@ -38,10 +39,10 @@ final class StateFileFetcher: NodeComponent {
 
     // MARK: starting
 
-    /// The leader says that this node needs a state file.
+    /// Starts a fetch, because the leader has reported that this node needs a state file.
     func fetch(_ install: RaftEffects.Install) {
         if let fetching = store.fetching {
-            // Any node's file will do, as long as it covers enough and its node is reachable.
+            // Keep the current fetch, from any node, if its file covers the index and that node is reachable.
             let isEnough: Bool = (fetching.coveredIndex ?? fetching.index) >= install.index
             if isEnough && canComplete(fetching, leader: install.from) { return }
             store.cancelFetching()
@@ -70,7 +71,7 @@ final class StateFileFetcher: NodeComponent {
             store.cancelFetching()
         }
         guard context.now.instant >= retryAt, replica.takeDueResyncRequest() else { return }
-        // A later index also gives the file another name than any of this node's own.
+        // Requiring a later index also ensures that the file's name differs from those of this node's own files.
         begin(from: leader, index: replica.machine.appliedIndex.next)
     }
 
@@ -107,7 +108,7 @@ final class StateFileFetcher: NodeComponent {
             fetching.requested = fetching.received
         }
         let options: StateFileOptions = context.options.stateFiles
-        // The first chunk tells which file it is, and its size.
+        // Request only the first chunk until it has arrived: it carries the file's id and size.
         let limit: Int = fetching.fileID == 0 ? options.fetchChunkBytes : fetching.byteCount
         while fetching.requested < limit,
             fetching.requested - fetching.received < options.fetchChunkBytes * options.fetchRequestsMax,
@@ -141,7 +142,7 @@ final class StateFileFetcher: NodeComponent {
             markCoverage("fetchedFileGone")
             return fail("node \(peer) no longer has it", retriesAtOnce: true)
         }
-        // Otherwise it answers a request of an earlier attempt.
+        // Ignore a chunk that answers a request of an earlier attempt.
         guard chunkHeader.fileID == fetching.fileID || fetching.fileID == 0, chunkHeader.offset == fetching.received else {
             return
         }

@@ -5,8 +5,8 @@ import Storage
 
 /// Writes state files of this node's own state (docs/design.md, 10.2; Raft paper, section 7).
 ///
-/// It takes a point-in-time view in one turn and encodes it in slices at the ends of the following turns. When the file is durable, it is read
-/// back the same way. It counts only if that gives the view's digest.
+/// It takes a point-in-time view in one turn and encodes it in slices at the ends of the following turns. When the file is
+/// durable, it is read back in slices too. The file is used only if its digest matches the view's.
 final class StateFileSaver: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
@@ -80,14 +80,15 @@ final class StateFileSaver: NodeComponent {
         store.endPause()
     }
 
-    /// If the last file did not fit, gives up the older one to make space. Not on a disk that corrupts what it is given.
+    /// If the last file could not be written, deletes the older file to free space. Not after a failed verification, because the
+    /// disk may be corrupting data.
     func dropOlderFileIfSaveFailed() {
         if failure == nil || corruptInARow > 0 || store.writing != nil || store.files.count < 2 { return }
         store.discardOldest()
         store.endPause()
     }
 
-    /// A file of the current state is useless to a node that is about to install another state.
+    /// Cancels the file that is being written, because another node's state is about to be installed.
     func cancelForInstall() {
         if store.writing == nil { return }
         markCoverage("installUnderOwnFile")
@@ -117,7 +118,7 @@ final class StateFileSaver: NodeComponent {
     private func begin() {
         let (raft, machine) = (replica.raft, replica.machine)
         guard let record = machine.openView() else {
-            // Snapshots hold all the views that there may be.
+            // Snapshots hold all available point-in-time views. Retry shortly.
             store.pause(for: .milliseconds(100))
             store.scheduleFile()
             return
@@ -204,8 +205,8 @@ final class StateFileSaver: NodeComponent {
         verifier.beginIfReady()
     }
 
-    /// - Parameter isCorrupt: the file was written but failed verification. The cause may last and every attempt writes the whole state, so
-    ///   the pauses grow.
+    /// - Parameter isCorrupt: the file was written but failed verification. The cause may persist and every attempt writes the
+    ///   whole state, so the retry delay grows exponentially.
     private func fail(_ reason: String, isCorrupt: Bool) {
         store.cancelWriting()
         corruptInARow = isCorrupt ? corruptInARow + 1 : 0

@@ -52,7 +52,7 @@ final class StateFileSender: NodeComponent {
                 chunkHeader: StateFileChunk(fileID: file.fileID, byteCount: file.byteCount, offset: request.offset)))
     }
 
-    /// A resyncing node needs a newer file than any here, and will ask again soon.
+    /// Starts a state file through `index` for a resyncing peer, which will repeat its request soon.
     private func prepareFile(through index: LogIndex) {
         guard replica.canServe, store.writing == nil else { return }
         if replica.machine.appliedIndex >= index {
@@ -77,7 +77,7 @@ final class StateFileSender: NodeComponent {
         return true
     }
 
-    /// The peer is told that the file does not exist, which is true from now on.
+    /// Marks an unreadable file as damaged, and tells the peer that the file no longer exists.
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
         guard let position = chunks.firstIndex(where: { $0.operation == operation }) else { return false }
         if let file = store.files.first(where: { $0.name == chunks[position].file }) {

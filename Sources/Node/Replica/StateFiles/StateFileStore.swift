@@ -3,8 +3,8 @@ import Consensus
 import Database
 import Storage
 
-/// The state files on this node's disk, and the condition of the log that they replace. The saver, sender, fetcher, verifier and compactor
-/// all work on it.
+/// The state files on this node's disk, and any known damage to the log. The saver, sender, fetcher, verifier and compactor share
+/// this state.
 final class StateFileStore {
     private let context: NodeContext
     private let disk: Disk
@@ -63,14 +63,15 @@ final class StateFileStore {
     var isSaving: Bool { writing != nil || isWanted }
     var writingBytes: Int { writing?.writer.byteCount ?? 0 }
 
-    /// The file that the log begins after was found damaged, so this node can't give its state to another.
+    /// The state file that precedes the log was found damaged, so this node can't send its state to a peer.
     var lacksFileForLog: Bool { newestIndex < replica.raft.log.baseIndex }
 
-    /// A restart would not recover the whole state. Files are written until it would.
+    /// A restart would not recover the whole state. The node keeps writing state files until that is repaired.
     var isStateOnlyInMemory: Bool { logDamage != nil || lacksFileForLog }
 
-    /// A file begun now would get the name of the one that the log begins after, and overwrite it before being verified. That file may be
-    /// intact after all, if a read failed only briefly. A node that is stopping can't wait for another entry.
+    /// Whether a file begun now would get the name of the damaged file that precedes the log, and overwrite it before being
+    /// verified. That file may be intact if the read error was transient. False while the node is stopping, because it can't wait
+    /// for another entry.
     var wouldReplaceOnlyFile: Bool {
         lacksFileForLog && !context.lifecycle.isStopping
             && unusable.contains(StateFileFormat.fileName(group: replica.id, index: replica.machine.appliedIndex))
@@ -116,7 +117,7 @@ final class StateFileStore {
             configuration: configuration)
     }
 
-    /// The new file satisfies all requests so far.
+    /// Starts a file, which satisfies all requests so far.
     func beginWriting(_ job: StateFileJob) {
         check(writing == nil, "one state file is written at a time")
         writing = job
@@ -178,19 +179,20 @@ final class StateFileStore {
 
     // MARK: damage
 
-    /// A new file replaces the damaged one as soon as there is a new entry.
+    /// Marks a file as damaged. A new file replaces it as soon as there is a new entry.
     func noteDamage(to file: StateFile) {
         markCoverage("stateFileGivenUp")
         files.removeAll { $0 == file }
         unusable.append(file.name)
         isWanted = true
-        // Any entry gives the next file another name.
+        // Propose a harmless command: the new entry gives the next file a different name.
         if wouldReplaceOnlyFile { proposer.propose(.nodeReturned) }
         context.isTurnWanted = true
     }
 
-    /// Only applied entries are read from the disk, so their effects are in memory and the node can continue. It abandons the existing segments
-    /// and writes a state file that covers them; peers that need those entries get the file.
+    /// Call when a log read has failed. Only applied entries are read from disk, so their effects are in memory and the node can
+    /// continue. It abandons the existing segments and writes a state file that covers them. Peers that need those entries get
+    /// the file.
     func noteLogDamage(_ reason: String) {
         if logDamage != nil { return }
         logDamage = reason

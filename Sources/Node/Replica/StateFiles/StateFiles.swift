@@ -67,6 +67,7 @@ final class StateFileJob {
     /// Set once the file is published: reads it back to verify it.
     var readBack: FileReadBack?
     let scratch = ByteBuffer(capacity: 1 << 16)
+    /// `WriteAheadLog.writtenBytes` and `StateMachine.changes` when the file was begun.
     let logMark: Int
     let changes: UInt64
     let began: Instant

@@ -136,7 +136,7 @@ final class StateInstaller: NodeComponent {
     func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
         guard let file = fetching.file else { unreachable("an installed file is complete") }
         replica.installed(file, configuration: fetching.writer?.header.configuration)
-        // After the log's new base: from then on no start can use the diverged files.
+        // Clear the mark after the log's new base is appended: from then on, no restart can use the diverged files.
         disk.log.append(isDiverged: false)
         disk.noteAppend()
         if replica.isDiverged { context.log(.notice, "this node has resynced and serves clients again") }
@@ -151,7 +151,8 @@ final class StateInstaller: NodeComponent {
         context.isTurnWanted = true
     }
 
-    /// This node's proposals keep their numbers, and the new state says how many of them were executed.
+    /// Switches to a new state machine. This node's proposals keep their numbers, and the new state records how many of them were
+    /// executed.
     private func replaceState(with machine: StateMachine) {
         let old: StateMachine = replica.machine
         check(machine.appliedIndex == replica.raft.appliedIndex, "the state machine is at Raft's applied index")
