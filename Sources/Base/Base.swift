@@ -17,14 +17,14 @@
 /// invariant. (`precondition` under `-O` traps without its text.)
 ///
 /// - Parameters:
-///   - condition: what must hold.
+///   - condition: the invariant.
 ///   - message: the invariant in words, as it must hold ("a vote is given at most once in a term").
 @inlinable @inline(__always)
 package func check(_ condition: Bool, _ message: StaticString, file: StaticString = #fileID, line: UInt = #line) {
     if !condition { checkFailed(message, file: file, line: line) }
 }
 
-/// The same with a computed message. Literals use the other overload, because each inlined copy of this one makes the optimizer
+/// `check` with a computed message. Literals use the other overload, because each inlined copy of this one makes the optimizer
 /// process a `String` construction.
 @inlinable @inline(__always) @_disfavoredOverload
 package func check(
@@ -42,7 +42,7 @@ package func unreachable(_ message: StaticString, file: StaticString = #fileID, 
     checkFailed(message, file: file, line: line)
 }
 
-/// The same with an interpolated message.
+/// `unreachable` with an interpolated message.
 @inlinable @inline(__always) @_disfavoredOverload
 package func unreachable(_ message: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
     checkFailed(message, file: file, line: line)

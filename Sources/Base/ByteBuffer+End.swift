@@ -20,7 +20,7 @@ extension ByteBuffer {
         @inlinable @inline(__always)
         package var view: ByteView { ByteView(start: UnsafeRawPointer(state.pointee.storage) + state.pointee.head, count: count) }
 
-        /// As `ByteBuffer.reserve`.
+        /// See `ByteBuffer.reserve`.
         @inlinable @inline(__always)
         package func reserve(_ count: Int) -> UnsafeMutableRawBufferPointer {
             if state.pointee.capacity - state.pointee.tail < count { state.pointee.grow(count) }
@@ -28,7 +28,7 @@ extension ByteBuffer {
                 start: state.pointee.storage + state.pointee.tail, count: state.pointee.capacity - state.pointee.tail)
         }
 
-        /// As `ByteBuffer.commit`.
+        /// See `ByteBuffer.commit`.
         @inlinable @inline(__always)
         package func commit(_ count: Int) {
             check(count >= 0 && count <= state.pointee.capacity - state.pointee.tail, "only reserved bytes are committed")
@@ -44,7 +44,7 @@ extension ByteBuffer {
             return state.pointee.storage + state.pointee.tail
         }
 
-        /// As `ByteBuffer.truncate`.
+        /// See `ByteBuffer.truncate`.
         @inlinable
         package func truncate(to count: Int) {
             check(count >= 0 && count <= self.count, "truncation does not grow a buffer")
@@ -59,7 +59,7 @@ extension ByteBuffer {
             state.pointee.tail += view.count
         }
 
-        /// Whether both are ends of the same buffer.
+        /// Whether both handles refer to the same buffer.
         @inlinable @inline(__always)
         package func isSame(_ other: End) -> Bool { state == other.state }
     }

@@ -1,9 +1,10 @@
 /// A limit on appended bytes, for replies of unknown length. Writers don't check it. When the buffer would have to grow beyond
 /// it, the buffer drops what was appended since the limit was set, and `endLimit` reports that.
 extension ByteBuffer {
+    /// Bytes that a writer may reserve beyond the limit without causing an overflow.
     static let limitSlack: Int = 256
 
-    /// Allows `bytes` more, until `endLimit` or `suspendLimit`. Nothing may be consumed meanwhile.
+    /// Limits further appends to `bytes`, until `endLimit` or `suspendLimit`. No bytes may be consumed while the limit is set.
     @inlinable @inline(__always)
     package func limitGrowth(to bytes: Int) {
         state.pointee.limitStart = count
@@ -38,8 +39,8 @@ extension ByteBuffer {
 }
 
 extension ByteBuffer.End {
-    /// Whether `bytes` more are within the limit. If not, the limit counts as exceeded and the caller appends nothing. Required before an
-    /// append of unbounded size, and before relying on an earlier offset.
+    /// Whether appending `bytes` more stays within the limit. If not, the limit counts as exceeded and the caller must append
+    /// nothing. Call it before an append of unbounded size, and before relying on an earlier offset.
     @inlinable @inline(__always)
     package func admits(_ bytes: Int) -> Bool {
         if count - state.pointee.limitStart + bytes > state.pointee.limit { state.pointee.hasOverflowed = true }

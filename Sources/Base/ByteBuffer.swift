@@ -19,7 +19,7 @@ package final class ByteBuffer {
         @usableFromInline var tail = 0
         /// Bytes consumed so far.
         @usableFromInline var passed = 0
-        /// While growth is limited: how many readable bytes there were before, and how many may be added.
+        /// While growth is limited: the readable byte count when the limit was set, and how many bytes may be added.
         @usableFromInline var limitStart: Int = 0
         @usableFromInline var limit: Int = .max
         /// More was appended than the limit allows, and bytes were dropped.
@@ -36,7 +36,7 @@ package final class ByteBuffer {
         /// Makes room for `count` more bytes at the end.
         @inline(never) @usableFromInline
         mutating func grow(_ count: Int) {
-            // The slack covers what writers reserve beyond their need, so that overflowing does not depend on the capacity.
+            // Writers reserve more than they use. The slack covers that, so an overflow does not depend on the capacity.
             if tail - head - limitStart + count - ByteBuffer.limitSlack > limit {
                 hasOverflowed = true
                 tail = head + limitStart
@@ -88,8 +88,8 @@ package final class ByteBuffer {
     /// An empty buffer.
     ///
     /// - Parameters:
-    ///   - capacity: bytes to allocate at once.
-    ///   - alignment: of the first byte, in bytes; 4096 if the buffer is handed to direct disk I/O.
+    ///   - capacity: the initial capacity in bytes.
+    ///   - alignment: the storage's alignment in bytes; 4096 if the buffer is handed to direct disk I/O.
     package init(capacity: Int = 256, alignment: Int = 16) {
         check(capacity > 0 && alignment > 0, "a buffer's capacity is positive")
         state = .allocate(capacity: 1)
@@ -144,14 +144,14 @@ package final class ByteBuffer {
         }
     }
 
-    /// Makes room for `count` more bytes and returns it; `commit` says how many were filled.
+    /// Returns space for at least `count` more bytes. Call `commit` with the number of bytes written.
     @inlinable
     package func reserve(_ count: Int) -> UnsafeMutableRawBufferPointer {
         if capacity - tail < count { grow(count) }
         return UnsafeMutableRawBufferPointer(start: storage + tail, count: capacity - tail)
     }
 
-    /// Counts `count` bytes of what `reserve` returned as written.
+    /// Marks the first `count` bytes of the reserved space as written.
     @inlinable
     package func commit(_ count: Int) {
         check(count >= 0 && count <= capacity - tail, "only reserved bytes are committed")
@@ -209,8 +209,8 @@ package final class ByteBuffer {
         tail += count
     }
 
-    /// Overwrites an integer at `offset` bytes from the front, in little-endian order (lengths and checksums that are
-    /// known only at the end).
+    /// Overwrites an integer at `offset` bytes from the front, in little-endian order (for lengths and checksums that are known
+    /// only at the end).
     @inlinable
     package func overwrite<Value: FixedWidthInteger & BitwiseCopyable>(at offset: Int, integer value: Value) {
         check(offset >= 0 && offset <= count - MemoryLayout<Value>.size, "only written bytes are overwritten")

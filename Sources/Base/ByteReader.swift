@@ -1,5 +1,5 @@
-/// Reads integers and byte strings from a view, front to back, for decoders of trusted and untrusted bytes alike: a read past the
-/// end returns nil and never traps.
+/// Reads integers and byte strings from a view, front to back. It is safe for untrusted input: a read past the end returns nil
+/// and never traps.
 @frozen @usableFromInline
 package struct ByteReader {
     /// All the bytes.
@@ -36,7 +36,7 @@ package struct ByteReader {
         return slice
     }
 
-    /// The next LEB128 integer (see `ByteBuffer.append(variable:)`), or nil when it is cut short or longer than 64 bits.
+    /// The next LEB128 integer (see `ByteBuffer.append(variable:)`), or nil when it is truncated or longer than 64 bits.
     @inlinable
     package mutating func variable() -> UInt64? {
         guard offset < view.count, case let byte = view[offset], byte < 0x80 else { return longVariable() }

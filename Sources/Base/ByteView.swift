@@ -2,8 +2,8 @@ import CIntrinsics
 
 /// An unowned view of bytes with bounds checks that stay on in release builds.
 ///
-/// It does not keep the bytes alive: it is valid only during the call it was passed to, or as long as the owner
-/// (usually a `ByteBuffer`) says. Copy what must live longer with `array` or `ByteBuffer.append`.
+/// It does not keep the bytes alive: it is valid only during the call it was passed to, or as long as its owner (usually a
+/// `ByteBuffer`) guarantees. Copy what must live longer with `array` or `ByteBuffer.append`.
 ///
 /// Why not `Span`: a span can't be stored in a type without the experimental `Lifetimes` feature, and parsers need to
 /// keep views in argument lists. `docs/decisions/0001-byte-view.md` has the trade-off.
@@ -35,7 +35,7 @@ package struct ByteView {
         self.init(start: UnsafeRawPointer(literal.utf8Start), count: literal.utf8CodeUnitCount)
     }
 
-    /// The view of no bytes.
+    /// An empty view.
     @inlinable
     package static var empty: ByteView { ByteView(start: nowhere, count: 0) }
 
@@ -108,7 +108,7 @@ package struct ByteView {
         firstIndex(of: byte, followedBy: rest, wide: ByteView.hasAVX2)
     }
 
-    /// As above; `wide` if the processor has AVX2.
+    /// Implements `firstIndex(of:followedBy:)`. `wide` selects the AVX2 version, which the CPU must support.
     @inline(__always)
     func firstIndex(of byte: UInt8, followedBy rest: ByteView, wide: Bool) -> Int? {
         check(!rest.isEmpty, "the search pattern is longer than one byte")
@@ -171,8 +171,7 @@ package struct ByteView {
         return true
     }
 
-    /// Order of the bytes as unsigned numbers, shorter first on a tie (as `memcmp` and then length):
-    /// negative, zero or positive.
+    /// Compares unsigned bytes like `memcmp`; on a tie, the shorter view comes first. The result is negative, zero or positive.
     @inlinable
     package func compare(_ other: ByteView) -> Int {
         let shared = min(count, other.count)
@@ -193,7 +192,7 @@ package struct ByteView {
     }
 }
 
-/// The ASCII lower-case form of a byte; other bytes as they are.
+/// The ASCII lower-case form of a byte. Other bytes are returned unchanged.
 @inlinable @inline(__always)
 package func lowercased(_ byte: UInt8) -> UInt8 {
     byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte

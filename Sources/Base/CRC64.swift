@@ -9,7 +9,7 @@ package enum CRC64 {
 
     private static let tables = checksumTables(polynomial)
 
-    /// The checksum of `view`, or of everything so far when `continuing` is the checksum of what came before.
+    /// The checksum of `view`. To checksum data in parts, pass the previous part's result as `continuing`.
     package static func checksum(_ view: ByteView, continuing: UInt64 = 0) -> UInt64 {
         let whole = view.count & ~(blockBytes - 1)
         if whole == 0 || !hasCarrylessMultiply { return checksumByTables(view, continuing: continuing) }
@@ -26,7 +26,7 @@ package enum CRC64 {
 
     private static let hasCarrylessMultiply = coracle_has_crc64_fold()
 
-    /// As `checksum`, on any processor.
+    /// The table-based version of `checksum`, which works on any CPU.
     static func checksumByTables(_ view: ByteView, continuing: UInt64 = 0) -> UInt64 {
         tables.withUnsafeBufferPointer { table in
             var crc = continuing

@@ -3,10 +3,10 @@ import CIntrinsics
 /// CRC32C (Castagnoli), RFC 3720, appendix B.4. It uses the CPU's instruction if there is one, and slicing-by-8 tables otherwise.
 /// Both give the same result.
 package enum CRC32C {
-    /// See `checksumTables(_:)`; the polynomial with its bits in reverse order.
+    /// Lookup tables for the CRC32C polynomial, whose bits are given in reverse order.
     @usableFromInline static let tables = checksumTables(UInt32(0x82F6_3B78))
 
-    /// The checksum of `view`, or of everything so far when `continuing` is the checksum of what came before.
+    /// The checksum of `view`. To checksum data in parts, pass the previous part's result as `continuing`.
     package static func checksum(_ view: ByteView, continuing: UInt32 = 0) -> UInt32 {
         if hasInstruction {
             return ~coracle_crc32c(~continuing, view.start.assumingMemoryBound(to: UInt8.self), view.count)
@@ -16,7 +16,7 @@ package enum CRC32C {
 
     private static let hasInstruction = coracle_has_crc32c()
 
-    /// As `checksum`, on any processor.
+    /// The table-based version of `checksum`, which works on any CPU.
     static func checksumByTables(_ view: ByteView, continuing: UInt32 = 0) -> UInt32 {
         tables.withUnsafeBufferPointer { table in
             var crc = ~continuing

@@ -1,7 +1,8 @@
-/// Eight consecutive tables of 256 for a reflected checksum: element `k * 256 + b` is the effect of byte `b` followed by `k` zero
+/// Eight consecutive tables of 256 entries for a reflected checksum: element `k * 256 + b` is the effect of byte `b` followed by
+/// `k` zero
 /// bytes (Kounavis and Berry, "A Systematic Approach to Building High Performance Software-Based CRC Generators", 2005).
 ///
-/// - Parameter polynomial: with its bits in reverse order.
+/// - Parameter polynomial: the CRC polynomial, with its bits in reverse order.
 func checksumTables<Checksum: FixedWidthInteger & UnsignedInteger>(_ polynomial: Checksum) -> [Checksum] {
     var tables = [Checksum](repeating: 0, count: 8 * 256)
     for byte in 0..<256 {

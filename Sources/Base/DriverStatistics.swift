@@ -19,11 +19,11 @@ package final class DriverStatistics {
     package var accepts: UInt64 = 0
     package var refusedConnections: UInt64 = 0
     package var acceptErrors: UInt64 = 0
-    /// Connections with TLS; client connections without it, where it is optional; failed handshakes.
+    /// Connections with TLS; client connections without TLS, if TLS is optional; failed handshakes.
     package var tlsConnections: UInt64 = 0
     package var connectionsWithoutTLS: UInt64 = 0
     package var handshakeFailures: UInt64 = 0
-    /// When the first of the node's certificates expires.
+    /// The earliest expiry time of the node's certificates.
     package var certificateExpiry: WallTime?
     /// Peers dialled, and dials that failed.
     package var dials: UInt64 = 0
@@ -53,13 +53,13 @@ package final class DriverStatistics {
     package var isDiskDirect = false
     /// Times the mode was switched because the disk became slower or faster.
     package var diskModeSwitches: UInt64 = 0
-    /// Typical time of a 4 KiB durable write, measured at the start.
+    /// Typical latency of a 4 KiB durable write, measured at start-up.
     package var diskProbeNanoseconds: UInt64 = 0
 
     // Process metrics, read from the operating system about once a second.
     /// The resident set size.
     package var residentBytes = 0
-    /// Memory of the machine.
+    /// The machine's total RAM.
     package var systemMemoryBytes = 0
     package var userCPUMicroseconds: UInt64 = 0
     package var systemCPUMicroseconds: UInt64 = 0

@@ -1,14 +1,14 @@
-/// Counts durations in buckets that grow with the value: eight to each power of two, so that a percentile is off by at most
-/// one eighth. Fixed size, no allocation after the first, O(1) to record.
+/// A histogram of durations with eight buckets per power of two, so a percentile is off by at most one eighth. It has a fixed
+/// size and allocates only once. Recording takes constant time.
 package struct DurationHistogram: Sendable {
-    /// Buckets of each power of two.
+    /// The number of buckets per power of two.
     private static let steps: UInt64 = 8
     private var buckets = [UInt64](repeating: 0, count: Int(62 * DurationHistogram.steps))
     /// Number of durations recorded.
     package private(set) var count: UInt64 = 0
-    /// Sum of all, in nanoseconds.
+    /// The sum of all durations, in nanoseconds.
     package private(set) var totalNanoseconds: UInt64 = 0
-    /// The longest, in nanoseconds.
+    /// The longest duration, in nanoseconds.
     package private(set) var maxNanoseconds: UInt64 = 0
 
     package init() {}
@@ -22,7 +22,7 @@ package struct DurationHistogram: Sendable {
         maxNanoseconds = max(maxNanoseconds, value)
     }
 
-    /// Adds all that `other` counted.
+    /// Adds the counts of `other` to this histogram.
     package mutating func merge(_ other: DurationHistogram) {
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         count += other.count
@@ -30,8 +30,8 @@ package struct DurationHistogram: Sendable {
         maxNanoseconds = max(maxNanoseconds, other.maxNanoseconds)
     }
 
-    /// The duration that `fraction` (0 to 1) of all do not exceed: the upper end of its bucket, never more than the longest.
-    /// Zero when nothing was recorded.
+    /// The percentile for `fraction` (0 to 1): the upper bound of its bucket, capped at the longest duration. Zero if nothing was
+    /// recorded.
     package func percentile(_ fraction: Double) -> Nanoseconds {
         check(fraction >= 0 && fraction <= 1, "a percentile is a fraction from 0 to 1")
         if count == 0 { return Nanoseconds(0) }
@@ -47,7 +47,7 @@ package struct DurationHistogram: Sendable {
         return Nanoseconds(maxNanoseconds)
     }
 
-    /// How many were not longer than `duration`, counting whole buckets: those that end above it are left out.
+    /// The number of durations up to `duration`. Only whole buckets count: a bucket whose upper bound is larger is excluded.
     package func count(upTo duration: Nanoseconds) -> UInt64 {
         var sum: UInt64 = 0
         for (index, bucket) in buckets.enumerated() {
@@ -60,7 +60,8 @@ package struct DurationHistogram: Sendable {
     /// The mean, zero when nothing was recorded.
     package var mean: Nanoseconds { Nanoseconds(count == 0 ? 0 : totalNanoseconds / count) }
 
-    /// Values below 16 have buckets of their own; above, the three bits after the leading one choose the step.
+    /// Each value below 16 has its own bucket. For larger values, the three bits after the leading one select the bucket within
+    /// the power of two.
     private static func bucket(of value: UInt64) -> Int {
         if value < 2 * steps { return Int(value) }
         let exponent = UInt64(63 - value.leadingZeroBitCount)

@@ -3,9 +3,9 @@
 /// Both factors of every product depend on the seed: with a constant on one side, an attacker could choose input that makes the
 /// product zero, and so create millions of keys with one hash, whatever the seed.
 ///
-/// Part of the replicated state: every node must compute the same value from the same seed, on every platform, for
-/// ever; the golden values in its test must not change. Good against accidental and, with a secret seed, against
-/// deliberate collisions. Not a cryptographic hash.
+/// The function is part of the replicated state: every node must compute the same value from the same seed, on every platform,
+/// forever; the golden values in its test must not change. It resists accidental collisions and, with a secret seed, deliberate
+/// ones. It is not a cryptographic hash.
 @inlinable
 package func hash(_ view: ByteView, seed: UInt64) -> UInt64 {
     let p0: UInt64 = 0xA076_1D64_78BD_642F
@@ -43,7 +43,7 @@ package func hash(_ view: ByteView, seed: UInt64) -> UInt64 {
     return fold(p2 ^ UInt64(truncatingIfNeeded: count), fold(a ^ secret, b ^ state))
 }
 
-/// High and low half of the 128-bit product, xored.
+/// The XOR of the high and low halves of the 128-bit product.
 @inlinable @inline(__always)
 package func fold(_ a: UInt64, _ b: UInt64) -> UInt64 {
     let product = a.multipliedFullWidth(by: b)

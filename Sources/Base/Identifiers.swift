@@ -1,4 +1,4 @@
-/// A node of the cluster, 1 and up. 0 is "none" on the wire and never a node.
+/// A node's id, starting at 1. On the wire, 0 means "no node".
 @frozen @usableFromInline
 package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt32
@@ -73,7 +73,7 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
         let digits = String(value, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
-    /// Reads the 32 digits that `description` gives; nil for anything else.
+    /// Parses the 32 digits of `description`. Returns nil for any other text.
     package init?(text: String) {
         guard text.utf8.count == 32, let high = UInt64(text.prefix(16), radix: 16),
             let low = UInt64(text.suffix(16), radix: 16), text.first != "+", text.dropFirst(16).first != "+"
@@ -82,7 +82,8 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Monotonic time in nanoseconds since some start; only differences mean anything. Pure modules get it with events and never read
+/// Monotonic time in nanoseconds since an arbitrary start; only differences are meaningful. Pure modules get it with events and
+/// never read
 /// a clock.
 @frozen @usableFromInline
 package struct Instant: Hashable, Comparable, Sendable {
@@ -90,7 +91,7 @@ package struct Instant: Hashable, Comparable, Sendable {
     @inlinable package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
     @inlinable package static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
     @inlinable package static func == (a: Instant, b: Instant) -> Bool { a.nanoseconds == b.nanoseconds }
-    /// This instant later by `duration`.
+    /// The instant that is `duration` after `a`.
     @inlinable package static func + (a: Instant, duration: Nanoseconds) -> Instant {
         Instant(nanoseconds: a.nanoseconds &+ duration.rawValue)
     }

@@ -1,9 +1,10 @@
-/// An unsigned integer of any size, for numbers whose digits don't fit 128 bits. Rare, so simple.
+/// An arbitrary-precision unsigned integer, for numbers that don't fit in 128 bits. It is rarely used, so it favours simplicity
+/// over speed.
 package struct LargeInteger: Equatable {
-    /// Low limb first, no zero limb at the top.
+    /// The 32-bit digits, least significant first. The last one is never zero.
     private var limbs: [UInt32]
 
-    /// The value of a machine word.
+    /// Converts a 64-bit integer.
     package init(_ value: UInt64) {
         limbs = [UInt32(truncatingIfNeeded: value), UInt32(truncatingIfNeeded: value >> 32)]
         trim()
@@ -11,7 +12,7 @@ package struct LargeInteger: Equatable {
 
     private mutating func trim() { while limbs.last == 0 { limbs.removeLast() } }
 
-    /// Bits up to the highest one that is set.
+    /// The number of significant bits.
     package var bitCount: Int {
         guard let top = limbs.last else { return 0 }
         return limbs.count * 32 - top.leadingZeroBitCount
@@ -38,7 +39,7 @@ package struct LargeInteger: Equatable {
         for _ in 0..<rest { multiply(by: 10, adding: 0) }
     }
 
-    /// This times `2^count`.
+    /// This value multiplied by `2^count`.
     package func shifted(left count: Int) -> LargeInteger {
         var result = LargeInteger(0)
         result.limbs = [UInt32](repeating: 0, count: count / 32)
@@ -63,7 +64,7 @@ package struct LargeInteger: Equatable {
         trim()
     }
 
-    /// Takes `other` away if it is not larger; whether it was done.
+    /// Subtracts `other` unless it is larger than this value. Returns whether it subtracted.
     private mutating func subtractIfPossible(_ other: LargeInteger) -> Bool {
         if limbs.count < other.limbs.count { return false }
         if limbs.count == other.limbs.count {
@@ -83,7 +84,7 @@ package struct LargeInteger: Equatable {
         return true
     }
 
-    /// The quotient, which must have at most `bits` bits, and whether nothing remains.
+    /// The quotient, which must fit in `bits` bits, and whether the remainder is zero.
     package func divided(by divisor: LargeInteger, bits: Int) -> (quotient: UInt128, isExact: Bool) {
         var rest = self
         var part = divisor.shifted(left: bits - 1)
@@ -96,8 +97,8 @@ package struct LargeInteger: Equatable {
         return (quotient, rest.limbs.isEmpty)
     }
 
-    /// The highest 97 to 128 bits (all of them, when there are no more), the power of two that their last one stands for, and whether
-    /// nothing but zeros is below.
+    /// The highest 97 to 128 bits (all bits of a shorter number), the binary exponent of the lowest of them, and whether all
+    /// omitted bits are zero.
     package var top: (bits: UInt128, exponent: Int, isExact: Bool) {
         var bits: UInt128 = 0
         var isExact = true

@@ -15,7 +15,7 @@ package struct NumberMap<Value> {
 
     /// Number of values.
     @inlinable package var count: Int { keys.count }
-    /// Whether there are none.
+    /// Whether the map is empty.
     @inlinable package var isEmpty: Bool { keys.isEmpty }
 
     /// The value of a key; setting nil removes it.

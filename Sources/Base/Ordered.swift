@@ -8,11 +8,11 @@ extension Sequence {
         return places(all.count) { precedes(all[$0], all[$1]) }.map { all[$0] }
     }
 
-    /// As `sorted()`; see `ordered(by:)`.
+    /// The counterpart of `sorted()`; see `ordered(by:)`.
     @inlinable
     package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
 }
 
-/// The numbers below `count`, sorted by `precedes`.
+/// The indexes `0..<count`, sorted by `precedes`.
 @inline(never) @usableFromInline
 func places(_ count: Int, _ precedes: (Int, Int) -> Bool) -> [Int] { (0..<count).sorted(by: precedes) }

@@ -2,7 +2,7 @@
 /// every node and platform. Not for secrets.
 @frozen @usableFromInline
 package struct RandomGenerator: Sendable {
-    /// The whole state: saving it saves the sequence.
+    /// The complete state. Restoring it continues the same sequence.
     @usableFromInline package var state: UInt64
 
     /// Starts a sequence.

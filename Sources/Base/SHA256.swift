@@ -1,6 +1,6 @@
 /// SHA-256 (FIPS 180-4) and its HMAC (RFC 2104), for passwords and for the secret that nodes share.
 package enum SHA256 {
-    /// Bytes of a hash.
+    /// The size of a hash in bytes.
     package static let byteCount = 32
     private static let blockBytes = 64
 
@@ -10,7 +10,7 @@ package enum SHA256 {
         var schedule = [UInt32](repeating: 0, count: 64)
         let whole = bytes.count / blockBytes * blockBytes
         add(bytes.slice(0, whole), to: &state, &schedule)
-        // The rest, a one bit, zeros, and the number of bits.
+        // The final blocks: the remaining bytes, a one bit, zero padding, and the message length in bits.
         var tail = bytes.dropFirst(whole).array
         tail.append(0x80)
         while tail.count % blockBytes != 56 { tail.append(0) }
@@ -66,12 +66,12 @@ package enum SHA256 {
 
     private static func rotate(_ word: UInt32, _ bits: UInt32) -> UInt32 { word >> bits | word << (32 - bits) }
 
-    /// The fractions of the square roots of the first 8 primes.
+    /// The fractional parts of the square roots of the first 8 primes.
     private static let initialState: [UInt32] = [
         0x6A09_E667, 0xBB67_AE85, 0x3C6E_F372, 0xA54F_F53A, 0x510E_527F, 0x9B05_688C, 0x1F83_D9AB, 0x5BE0_CD19,
     ]
 
-    /// The fractions of the cube roots of the first 64 primes.
+    /// The fractional parts of the cube roots of the first 64 primes.
     private static let roundConstants: [UInt32] = [
         0x428A_2F98, 0x7137_4491, 0xB5C0_FBCF, 0xE9B5_DBA5, 0x3956_C25B, 0x59F1_11F1, 0x923F_82A4, 0xAB1C_5ED5,
         0xD807_AA98, 0x1283_5B01, 0x2431_85BE, 0x550C_7DC3, 0x72BE_5D74, 0x80DE_B1FE, 0x9BDC_06A7, 0xC19B_F174,

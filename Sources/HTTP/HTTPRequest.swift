@@ -75,7 +75,7 @@ package struct HTTPRequestParser: Sendable {
         return input.count >= HTTPRequestParser.headBytesMax ? .refusal(.head) : .incomplete
     }
 
-    /// Reads a whole head, the empty line included.
+    /// Parses a complete head (the request line and headers), including the empty line that ends it.
     private static func parse(_ head: ByteView) -> Outcome {
         var start = 0
         guard let first = line(head, &start) else { return .refusal(.malformed) }
@@ -104,7 +104,7 @@ package struct HTTPRequestParser: Sendable {
         return .request(request.0)
     }
 
-    /// The next line without its line end; nil after the last.
+    /// The next line without its line ending, or nil if no line is left.
     private static func line(_ head: ByteView, _ start: inout Int) -> ByteView? {
         guard let end = head.firstIndex(of: 0x0A, from: start) else { return nil }
         let count = end > start && head[end - 1] == 0x0D ? end - start - 1 : end - start

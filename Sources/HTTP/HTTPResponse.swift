@@ -45,7 +45,7 @@ package struct HTTPResponse: Sendable {
 
     package static let plain: StaticString = "text/plain; charset=utf-8"
 
-    /// Appends it to a connection's output; for HEAD without the body.
+    /// Appends the response to a connection's output. Pass `withoutBody` for a HEAD request.
     package func write(to output: ByteBuffer, withoutBody: Bool = false) {
         output.append(text: "HTTP/1.1 \(status.rawValue) \(status.reason)\r\n")
         output.append(text: "Content-Type: \(type)\r\nContent-Length: \(body.utf8.count)\r\n")
