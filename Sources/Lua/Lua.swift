@@ -1,12 +1,15 @@
-// Lua: the Lua 5.1 engine that runs scripts, the same on every node.
+// Lua: the Lua 5.1 engine that runs scripts, with identical results on every node.
 //
-// Owns the language: compiler, virtual machine, heap with its collector, the library. It knows nothing of the store: a host gives
-// it native functions. It never does I/O, reads no clock, has no randomness but the seed that the host gives, and nothing that a
-// script can see depends on addresses, on the order of a hash table or on the C library. Every *run* (one execution of a script)
-// is bounded (`Limits`) and may pause between any two instructions.
+// Owns the compiler, the virtual machine, the heap with its garbage collector, and the standard library. It does not depend on
+// the store: the *host*, the code that embeds the engine, provides *native* (Swift) functions. It does no I/O and reads no clock,
+// and its only randomness is the host's seed. Nothing that a script can see depends on addresses, on hash order or on the C
+// library.
 //
-// Start with `Value` (eight bytes; numbers, strings, tables), `Engine` (one for many runs) and `Call` (what a native function
-// sees).
+// Every *run* (one execution of a script) is bounded (`Limits`) and may pause between any two instructions. To *charge* work is
+// to count it against the run's instruction limit.
+//
+// Start with `Value` (any Lua value, in eight bytes), `Engine` (reused for many runs) and `Call` (the interface of a native
+// function).
 //
 // Writing a native function, in Sources/Lua/Library:
 //
@@ -21,24 +24,25 @@
 //   does and throw its errors ("bad argument #1 to 'double' (number expected, got nil)"). Results are pushed in order.
 // - Errors: `throw .message("text")`, `.text("made from \(parts)", call.heap)`, `.argument(0, "invalid value")`,
 //   `.value(anything)`.
-// - Strings are `ByteString` (`string.view` are its bytes), made by `call.heap.makeString(view)`; tables are `Table`, made by
-//   `call.heap.makeTable()`, read by `table.get(key, heap)`, written by `try table.set(key, value, heap)`, walked by
-//   `table.next(&place)`; all without metamethods.
+// - Strings are `ByteString`: create one with `call.heap.makeString(view)`, and read its bytes with `string.view`.
+// - Tables are `Table`: create one with `call.heap.makeTable()`, and access it with `get`, `set` and `next`. These ignore
+//   metamethods.
 // - No value is collected while a native function runs. It may not keep values for later, except in `call.closure(capturing:)`
-//   (as the iterator that `string.gmatch` returns).
-// - A native function calls Lua by asking for it and returning: `call.run(function, arguments, step: 1)`. It is then called again
-//   with `call.step == 1`, the same arguments, what it had pushed as `call.kept(0)`… and the results as `call.answer(0)`….
-// - Before something is built that is much larger than the arguments: `try call.heap.requireMemory(forString: bytes)`. Work that
-//   grows with what a function is given is counted: `call.heap.charge(bytes:)`, or `try call.charge(steps)`, which throws at the
+//   (as the iterator of `string.gmatch` does).
+// - To call Lua, a native function requests the call with `call.run(function, arguments, step: 1)` and returns. It is then called
+//   again with `call.step == 1` and the same arguments. The values that it had pushed are `call.kept(0)`…, and the results are
+//   `call.answer(0)`….
+// - Before building a result that is much larger than the arguments, call `try call.heap.requireMemory(forString: bytes)`.
+// - Charge work that grows with the input: use `call.heap.charge(bytes:)`, or `try call.charge(steps)`, which throws at the
 //   limit.
-// - `call.random` is the generator of the run, for `math.random`.
+// - `call.random` is the run's generator, for `math.random`.
 //
 // Running scripts from a host:
 //
 //     let engine = Engine(limits: limits)
 //     engine.host = store                       // native functions see it as `call.host`
 //     try engine.install(redisLibrary)          // a `Library`, as above
-//     engine.seal(engine.globals)               // read-only globals, as Redis has them
+//     engine.seal(engine.globals)               // read-only globals, as in Redis
 //     let script = try engine.compile(source, name: ByteView("@user_script"))   // throws Lua's message; keep it for many runs
 //
 //     engine.begin(seed: seed)
@@ -46,8 +50,8 @@
 //     engine.call(script.function, with: [])
 //     while true {
 //         switch engine.resume(budget: 100_000) {
-//         case .paused: …                       // let others work, then resume
-//         case .waiting: …                      // a native function said `call.wait(step:)`
+//         case .paused: …                       // do other work, then resume
+//         case .waiting: …                      // a native function called `call.wait(step:)`
 //         case .finished(let values): …         // convert them now: they are freed with the run
 //         case .failed(let error): …            // a string, or a table with `err`
 //         case .exceeded(let limit): …
@@ -55,6 +59,7 @@
 //     }
 //     engine.end()                              // also when a run is abandoned midway
 //
-// - Functions that last (`redis.register_function`): `beginLibrary` … `endLibrary(keeping:)` in place of `begin` … `end`; a run's
-//   changes to their variables are undone when it ends. `discard` frees them.
-// - Another table of globals for a run: `heap.makeTable()` during set-up, `install(_:in:)`, `seal`, and `begin(seed:globals:)`.
+// - For functions that persist (`redis.register_function`), use `beginLibrary` and `endLibrary(keeping:)` instead of `begin` and
+//   `end`. A later run's changes to their variables are undone when it ends. `discard` frees them.
+// - To give a run different globals, create a table with `heap.makeTable()` during set-up, call `install(_:in:)` and `seal`, and
+//   pass it to `begin(seed:globals:)`.

@@ -2,7 +2,7 @@ import Base
 import Database
 
 /// A cache of command lookups by name, because scripts call the same few commands repeatedly. References are unmanaged: the table
-/// keeps its commands alive. The cache's content differs between nodes, so a hit must give exactly what the table would.
+/// keeps its commands alive. The cache's content differs between nodes, so a hit must give the same result as a table lookup.
 final class CommandLookupCache {
     private struct Slot {
         var name: UInt64
@@ -32,7 +32,8 @@ final class CommandLookupCache {
         return slot.command
     }
 
-    /// Caches a command that has a body. Long names, subcommands and node-specific commands are not cached: a hit skips their checks.
+    /// Caches a command that has a body. Long names, subcommands and node-specific commands are not cached, because a hit would
+    /// skip their checks.
     func note(_ name: ByteView, _ command: Command) {
         guard let word = CommandLookupCache.word(name), command.words == 1, !command.isContainer, !command.isNodeSpecific else {
             return

@@ -4,7 +4,7 @@ import RESP
 
 // How many instructions a script is charged for a command, beyond the size of its arguments and reply.
 extension CommandWork {
-    /// The charge that follows from the state before the command.
+    /// The part of the charge that is computed from the state before the command runs.
     func before(_ command: Command, _ arguments: Arguments, _ execution: Execution) -> Int {
         func sources() -> [Int] {
             (command.keys(in: arguments) ?? []).filter { $0.flags.contains(.readOnly) }.map {
@@ -34,12 +34,13 @@ extension CommandWork {
         }
     }
 
-    /// The additional charge that follows from the state after the command.
+    /// The part of the charge that is computed from the state after the command has run.
     func after(_ arguments: Arguments, _ execution: Execution) -> Int {
         self == .growth || self == .result ? size(arguments[1], execution) : 0
     }
 
-    /// Replaces `before` when the arguments and the reply show that the command stopped early; otherwise nil.
+    /// The charge that replaces the result of `before` if the arguments and the reply show that the command stopped early;
+    /// otherwise nil.
     func endedEarly(_ arguments: Arguments, reply: ByteView) -> Int? {
         guard self == .copy || self == .intersectionCount || self == .sort else { return nil }
         let answer = reply[0] == UInt8(ascii: ":") ? parseInteger(reply.slice(1, reply.count - 3)).map { Int($0) } : nil
@@ -60,6 +61,7 @@ extension CommandWork {
         }
     }
 
+    /// The size of a key's value, in instructions; 0 if the key doesn't exist.
     private func size(_ key: ByteView, _ execution: Execution) -> Int {
         guard let entry = execution.keyspace.find(key) else { return 0 }
         return entry.isString ? entry.stringCount / 32 : entry.elementCount * 16

@@ -226,7 +226,7 @@ extension ScriptingCommands {
         for name in names { Array(name.utf8).withView { reply.simple($0) } }
     }
 
-    /// FUNCTION STATS. No function is running when this body executes; the node answers while one is.
+    /// FUNCTION STATS. No function is running when this body executes. While one runs, the node answers the command itself.
     private static func functionStats(_ execution: Execution) {
         let libraries = engine(of: execution).loadedLibraries()
         let reply = execution.reply

@@ -22,7 +22,7 @@ extension ScriptingCommands {
 
     static func engine(of execution: Execution) -> ScriptEngine { engine(execution.preparedRunner()) }
 
-    /// `as?` would search the runtime's tables at every call.
+    /// Downcasts the runner. `as?` would search the runtime's tables at every call.
     static func engine(_ runner: any ScriptRunner) -> ScriptEngine {
         check(type(of: runner) == ScriptEngine.self, "a table with scripting commands has a script runner")
         return unsafeDowncast(runner, to: ScriptEngine.self)

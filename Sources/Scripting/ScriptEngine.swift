@@ -3,7 +3,11 @@ import Database
 import Lua
 import RESP
 
-/// Runs the scripts and functions of an `Execution`. Created on first use, so a cluster without scripts pays nothing for them.
+/// Runs the scripts and functions of an `Execution`. It is created on first use, so a cluster without scripts pays nothing.
+///
+/// All scripts of one event-loop iteration share a *slice* of instructions. When it is used up, the running script is suspended
+/// until the next iteration. A script that runs from the log also needs instruction *quotas*, which are granted through the log
+/// (`ScriptQuota`).
 final class ScriptEngine {
     /// A compiled script.
     final class Script {
@@ -49,7 +53,7 @@ final class ScriptEngine {
     /// The globals that functions see, and the globals of a library while it loads, which contain only `redis`.
     let functionGlobals: Table
     let loadGlobals: Table
-    /// Sorted by name; nil until first needed after a restart.
+    /// The loaded libraries, sorted by name. Nil until they are first needed after a restart.
     var libraries: [FunctionLibrary]?
     private var compiled: [[UInt8]: Script] = [:]
     private var compiledBytes = 0
@@ -69,7 +73,7 @@ final class ScriptEngine {
     private var wasAbandoned: Bool = false
     /// The number of runs started.
     private(set) var runCount: UInt64 = 0
-    /// Garbage collection counts against the slice too: this many instructions per step.
+    /// The instructions that each garbage collection step takes from the slice.
     private static let collectionStep = 1 << 14
     /// Compiling one byte takes about as long as this many instructions.
     static let instructionsPerByte = 10
@@ -102,12 +106,13 @@ final class ScriptEngine {
 
     // MARK: scripts
 
-    /// The script with this hash, compiled if necessary. Returns nil on an error, which is replied now or in the next slice.
+    /// The script with this hash, compiled if necessary. On an error it returns nil, and writes the error reply now or in the
+    /// next slice.
     func script(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Script? {
         let execution = host.execution
         let known = compiled[hash]
         if let known, known.meetsNewSourceLimits { return known }
-        // The replicated state decides which limits apply, never what this node has compiled or run before.
+        // Only the replicated state decides which limits apply. What this node has compiled or run before must not matter.
         let isNew = execution.clusterVersion >= .third && execution.script(hash) == nil
         if let known, !isNew { return known }
         dropCompiled(hash)
@@ -306,6 +311,7 @@ final class ScriptEngine {
     /// The name of the running function, or the hash of the running script.
     var runningName: [UInt8]? { isRunning ? label : nil }
 
+    /// Whether the last run was abandoned because it ran as a read and tried to write. Clears the flag.
     func takeAbandonedRun() -> Bool {
         defer { wasAbandoned = false }
         return wasAbandoned

@@ -92,7 +92,7 @@ extension ScriptHost {
         return ScriptFunction(name: name, description: description, flags: flags, callback: callback)
     }
 
-    /// The bytes of a string, or a number's text.
+    /// The bytes of a string, or a number formatted as text. Nil for other values.
     private static func bytes(_ value: Value, _ call: Call) -> [UInt8]? {
         if let string = value.string { return string.view.array }
         return value.number == nil ? nil : call.text(of: value).array

@@ -12,7 +12,8 @@ final class ScriptHost {
     private(set) var version = RESPVersion.two
     /// Whether the script may only read.
     private var isReadOnly = false
-    /// Whether the script runs as a read although it may write, and whether it has then tried to write.
+    /// `isTentative`: the script may write, but runs as a read first. `needsLog`: it then tried to write, so it must run again
+    /// through the log.
     private var isTentative: Bool = false
     private(set) var needsLog: Bool = false
     private(set) var isRunning = false
@@ -121,7 +122,7 @@ final class ScriptHost {
         return Value(table)
     }
 
-    /// The same error, for throwing.
+    /// Wraps an error table with this text in a `Failure`, for throwing.
     static func raised(_ text: StaticString, _ heap: Heap) -> Failure {
         do throws(Failure) { return .value(try error(text, heap)) } catch { return error }
     }
@@ -179,7 +180,7 @@ final class ScriptHost {
             } else if !call.appendBytes(index, to: argumentBytes) {
                 return "ERR Lua redis lib command arguments must be strings or integers"
             }
-            // Every argument may be the same long string.
+            // Check the size after each argument, because a script can pass the same long string many times.
             if argumentBytes.count > execution.budget.workBytes { throw .limit(.memory) }
             arguments.append(offset: start, count: argumentBytes.count - start)
         }
@@ -230,7 +231,7 @@ final class ScriptHost {
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
                 return nodeSpecificError
             }
-            // INFO takes about as long as this.
+            // INFO takes about as long as this many instructions.
             commandCost = 50_000
         }
         return nil
@@ -265,7 +266,8 @@ final class ScriptHost {
     private func count(_ kind: CommandWork, of command: Command, _ execution: Execution) {
         if let less = kind.endedEarly(arguments, reply: reply.view) { execution.scripting.meter.work = less }
         let type = reply.view[0]
-        // SORT may fail at its last element, whereas LCS refuses what would take too long.
+        // A failed SORT is charged, because it may fail at its last element. A failed LCS is not: it rejects oversized input
+        // before it starts.
         if type != UInt8(ascii: "-") || kind != .pairsOfBytes {
             // Converting many elements takes longer than converting one string of the same size.
             let work =
@@ -276,16 +278,16 @@ final class ScriptHost {
         if execution.scripting.meter.isLongRunning?() == true { execution.scripting.slice = 0 }
     }
 
-    /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE,
-    /// unless the script didn't ask to be read-only.
+    /// Whether a read-only script may not call the command. From cluster version 3 on the command's flags decide, as in Redis.
+    /// That also refuses PFCOUNT, and SORT without STORE, but only in a script that asked to be read-only.
     private func isRefusedInReadOnlyScript(_ command: Command) -> Bool {
         command.scope(of: arguments) == .write
             || !isTentative && execution.clusterVersion >= .third
                 && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
 
-    /// WAIT. Replication progress is local to each node, but all nodes must get the same reply. So it replies as if it had timed
-    /// out.
+    /// WAIT always replies as if it had timed out. Replication progress is local to each node, but all nodes must get the same
+    /// reply.
     private func wait(_ writer: ReplyWriter) -> StaticString? {
         if parseInteger(arguments[1]) == nil { return "ERR value is not an integer or out of range" }
         guard let timeout = parseInteger(arguments[2]) else { return "ERR timeout is not an integer or out of range" }
@@ -365,7 +367,8 @@ final class ScriptHost {
         }
         if !(0..<4).contains(level) { throw raised("ERR Invalid debug level.", call.heap) }
         let text = ByteBuffer(capacity: 64)
-        // The arguments may repeat one long string thousands of times. What the log would cut off is charged, but not copied.
+        // The arguments may repeat one long string thousands of times. Bytes that the log would truncate are charged, but not
+        // copied.
         var omittedBytes: Int = 0
         for index in 1..<call.count {
             if index > 1 { text.append(" ") }
@@ -388,8 +391,8 @@ final class ScriptHost {
         host(call).version = number == 3 ? .three : .two
     }
 
-    /// `redis.set_repl`: has no effect, because a script's writes are always replicated. Before cluster version 5, only REPL_ALL is
-    /// accepted.
+    /// `redis.set_repl` has no effect, because a script's writes are always replicated. Before cluster version 5, only REPL_ALL
+    /// is accepted.
     private static func setReplication(_ call: inout Call) throws(Failure) {
         if call.count != 1 { throw raised("ERR redis.set_repl() requires two arguments.", call.heap) }
         guard let flags = setting(call), flags >= 0, flags <= 3 else {

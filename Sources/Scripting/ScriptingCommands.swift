@@ -104,15 +104,16 @@ package enum ScriptingCommands {
         engine.run(script, keys: keys, isReadOnly: isReadOnly)
         // The node stored the script through the log before this read (`ScriptRoute`).
         if execution.isRead { return }
-        // Store it after the run: storing may evict other scripts or, if there is no space, this one. It must run anyway.
+        // Store the script after the run. Storing may evict other scripts, or this one if the cache has no space, and it must run
+        // anyway.
         if execution.isSuspended {
             return execution.afterScriptEnds { [unowned execution] in _ = execution.storeScript(hash, source, isLoaded: false) }
         }
         _ = execution.storeScript(hash, source, isLoaded: false)
     }
 
-    /// The hash of a source. Replies with an error and returns nil for a source that is too long for any version, and slow to
-    /// hash.
+    /// The SHA-1 of a source. If the source exceeds the length limit, hashing it would be slow, so from cluster version 3 on this
+    /// replies with an error and returns nil.
     private static func hash(of source: ByteView, _ execution: Execution) -> [UInt8]? {
         if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .third {
             return SHA1.hash(source)
@@ -133,7 +134,7 @@ package enum ScriptingCommands {
 
     private static func runByHash(_ execution: Execution, isReadOnly: Bool) {
         let unknown: StaticString = "NOSCRIPT No matching script. Please use EVAL."
-        // An argument of another length is not a hash, whatever the other arguments are.
+        // An argument of the wrong length can't be a hash. This error takes precedence over errors in the other arguments.
         if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
         guard let keys = keyCount(execution) else { return }
         if let engine = execution.scripting.runner.map(engine), let script = engine.cachedScript(execution.arguments[1]) {
@@ -183,7 +184,7 @@ package enum ScriptingCommands {
         execution.reply.ok()
     }
 
-    /// No script is running when this body executes; the node answers while one is.
+    /// No script is running when this body executes. While one runs, the node answers SCRIPT KILL itself.
     private static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
 
     private static func scriptDebug(_ execution: Execution) {

@@ -1,6 +1,6 @@
 import Base
 
-/// How messages name a source.
+/// Formats the name of a source (a *chunk* in Lua) for error messages.
 enum ChunkName {
     /// The maximum size of a name, including C's terminating zero: in runtime errors, and in compiler errors.
     static let runBytes = 60

@@ -1,7 +1,7 @@
 import Base
 
 extension Compiler {
-    /// A list of expressions; all but the last are in consecutive registers. Returns their number.
+    /// Parses a list of expressions and returns their number. All but the last are placed in consecutive registers.
     mutating func parseExpressionList(_ last: inout Expression) throws(SyntaxError) -> Int {
         var count = 1
         last = try parseExpression()
@@ -45,7 +45,7 @@ extension Compiler {
         }
     }
 
-    /// Operands with the operators between them that bind more strongly than `limit`; and the operator that follows.
+    /// Parses an expression whose operators have a precedence above `limit`. Also returns the operator that follows it.
     private mutating func parseOperators(limit: Int) throws(SyntaxError) -> (Expression, FunctionBuilder.Binary?) {
         try enterLevel()
         var left: Expression
@@ -99,7 +99,7 @@ extension Compiler {
         return result
     }
 
-    /// A name or an expression in parentheses, with what follows: fields, elements, calls.
+    /// Parses a name or a parenthesized expression, and any field accesses, indexes and calls after it.
     mutating func parsePrimary() throws(SyntaxError) -> Expression {
         var result: Expression
         let line = lexer.line
@@ -133,7 +133,7 @@ extension Compiler {
         }
     }
 
-    /// `.name` after a table expression.
+    /// Parses `.name` after a table expression.
     mutating func parseField(_ table: inout Expression) throws(SyntaxError) {
         try build { builder throws(FunctionBuilder.BuildError) in _ = try builder.putIntoAnyRegister(&table) }
         try lexer.advance()
@@ -252,10 +252,10 @@ extension Compiler {
 }
 
 extension FunctionBuilder {
-    /// Elements of a table constructor that wait in registers.
+    /// The number of table constructor elements that are batched in registers before one instruction stores them.
     static let elementsPerStore = 50
 
-    /// `table:name`: the function and the table as its first argument, in two new registers.
+    /// Emits `table:name`, which puts the function and the table (its first argument) into two new registers.
     func selectMethod(_ table: inout Expression, _ name: ByteString) throws(BuildError) {
         try putIntoAnyRegister(&table)
         free(table)

@@ -25,7 +25,7 @@ extension Compiler {
         leaveBlock()
     }
 
-    /// Returns whether it must be the last one of its block.
+    /// Parses a statement. Returns true if it must be the last one in its block (`return` or `break`).
     private mutating func parseStatement() throws(SyntaxError) -> Bool {
         let line = lexer.line
         switch lexer.token {
@@ -55,7 +55,7 @@ extension Compiler {
 
     // MARK: conditions and loops
 
-    /// A condition; returns the jumps that are taken if it is false.
+    /// Parses a condition. Returns the list of jumps that are taken if it is false.
     private mutating func parseCondition() throws(SyntaxError) -> Int {
         var condition = try parseExpression()
         if condition.kind == .nil { condition.kind = .false }
@@ -228,7 +228,7 @@ extension Compiler {
     }
 
     private mutating func parseLocalFunction() throws(SyntaxError) {
-        // The function sees itself.
+        // Declare the name before the body, so that the function can call itself.
         try declare(try expectName(), pending: 0)
         try build { builder throws(FunctionBuilder.BuildError) in try builder.reserve(1) }
         activate(1)
@@ -251,7 +251,8 @@ extension Compiler {
         activate(variables)
     }
 
-    /// Makes as many values as there are variables; the last one isn't in a register yet.
+    /// Adjusts a list of values to the number of variables, padding with nil. `last` is the last value, which is not in a
+    /// register yet.
     mutating func adjust(variables: Int, values: Int, _ last: inout Expression) throws(SyntaxError) {
         var extra = variables - values
         try build { builder throws(FunctionBuilder.BuildError) in
@@ -345,7 +346,8 @@ extension Compiler {
         }
     }
 
-    /// In `t[i], i = …` the old values of `t` and `i` count: they are copied where the assignment would change them too early.
+    /// In `t[i], i = …`, the first target uses the old values of `t` and `i`. If an earlier target uses `register`, this copies
+    /// the register before the assignment overwrites it.
     private mutating func keep(_ register: Int, for targets: inout [Expression]) throws(SyntaxError) {
         let copy = function.freeRegister
         var isUsed = false

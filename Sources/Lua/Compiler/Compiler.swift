@@ -1,18 +1,19 @@
 import Base
 
-/// Compiles a source text in one pass: each statement becomes instructions as soon as it is read. This part has the functions,
-/// scopes and blocks; `Compiler+Statements` and `Compiler+Expressions` have the grammar.
+/// Compiles a source text in one pass: each statement becomes instructions as soon as it is read. This file handles functions,
+/// scopes and blocks; `Compiler+Statements` and `Compiler+Expressions` parse the grammar.
 struct Compiler {
     var lexer: Lexer
     var function: FunctionBuilder
     let chunk: ByteString
     let isLibrary: Bool
-    /// How many variables of each name are in scope, in all open functions: a global is known without a search through them.
+    /// The number of variables in scope with each name, across all unfinished functions. It identifies a global without searching
+    /// those functions.
     var namesInScope: [UnsafeMutableRawPointer: Int] = [:]
 
     /// Compiles a program to a function without parameters.
     ///
-    /// - Parameter name: of the source: `@name`, `=name` or the source itself, as Lua has it.
+    /// - Parameter name: the source's name in Lua's convention: `@name`, `=name` or the source text itself.
     static func compile(_ source: ByteView, name: ByteView, heap: Heap, isLibrary: Bool = false) throws(SyntaxError) -> Prototype
     {
         let shown = ChunkName.shown(name, ChunkName.runBytes)
@@ -64,7 +65,7 @@ struct Compiler {
         try lexer.advance()
     }
 
-    /// The token that closes what `opening` began.
+    /// Consumes the token that closes `opening`, which was on `line`.
     mutating func expect(_ token: Token, closing opening: Token, line: Int) throws(SyntaxError) {
         if lexer.token == token { return try lexer.advance() }
         if line == lexer.line { throw lexer.failureNear("'\(token.text)' expected") }
@@ -110,7 +111,7 @@ struct Compiler {
         }
     }
 
-    /// Finds a variable in the function or those around it.
+    /// Resolves a name to a local variable, a variable of an enclosing function, or a global.
     mutating func variable(_ name: ByteString) throws(SyntaxError) -> Expression {
         if namesInScope[name.object, default: 0] > 0, let found = try find(name, in: function, isInnermost: true) { return found }
         return Expression(.global, try build { builder throws(FunctionBuilder.BuildError) in try builder.constant(Value(name)) })
@@ -163,7 +164,7 @@ struct Compiler {
         return prototype
     }
 
-    /// The parameters and the body of a function, from the parenthesis on.
+    /// Parses a function's parameters and body, starting at the opening parenthesis.
     mutating func parseFunctionBody(isMethod: Bool, line: Int) throws(SyntaxError) -> Expression {
         let builder = FunctionBuilder(parent: function, heap: lexer.heap, line: line)
         function = builder

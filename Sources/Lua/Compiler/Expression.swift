@@ -1,35 +1,35 @@
-/// What the compiler knows of an expression whose value isn't in a register yet. Code for it is put off as long as it can be: a
-/// constant may become an operand, a comparison a jump.
+/// A parsed expression whose value may not be in a register yet. Code generation is deferred as long as possible, so that a
+/// constant can become an operand and a comparison can become a jump.
 struct Expression {
     enum Kind {
         /// No value.
         case void
         case `nil`, `true`, `false`
-        /// `number`
+        /// The numeric constant in `number`.
         case number
-        /// `string`
+        /// The string constant in `string`.
         case string
         /// The variable in register `place`.
         case local
-        /// The captured variable number `place`.
+        /// The captured variable with index `place`.
         case captured
-        /// The global variable that constant `place` names.
+        /// The global variable whose name is the constant with index `place`.
         case global
-        /// An element of the table in register `place`, by `key`.
+        /// The element `key` of the table in register `place`.
         case indexed
         /// A conditional jump at `place`, taken if the expression is true.
         case jump
-        /// The instruction at `place` gives the value and can put it into any register.
+        /// The instruction at `place` computes the value. Its destination register is not chosen yet.
         case relocatable
-        /// The value lies in register `place`.
+        /// The value is in register `place`.
         case register
-        /// The call, or the `...`, at `place`.
+        /// The call or `...` instruction at `place`.
         case call, varargs
     }
 
     enum Key {
         case register(Int)
-        /// A string among the constants.
+        /// The index of a string constant.
         case field(Int)
         /// A small integer.
         case element(Int)
@@ -40,7 +40,7 @@ struct Expression {
     var key = Key.element(0)
     var number: Double = 0
     var string: ByteString?
-    /// Jumps out of the expression that are taken if it is true, and false: the first of a list.
+    /// The heads of two lists of jumps out of the expression: those taken if it is true, and those taken if it is false.
     var trueJumps = FunctionBuilder.noJump
     var falseJumps = FunctionBuilder.noJump
 

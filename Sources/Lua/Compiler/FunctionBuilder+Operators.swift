@@ -3,7 +3,7 @@ import Base
 /// Operators and conditions.
 extension FunctionBuilder {
     enum Binary: Int {
-        // In the order of the operations.
+        // These are in the same order as the arithmetic opcodes of `Operation`.
         case add, subtract, multiply, divide, modulo, power
         case concat, notEqual, equal, less, lessEqual, greater, greaterEqual, and, or
 
@@ -33,7 +33,7 @@ extension FunctionBuilder {
         code[expression.place].operation = code[expression.place].operation.opposite
     }
 
-    /// Emits a jump that is taken if the truth of the expression is `truth`.
+    /// Emits a jump that is taken if the expression's truth value equals `truth`.
     private func jumpOn(_ expression: inout Expression, _ truth: Bool) throws(BuildError) -> Int {
         if expression.kind == .relocatable, code[expression.place].operation == .not, expression.place == code.count - 1 {
             // Fold "not" into the jump by inverting it.
@@ -117,7 +117,7 @@ extension FunctionBuilder {
         case .or: try goIfFalse(&left)
         case .concat: try putIntoNextRegister(&left)
         default:
-            // Numerals may become constants, or be computed now.
+            // Keep a numeric literal out of registers: it may become a constant operand or be folded.
             if !left.isNumeral { try putIntoAnyRegister(&left) }
         }
     }
@@ -161,7 +161,8 @@ extension FunctionBuilder {
             left.number = result
             return
         }
-        // The right one was compiled last, so its register is freed first; the left one is a constant or in a register.
+        // The right operand was compiled last, so its register is freed first. The left operand is a constant or already in a
+        // register.
         let second = try operand(&right, allowsAll: false)
         var first = try operand(&left, allowsAll: false)
         if case .constant = second, case .constant = first { first = .register(try putIntoAnyRegister(&left)) }
@@ -212,7 +213,8 @@ extension FunctionBuilder {
         swap(&left, &right)
     }
 
-    /// Emits a comparison as a jump. `operation` is that of two registers; the ones with a constant follow it.
+    /// Emits a comparison as a jump. `operation` is the opcode for two registers; its variants with a constant follow it in
+    /// `Operation`.
     private func compare(
         _ operation: Operation, _ left: inout Expression, _ right: inout Expression, swapsConstant: Bool = false
     ) throws(BuildError) {

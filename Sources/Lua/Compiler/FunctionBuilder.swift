@@ -7,7 +7,7 @@ import Base
 final class FunctionBuilder {
     /// The end of a list of jumps.
     static let noJump = -1
-    /// No register yet.
+    /// Marks a register operand that is not assigned yet.
     static let noRegister = 255
     static let registersMax = 250
     static let variablesMax = 200
@@ -22,7 +22,7 @@ final class FunctionBuilder {
     }
 
     struct Block {
-        /// Variables outside of the block.
+        /// The number of variables that were in scope when the block began.
         var variableCount: Int
         var isLoop: Bool
         var hasCaptured = false
@@ -35,7 +35,7 @@ final class FunctionBuilder {
     var code: [Instruction] = []
     var lines: [UInt32] = []
     var constants: [Value] = []
-    /// The number of each constant.
+    /// Maps each constant to its index in `constants`.
     private let constantNumbers: Table
     private var nilConstant: Int?
     var children: [Prototype] = []
@@ -44,7 +44,7 @@ final class FunctionBuilder {
     var isVariadic = false
     /// Whether a table `arg` holds the variable arguments, as in Lua 5.0.
     var needsArgumentTable = false
-    /// Variables in scope, as numbers of `variables`.
+    /// The variables in scope, as indexes into `variables`.
     var scope: [Int] = []
     var variables: [Variable] = []
     var blocks: [Block] = []
@@ -52,7 +52,7 @@ final class FunctionBuilder {
     var stackSize = 2
     /// The last jump target. Instructions before it must not be merged with later ones.
     private var lastTarget = -1
-    /// The line of the instructions to come, and of the source.
+    /// The source line that is recorded for the next instructions.
     var line = 1
 
     init(parent: FunctionBuilder?, heap: Heap, line: Int) {
@@ -107,7 +107,7 @@ final class FunctionBuilder {
         stackSize = max(stackSize, freeRegister)
     }
 
-    /// Frees a register, unless a variable lives there. Registers are freed in the order opposite to their reservation.
+    /// Frees a register, unless it holds a variable. Registers are freed in the reverse order of their reservation.
     func free(_ register: Int) {
         if register >= activeRegisters {
             freeRegister -= 1
@@ -115,7 +115,7 @@ final class FunctionBuilder {
         }
     }
 
-    /// Registers of variables in scope.
+    /// The number of registers that hold variables in scope.
     var activeRegisters: Int { scope.count }
 
     func free(_ expression: Expression) { if expression.kind == .register { free(expression.place) } }
@@ -153,7 +153,8 @@ final class FunctionBuilder {
 
     func patchToHere(_ list: Int) { if list != FunctionBuilder.noJump { patch(list, to: label()) } }
 
-    /// Jumps that bring their value along put it into `register` and go to `valueTarget`; the others go to `otherTarget`.
+    /// Sets the targets of a list of jumps. Jumps that carry a value (`keepIfTrue`, `keepIfFalse`) store it in `register` and go
+    /// to `valueTarget`. The others go to `otherTarget`.
     func patch(_ list: Int, _ valueTarget: Int, _ register: Int, _ otherTarget: Int) {
         var position = list
         while position != FunctionBuilder.noJump {
@@ -164,7 +165,8 @@ final class FunctionBuilder {
         }
     }
 
-    /// Lets a jump that keeps its value put it into `register`; false for other jumps.
+    /// Sets the destination register of a jump that carries a value, or makes it a plain jump if no copy is needed. Returns false
+    /// for other jumps.
     @discardableResult
     private func setKeptRegister(_ position: Int, _ register: Int) -> Bool {
         let operation = code[position].operation
@@ -177,6 +179,7 @@ final class FunctionBuilder {
         return true
     }
 
+    /// Turns the jumps in a list that carry a value into plain jumps.
     func dropValues(_ list: Int) {
         var position = list
         while position != FunctionBuilder.noJump {
@@ -185,7 +188,7 @@ final class FunctionBuilder {
         }
     }
 
-    /// Whether some jump of the list brings no value along.
+    /// Whether any jump in the list carries no value.
     func needsValue(_ list: Int) -> Bool {
         var position = list
         while position != FunctionBuilder.noJump {
@@ -206,7 +209,7 @@ final class FunctionBuilder {
         emit(Instruction(.loadNil, a: first, b: first + count - 1))
     }
 
-    /// Sets how many values a call or `...` gives; -1 for all.
+    /// Sets how many results a call or `...` produces; -1 means all.
     func setResults(_ expression: inout Expression, _ count: Int) throws(BuildError) {
         if expression.kind == .call {
             code[expression.place].c = count + 1
@@ -227,7 +230,7 @@ final class FunctionBuilder {
         }
     }
 
-    /// Makes a value of a variable or an element.
+    /// Turns a reference to a variable or table element into a value, emitting a load if necessary.
     func dischargeVariable(_ expression: inout Expression) {
         switch expression.kind {
         case .local: expression.kind = .register
@@ -237,7 +240,7 @@ final class FunctionBuilder {
             let table = expression.place
             switch expression.key {
             case .register(let key):
-                // The newer one goes first.
+                // Free the more recently reserved register first.
                 free(max(table, key))
                 free(min(table, key))
                 relocate(&expression, Instruction(.getIndex, b: table, c: key))
@@ -281,7 +284,7 @@ final class FunctionBuilder {
         try discharge(&expression, to: freeRegister - 1)
     }
 
-    /// Puts the value into a register, whichever way the expression ends.
+    /// Puts the value into a register on every path out of the expression, including its pending jumps.
     private func put(_ expression: inout Expression, into register: Int) throws(BuildError) {
         try discharge(&expression, to: register)
         if expression.kind == .jump { join(&expression.trueJumps, expression.place) }
@@ -328,13 +331,13 @@ final class FunctionBuilder {
         if expression.hasJumps { try putIntoAnyRegister(&expression) } else { dischargeVariable(&expression) }
     }
 
-    /// An operand that may be a constant, where its number fits.
+    /// An instruction's operand: a register, or a constant whose index fits in the instruction.
     enum Operand {
         case register(Int)
         case constant(Int)
     }
 
-    /// - Parameter allowsAll: nil, booleans and strings are constants, too; else numbers only.
+    /// - Parameter allowsAll: whether nil, booleans and strings may be constant operands too. Otherwise only numbers may.
     func operand(_ expression: inout Expression, allowsAll: Bool) throws(BuildError) -> Operand {
         try putIntoValue(&expression)
         if !expression.hasJumps, constants.count < 1 << 16 {
@@ -377,7 +380,7 @@ final class FunctionBuilder {
         free(value)
     }
 
-    /// Turns an expression into an element of the table that it is (in a register).
+    /// Turns `table`, which must be in a register, into the expression `table[key]`.
     func index(_ table: inout Expression, by key: inout Expression) throws(BuildError) {
         if !key.hasJumps && constants.count < 1 << 16 {
             if key.kind == .string {

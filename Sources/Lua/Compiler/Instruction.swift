@@ -1,6 +1,7 @@
-/// One instruction: eight bytes. The operation, a register `a`, and `b` and `c` of 16 bits each; or `b` and the 32 bits of `d`.
+/// An eight-byte instruction: the opcode, the 8-bit operand `a`, the 16-bit operand `b`, and either the 16-bit `c` or the 32-bit
+/// `d`.
 ///
-/// R is a register, K a constant. A jump's offset is relative to the next instruction.
+/// In the comments on `Operation`, R is a register and K is a constant. A jump's offset is relative to the next instruction.
 struct Instruction {
     var bits: UInt64
 
@@ -64,21 +65,21 @@ enum Operation: UInt8, CaseIterable {
     case move
     /// R[a] … R[b] = nil
     case loadNil
-    /// R[a] = b != 0; the next instruction is left out if c != 0
+    /// R[a] = b != 0; skips the next instruction if c != 0
     case loadBoolean
     /// R[a] = K[d]
     case loadConstant
-    /// R[a] = captured variable b, and the other way round
+    /// Get: R[a] = captured variable b. Set: the reverse.
     case getCaptured, setCaptured
-    /// R[a] = global K[d], and the other way round
+    /// Get: R[a] = global K[d]. Set: the reverse.
     case getGlobal, setGlobal
-    /// R[a] = R[b][R[c]], R[b][K[c]] with a string, R[b][c]
+    /// R[a] = R[b][key], where the key is R[c], the string K[c] or the integer c, respectively
     case getIndex, getField, getElement
-    /// R[a][R[b]], R[a][K[b]] with a string, R[a][b] = R[c] or K[c]
+    /// R[a][key] = R[c] or K[c], where the key is R[b], the string K[b] or the integer b, respectively
     case setIndex, setField, setElement
-    /// R[a] = {} with room for b values in the array, c others, both packed
+    /// R[a] = {} with capacity for b array elements and c other keys, both encoded by `Instruction.packed`
     case newTable
-    /// R[a + 1] = R[b], R[a] = R[b][K[c]] with a string
+    /// R[a + 1] = R[b]; R[a] = R[b][K[c]], where K[c] is a string
     case method
 
     // Arithmetic in three forms, in this order: R[b] and R[c]; R[b] and K[c]; K[b] and R[c].
@@ -95,8 +96,8 @@ enum Operation: UInt8, CaseIterable {
     case concat
     case jump
 
-    // Conditional jumps: each is followed by its opposite, and all begin at an even number. R[a] with R[b], R[a] with K[b], K[b]
-    // with R[a].
+    // Conditional jumps, in pairs: each is at an even offset from `jumpIfEqual` and is followed by its opposite. They compare
+    // R[a] with R[b], R[a] with K[b] (`…Constant`), or K[b] with R[a] (`jumpIfConstant…`).
     case jumpIfEqual, jumpIfNotEqual
     case jumpIfEqualConstant, jumpIfNotEqualConstant
     case jumpIfLess, jumpIfNotLess
@@ -105,34 +106,35 @@ enum Operation: UInt8, CaseIterable {
     case jumpIfLessEqual, jumpIfNotLessEqual
     case jumpIfLessEqualConstant, jumpIfNotLessEqualConstant
     case jumpIfConstantLessEqual, jumpIfNotConstantLessEqual
-    /// By the truth of R[b].
+    /// Jumps depending on the truth value of R[b].
     case jumpIfTrue, jumpIfFalse
-    /// The same, and R[a] = R[b] where it jumps.
+    /// Like `jumpIfTrue` and `jumpIfFalse`, but also sets R[a] = R[b] if the jump is taken.
     case keepIfTrue, keepIfFalse
 
-    /// Calls R[a] with b - 1 arguments after it (0: up to the top) for c - 1 results (0: all).
+    /// Calls R[a] with the b - 1 arguments after it (b = 0: up to the stack top), and keeps c - 1 results (c = 0: all).
     case call
-    /// Returns what R[a] gives for b - 1 arguments.
+    /// Calls R[a] with b - 1 arguments and returns its results.
     case tailCall
-    /// Returns b - 1 values from R[a] on (0: up to the top); none; R[a].
+    /// Returns the b - 1 values starting at R[a] (b = 0: up to the stack top), no value, or R[a], respectively.
     case returnMany, returnNone, returnOne
-    /// R[a], limit R[a + 1], step R[a + 2], variable R[a + 3]
+    /// The numeric `for` loop: counter R[a], limit R[a + 1], step R[a + 2], loop variable R[a + 3].
     case forPrepare, forLoop
-    /// R[a + 4]… = R[a](R[a + 1], R[a + 2]), b variables; jumps while the first isn't nil. R[a + 3] is a hint for `next`.
+    /// The generic `for` loop with b variables: R[a + 4]… = R[a](R[a + 1], R[a + 2]). Jumps back unless the first result is nil.
+    /// R[a + 3] is a position hint for `next`.
     case forEach
-    /// R[a][d + 1…] = b values after R[a] (0: up to the top)
+    /// R[a][d + 1…] = the b values after R[a] (b = 0: up to the stack top)
     case setList
-    /// Moves the captured variables from R[a] on off the stack (closes upvalues).
+    /// Closes upvalues: moves the captured variables in R[a] and above off the stack.
     case close
-    /// R[a] = function d made here
+    /// R[a] = a new closure of nested function d
     case closure
-    /// R[a]… = b - 1 of the variable arguments (0: all)
+    /// R[a]… = b - 1 of the variable arguments (b = 0: all)
     case varargs
 
     /// Whether the instruction is a conditional jump.
     var isConditional: Bool { rawValue >= Operation.jumpIfEqual.rawValue && rawValue <= Operation.keepIfFalse.rawValue }
 
-    /// The conditional jump that is taken where this one isn't.
+    /// The conditional jump with the opposite condition.
     var opposite: Operation {
         let first = Operation.jumpIfEqual.rawValue
         return unsafeBitCast((rawValue - first) ^ 1 + first, to: Operation.self)

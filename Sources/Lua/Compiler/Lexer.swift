@@ -1,19 +1,19 @@
 import Base
 
-/// Cuts a source text into tokens.
+/// Splits Lua source code into tokens.
 struct Lexer {
     let source: ByteView
     let heap: Heap
-    /// The name of the source as messages show it.
+    /// The source's name in error messages.
     let chunk: [UInt8]
     private var place = 0
-    /// The line of the character to be read, and of the token before the current one.
+    /// `line` is the line of the next character; `lastLine` is the line of the previous token.
     private(set) var line = 1
     private(set) var lastLine = 1
     private(set) var token = Token.endOfSource
-    /// Of a number.
+    /// The value of the current token, if it is a number.
     private(set) var number: Double = 0
-    /// Of a name or a string.
+    /// The text of the current token, if it is a name or a string.
     private(set) var string: ByteString
     /// Where the current token begins and ends, for messages.
     private var start = 0
@@ -29,10 +29,10 @@ struct Lexer {
         var end: Int
     }
 
-    /// Levels of nesting that a program may have.
+    /// The maximum nesting depth of blocks and expressions.
     static let levelsMax = 200
     var levels = 0
-    /// Numbers so far that count against `Limits.longNumbersMax`.
+    /// How many numeric literals have counted against `Limits.longNumbersMax` so far.
     private var longNumbers = 0
 
     init(_ source: ByteView, chunk: [UInt8], heap: Heap) {
@@ -50,7 +50,7 @@ struct Lexer {
 
     func failure(_ text: String) -> SyntaxError { failure(text, line: line) }
 
-    /// An error that shows the current token.
+    /// A syntax error whose message quotes the current token.
     func failureNear(_ text: String) -> SyntaxError {
         switch token {
         case .name, .string, .number: return failure(text, near: source.slice(start, end - start).array)
@@ -62,7 +62,7 @@ struct Lexer {
     }
 
     private func failure(_ text: String, near: [UInt8]) -> SyntaxError {
-        // Messages end at a zero byte, as texts of C do.
+        // The quoted text ends at a zero byte, like a C string.
         SyntaxError(message: failure(text).message + Array(" near '".utf8) + near.prefix { $0 != 0 } + [0x27])
     }
 
@@ -83,7 +83,7 @@ struct Lexer {
         }
     }
 
-    /// The next token after the current one.
+    /// Returns the token after the current one without consuming it.
     mutating func peek() throws(SyntaxError) -> Token {
         if let ahead { return ahead.token }
         let current = Saved(token: token, number: number, string: string, start: start, end: end)
@@ -225,7 +225,7 @@ struct Lexer {
         return .number
     }
 
-    /// The string with these bytes: one object for all that are equal in this source, or in the names of the library.
+    /// Interns a string. Equal strings in this source share one object, which is the library's own if it has that name.
     mutating func intern(_ bytes: ByteView) -> ByteString {
         let hash = heap.hash(of: bytes)
         if let known = heap.state.pointee.names.find(bytes, hash: hash) ?? pool.find(bytes, hash: hash) { return known }
@@ -282,7 +282,7 @@ struct Lexer {
     private mutating func readString(_ quote: UInt8) throws(SyntaxError) {
         place += 1
         let first = place
-        // Most have no escapes.
+        // Fast path: most strings have no escapes.
         while let next = byte(), next != quote, next != UInt8(ascii: "\\"), next != 10, next != 13 { place += 1 }
         if byte() == quote {
             string = intern(source.slice(first, place - first))

@@ -30,6 +30,7 @@ extension Prototype {
         check(constant >= 0 && constant < Int(fields.pointee.constantCount), "a constant exists")
     }
 
+    /// Checks that the constant at `position` exists and is a string.
     private func field(_ position: Int) {
         constant(position)
         check(fields.pointee.constants[position].isString, "the name of a field is a string")

@@ -1,6 +1,6 @@
 import Base
 
-/// A compiled function in the heap: what all closures of it share.
+/// A compiled function in the heap. All closures of the function share it.
 struct Prototype {
     let object: UnsafeMutableRawPointer
 
@@ -9,7 +9,7 @@ struct Prototype {
     @inline(__always)
     var fields: UnsafeMutablePointer<PrototypeObject> { object.assumingMemoryBound(to: PrototypeObject.self) }
 
-    /// The line of an instruction.
+    /// The source line of the instruction at `position`.
     func line(at position: Int) -> Int {
         check(
             position >= 0 && position < Int(fields.pointee.codeCount),
@@ -17,7 +17,7 @@ struct Prototype {
         return Int(fields.pointee.lines[position])
     }
 
-    /// The name of the variable that lives in a register at an instruction.
+    /// The name of the local variable that a register holds at the instruction `position`, if any.
     func variable(_ register: Int, at position: Int) -> ByteString? {
         for index in 0..<Int(fields.pointee.variableCount) {
             let variable = fields.pointee.variables[index]
@@ -33,12 +33,12 @@ struct PrototypeObject {
     var header: ObjectHeader
     var code: UnsafeMutablePointer<Instruction>
     var constants: UnsafeMutablePointer<Value>
-    /// One object for each function inside.
+    /// The prototypes of the nested functions.
     var children: UnsafeMutablePointer<UnsafeMutableRawPointer>
     var lines: UnsafeMutablePointer<UInt32>
     var captures: UnsafeMutablePointer<CaptureDescription>
     var variables: UnsafeMutablePointer<VariableDescription>
-    /// The string that messages show in front of the line.
+    /// The source's name, which precedes the line number in error messages.
     var chunk: UnsafeMutableRawPointer
     var codeCount: UInt32
     var constantCount: UInt32
@@ -49,20 +49,20 @@ struct PrototypeObject {
     var stackSize: UInt8
     var isVariadic: Bool
     var needsArgumentTable: Bool
-    /// Part of the library: errors in it have no position.
+    /// Whether the function is part of the built-in library. Errors in such functions have no source position.
     var isLibrary: Bool
     var lineDefined: UInt32
 }
 
-/// Where a closure finds a variable that it captures: in a register of the function around it, or among what that one has
-/// captured.
+/// Where a new closure finds a variable to capture: in a register of the enclosing function (`isLocal`), or among that function's
+/// own captured variables.
 struct CaptureDescription {
     var name: UnsafeMutableRawPointer
     var isLocal: Bool
     var place: UInt8
 }
 
-/// A variable with the instructions for which it lives.
+/// A local variable's name and register, and the range of instructions in which it is in scope.
 struct VariableDescription {
     var name: UnsafeMutableRawPointer
     var register: UInt32
@@ -107,7 +107,7 @@ extension Heap {
         return prototype
     }
 
-    /// Frees the parts of a prototype.
+    /// Frees the arrays that a prototype owns.
     func dropParts(of prototype: Prototype) {
         let fields = prototype.fields.pointee
         drop(fields.code, fields.codeCount)

@@ -8,12 +8,12 @@ struct Allocator {
     /// Larger allocations go to the system allocator.
     static let smallMax = 1024
     static let blockBytes = 1 << 16
-    /// Blocks that `reset` keeps for the next run.
+    /// The number of blocks that `reset` keeps for the next run.
     static let blocksKept = 16
 
     /// Bytes in use.
     var used = 0
-    /// Bytes in use at which the next collection is due.
+    /// The value of `used` above which the next garbage collection is due.
     var collectAt = Int.max
     /// The instructions left before the interpreter checks for other work. Far below zero when a garbage collection is due.
     var budget = 0
@@ -21,7 +21,7 @@ struct Allocator {
     static let collectionDue = 1 << 62
     /// A free list for each size, in units of 16 bytes. Each free allocation holds the address of the next.
     private let free: UnsafeMutablePointer<UnsafeMutableRawPointer?>
-    /// The unused rest of the newest block.
+    /// The unused part of the newest block.
     private var rest: UnsafeMutableRawPointer
     private var restEnd: UnsafeMutableRawPointer
     private var blocks: [UnsafeMutableRawPointer] = []
@@ -43,11 +43,11 @@ struct Allocator {
         restEnd = rest
     }
 
-    /// The size that a request for `bytes` takes.
+    /// The size that is actually allocated for a request of `bytes`.
     @inline(__always)
     static func rounded(_ bytes: Int) -> Int { (bytes + 15) & ~15 }
 
-    /// At least `bytes` bytes, aligned to 16. Their content is undefined.
+    /// Allocates at least `bytes` uninitialized bytes, aligned to 16.
     @inline(__always)
     mutating func allocate(_ bytes: Int) -> UnsafeMutableRawPointer {
         let size = Allocator.rounded(bytes)
@@ -78,7 +78,7 @@ struct Allocator {
     private mutating func nextBlock() {
         if blocksInUse == blocks.count {
             blocks.append(.allocate(byteCount: Allocator.blockBytes, alignment: 16))
-            // A value has 48 bits for an address.
+            // A `Value` has only 48 bits for an address.
             check(UInt(bitPattern: blocks[blocksInUse]) >> 48 == 0, "addresses have 48 bits")
         }
         rest = blocks[blocksInUse]

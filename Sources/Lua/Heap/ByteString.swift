@@ -1,6 +1,6 @@
 import Base
 
-/// A Lua string: bytes that never change.
+/// An immutable Lua string.
 ///
 /// Equal strings may be two objects. Interning them would make the bytes that a script is charged depend on what ran before it on
 /// the same node.
@@ -10,7 +10,7 @@ package struct ByteString: BitwiseCopyable {
     @inline(__always)
     init(_ object: UnsafeMutableRawPointer) { self.object = object }
 
-    /// After the object header: the hash (0 until computed), the length, the bytes.
+    /// The layout after the object header: the hash (0 until computed), the length, the bytes.
     static let hashOffset = 16
     static let countOffset = 20
     static let bytesOffset = 24

@@ -9,7 +9,7 @@ enum Change {
     case table(Table, TableObject)
     /// One value inside an object.
     case value(UnsafeMutableRawPointer, UnsafeMutablePointer<Value>, Value)
-    /// The number that `tostring` showed.
+    /// The object was assigned an identity, the number that `tostring` prints.
     case identity(UnsafeMutableRawPointer)
 }
 
@@ -34,7 +34,7 @@ extension Heap {
         state.pointee.changes.append(.value(object, position, position.pointee))
     }
 
-    /// The number by which `tostring` tells objects apart: the same on every machine.
+    /// The number that `tostring` prints for an object instead of its address. It is the same on every node.
     func identity(of object: UnsafeMutableRawPointer) -> UInt32 {
         let header = Heap.header(object)
         if header.pointee.identity == 0 {
@@ -47,7 +47,7 @@ extension Heap {
 }
 
 extension Table {
-    /// Makes a write to a guarded table possible, or throws where scripts may not write.
+    /// Prepares a write to a guarded table: throws if it is read-only, and saves it for undo if it is old.
     @inline(never)
     func allowWrite(_ heap: Heap) throws(Failure) {
         if isReadOnly { throw .machine("Attempt to modify a readonly table") }
@@ -79,7 +79,7 @@ extension Table {
 }
 
 extension Table {
-    /// Gives the table a metatable, or none.
+    /// Sets or removes the table's metatable.
     func setMetatable(_ metatable: Table?, _ heap: Heap) throws(Failure) {
         if !fields.pointee.header.flags.isDisjoint(with: .guarded) { try allowWrite(heap) }
         fields.pointee.metatable = metatable?.object

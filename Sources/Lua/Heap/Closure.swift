@@ -1,4 +1,4 @@
-/// A function made by a run: a prototype with the variables that it captured.
+/// A Lua function value: a prototype and the variables that it captured.
 struct Closure {
     let object: UnsafeMutableRawPointer
 
@@ -12,20 +12,21 @@ struct Closure {
 
     var captureCount: Int { Int(object.load(fromByteOffset: 24, as: UInt32.self)) }
 
-    /// The captured variables; the prototype knows how many there are.
+    /// The captured variables. Their number is `captureCount`.
     @inline(__always)
     var captures: UnsafeMutablePointer<UnsafeMutablePointer<CapturedVariable>> {
         (object + Closure.capturesOffset).assumingMemoryBound(to: UnsafeMutablePointer<CapturedVariable>.self)
     }
 }
 
-/// An upvalue: a variable that closures share. It lives in a register until its scope ends, and then here.
+/// An upvalue: a variable that closures share. It is stored in a register until its scope ends, and in this object afterwards.
 struct CapturedVariable {
     var header: ObjectHeader
     var place: UnsafeMutablePointer<Value>
     /// The coroutine whose stack holds the variable. The variable keeps that coroutine alive.
     var thread: UnsafeMutablePointer<Thread>?
-    /// The value, when it lives here; else the address of the next variable that lives further down in the same stack.
+    /// The value, once the variable has left the stack. Until then, the address of the next lower captured variable in that
+    /// stack.
     var value: Value
 
     var next: UnsafeMutablePointer<CapturedVariable>? {
@@ -35,7 +36,7 @@ struct CapturedVariable {
 }
 
 extension Heap {
-    /// A closure whose captured variables the caller fills in before it makes anything else.
+    /// Allocates a closure. The caller must fill in its captured variables before it allocates anything else.
     func makeClosure(_ prototype: Prototype) -> Closure {
         let count = Int(prototype.fields.pointee.captureCount)
         let object = makeObject(.closure, bytes: Closure.capturesOffset + count * 8)

@@ -2,7 +2,8 @@ import Base
 
 /// The mark-and-sweep garbage collector.
 ///
-/// The script is stopped during a collection, so no write barrier is needed. The host is not: a collection runs in steps, and the
+/// The script is stopped during a collection, so no write barrier is needed. The host is not blocked: a collection runs in steps,
+/// and the
 /// run may be paused between them. Only the run's own objects are traced. Old objects never refer to newer ones, except those
 /// that the run changed (`HeapState.changes`).
 struct Collector {
@@ -13,14 +14,14 @@ struct Collector {
     var phase = Phase.idle
     /// Marked objects whose references have not been traced yet.
     var pending: [UnsafeMutableRawPointer] = []
-    /// Weak tables.
+    /// The weak tables found while marking. Their dead entries are cleared before the sweep.
     var weak: [Table] = []
     /// The link to the next object to sweep.
     var sweepCursor: UnsafeMutablePointer<UnsafeMutableRawPointer?>?
 }
 
 extension Heap {
-    /// Bytes of garbage that are always allowed.
+    /// The minimum allocation between two collections, in bytes, unless the run is near its memory limit.
     static let collectAtLeast = 1 << 20
 
     // MARK: marking
@@ -36,7 +37,7 @@ extension Heap {
         if header.pointee.kind != .string { state.pointee.collector.pending.append(object) }
     }
 
-    /// Begins a collection. The caller marks the roots then.
+    /// Begins a collection. The caller must mark the roots next.
     func beginCollection() {
         check(state.pointee.collector.phase == .idle, "one collection at a time")
         state.pointee.collector.phase = .marking
@@ -84,7 +85,7 @@ extension Heap {
         state.pointee.allocator.collectAt = next + state.pointee.usedBefore
     }
 
-    /// Marks what an object refers to; returns how much work that was.
+    /// Marks the objects that `object` refers to. Returns the work done, in steps.
     private func trace(_ object: UnsafeMutableRawPointer) -> Int {
         switch Heap.header(object).pointee.kind {
         case .string: return 1
@@ -134,7 +135,7 @@ extension Heap {
             mark(fields.array[position])
         }
         for position in 0..<Int(fields.entryCount) {
-            // A key without value is marked, too: lookups still compare with it.
+            // Mark a key even if its value is nil, because lookups still compare against it.
             let entry = fields.entries + position
             if keepsKeys || entry.pointee.key.isString { mark(entry.pointee.key) }
             if keepsValues || entry.pointee.value.isString { mark(entry.pointee.value) }
@@ -188,7 +189,7 @@ extension Heap {
         }
     }
 
-    /// Gives back the memory of an object and its parts.
+    /// Frees an object and the memory that it owns.
     func free(_ object: UnsafeMutableRawPointer) {
         let bytes: Int
         switch Heap.header(object).pointee.kind {

@@ -1,8 +1,9 @@
 import Base
 
-/// Object lifetimes: lasting objects, and objects that are dropped with the run that created them.
+/// Object lifetimes. *Persistent* objects (libraries and compiled scripts) outlive runs. All others are freed with the run that
+/// created them.
 extension Heap {
-    /// A lasting, interned string that names in scripts can share.
+    /// Interns a persistent string, which equal names in scripts then share.
     func makeName(_ bytes: ByteView) -> ByteString {
         let hash = hash(of: bytes)
         if let known = state.pointee.names.find(bytes, hash: hash) { return known }
@@ -17,7 +18,7 @@ extension Heap {
         return copy.withUTF8 { makeName(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
-    /// The string of a name that the library has, or a new one.
+    /// The interned library string with this name, or a new string if there is none.
     func findName(_ name: StaticString) -> ByteString {
         let bytes = ByteView(name)
         return state.pointee.names.find(bytes, hash: hash(of: bytes)) ?? makeString(bytes)
@@ -25,7 +26,7 @@ extension Heap {
 
     // MARK: runs
 
-    /// From here on objects belong to a run.
+    /// Switches to the run's allocator. Objects created from now on are freed by `endRun`.
     func beginRun() {
         check(state.pointee.objects == nil, "objects from before the run are marked as old")
         swap(&state.pointee.allocator, &state.pointee.otherAllocator)
@@ -46,7 +47,7 @@ extension Heap {
         state.pointee.allocator.collectAt = .max
     }
 
-    /// Forgets a collection that isn't finished.
+    /// Cancels an unfinished collection and clears its marks.
     func abandonCollection() {
         state.pointee.collector = Collector()
         var object = state.pointee.objects
@@ -56,7 +57,7 @@ extension Heap {
         }
     }
 
-    // MARK: lasting objects
+    // MARK: persistent objects
 
     /// From here on, new objects may outlive the run. Returns the memory in use.
     func beginPersistentAllocations() -> Int {
@@ -81,7 +82,7 @@ extension Heap {
         return first
     }
 
-    /// Frees a list of lasting objects.
+    /// Frees a list of persistent objects.
     func free(all objects: UnsafeMutableRawPointer?) {
         var object = objects
         while let current = object {

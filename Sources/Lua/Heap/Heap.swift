@@ -2,13 +2,13 @@ import Base
 
 /// The header of every heap object.
 struct ObjectHeader {
-    /// The object that was made before this one.
+    /// The next object in the heap's list, which is ordered newest first.
     var next: UnsafeMutableRawPointer?
     var kind: ObjectKind
     var flags: ObjectFlags
-    /// Of a table: for each metamethod that is often looked for, whether it is known to be absent.
+    /// For a metatable: one bit per common metamethod (`Event`), set if the metamethod is known to be absent.
     var absentEvents: UInt16 = 0
-    /// The number that `tostring` shows; 0 until it is asked for.
+    /// The number that `tostring` prints instead of an address; 0 until first needed.
     var identity: UInt32 = 0
 }
 
@@ -35,7 +35,7 @@ struct ObjectFlags: OptionSet {
 /// The heap's state. It is stored behind a constant pointer, so accesses need no reference counting or exclusivity checks.
 struct HeapState {
     var allocator = Allocator()
-    /// The inactive allocator: the lasting one during a run, and the run's one otherwise.
+    /// The inactive allocator: the persistent one during a run, and the run's one otherwise.
     var otherAllocator = Allocator()
     /// The newest object of the run.
     var objects: UnsafeMutableRawPointer?
@@ -49,20 +49,20 @@ struct HeapState {
     let seed: UInt64
     /// The next identity to assign.
     var nextIdentity: UInt32 = 1
-    /// What the run changed in old objects.
+    /// The undo records for the run's changes to old objects.
     var changes: [Change] = []
     /// Global variables that each run sets, and that are nil between runs.
     var declared: [UnsafeMutablePointer<Value>] = []
     /// A single empty bucket, shared by all tables without a hash part.
     let emptyBuckets: UnsafeMutablePointer<UInt32>
-    /// Strings that the library has: names in programs are these objects.
+    /// The library's interned strings. Equal names in scripts share these objects.
     var names = StringPool()
     var emptyString: ByteString
-    /// "__mode"
+    /// The string "__mode".
     var modeName: ByteString
 }
 
-/// Objects and their memory. A handle of one word: copies are the same heap.
+/// Allocates Lua objects and accounts for their memory. This is a one-word handle: copies refer to the same heap.
 package struct Heap: BitwiseCopyable {
     let state: UnsafeMutablePointer<HeapState>
 
@@ -89,7 +89,7 @@ package struct Heap: BitwiseCopyable {
         state.deallocate()
     }
 
-    /// Memory for an object with its header filled in.
+    /// Allocates an object and initializes its header.
     @inline(__always)
     func makeObject(_ kind: ObjectKind, bytes: Int) -> UnsafeMutableRawPointer {
         let object = state.pointee.allocator.allocate(bytes)
@@ -98,7 +98,7 @@ package struct Heap: BitwiseCopyable {
         return object
     }
 
-    /// A string whose `count` bytes the caller writes before it makes anything else.
+    /// Allocates a string of `count` bytes. The caller must fill them in before it allocates anything else.
     @inline(__always)
     func makeString(count: Int) -> ByteString {
         check(count <= Limits.stringBytesHardMax, "the caller checks the memory limit before it creates a long string")
@@ -136,13 +136,13 @@ package struct Heap: BitwiseCopyable {
         return value
     }
 
-    /// The hash that a string of these bytes has.
+    /// The hash of a string with these bytes.
     func hash(of bytes: ByteView) -> UInt32 { UInt32(truncatingIfNeeded: Base.hash(bytes, seed: state.pointee.seed)) | 1 }
 
-    /// Bytes that the run has in use.
+    /// The run's memory use in bytes.
     var used: Int { state.pointee.allocator.used - state.pointee.usedBefore }
 
-    /// Whether the run has more memory in use than it may reach between two collections.
+    /// Whether the run has exceeded its memory limit by more than the margin allowed between two collections.
     var isFull: Bool { used > state.pointee.limits.bytesMax + state.pointee.limits.stringBytesMax }
 
     /// The run's remaining instructions, ignoring the `collectionDue` offset.
@@ -163,8 +163,8 @@ package struct Heap: BitwiseCopyable {
     @inline(__always)
     func charge(values: Int) { if values >= 16 { state.pointee.allocator.budget -= values >> 2 } }
 
-    /// Throws unless the run has this many instructions left. In that case it charges only the remainder, because the work is not
-    /// done.
+    /// Throws unless the run has this many instructions left. When it throws, it charges only the remaining instructions, because
+    /// the work is not done.
     @inline(never)
     func requireInstructions(_ steps: Int) throws(Failure) {
         let left = instructionsLeft
@@ -179,19 +179,19 @@ package struct Heap: BitwiseCopyable {
         if state.pointee.allocator.budget < 0 && instructionsLeft < 0 { throw .limit(.instructions) }
     }
 
-    /// Whether a native function has charged so much since `instructionsLeft` was `left` that it should let the machine pause.
+    /// Whether a native function has done enough work to let the machine pause. `left` is an earlier value of `instructionsLeft`.
     func shouldPause(since left: Int) -> Bool { left - instructionsLeft > StringLibrary.stepsPerPauseCheck }
 
-    /// Throws unless a string of `bytes` bytes is allowed and there is memory for it. To be called before anything is built that
-    /// is much larger than what it is built from.
+    /// Throws unless a string of `bytes` bytes is within the length and memory limits. Call it before building a result that is
+    /// much larger than its input.
     ///
-    /// No collection can run here, and memory in use may be garbage. So the limit is extended by the size of one string.
+    /// No collection can run here, and memory in use may be garbage. So the limit is extended by the maximum size of one string.
     package func requireMemory(forString bytes: Int) throws(Failure) {
         let limits = state.pointee.limits
         if bytes > limits.stringBytesMax { throw .message("string length overflow") }
         if bytes > limits.bytesMax + limits.stringBytesMax - used { throw .limit(.memory) }
     }
 
-    /// Throws when the run has used more memory than it may.
+    /// Throws if the run has exceeded its memory limit.
     package func requireMemory() throws(Failure) { if isFull { throw .limit(.memory) } }
 }

@@ -1,9 +1,9 @@
 import Base
 
 extension Heap {
-    /// A new table with room for `array` values from key 1 on, and for `entries` other keys. It grows beyond them where it must.
+    /// A new table with capacity for the keys 1 to `array` and for `entries` other keys. It grows as needed.
     package func makeTable(array: Int = 0, entries: Int = 0) -> Table {
-        // As if the keys had been set one after the other.
+        // Round up to the capacity that setting the keys one by one would give.
         makeTable(arrayCapacity: array > 0 ? Table.roundedUp(min(array, Table.capacityMax)) : 0, entries: entries)
     }
 
@@ -33,7 +33,7 @@ extension Table {
     /// The maximum size of the array part, as in Lua 5.1.
     static let capacityMax = 1 << 26
 
-    /// The next power of two.
+    /// Rounds up to a power of two.
     static func roundedUp(_ count: Int) -> Int { count <= 1 ? 1 : 1 << (Int.bitWidth - (count - 1).leadingZeroBitCount) }
 
     /// Whether the table has a hash part.
@@ -43,7 +43,7 @@ extension Table {
     /// The capacity of the hash part.
     private func entryCapacity(_ heap: Heap) -> Int { hasEntries(heap) ? Int(fields.pointee.bucketMask) + 1 : 0 }
 
-    /// Gives the table, which has none, an array of nils.
+    /// Allocates an array part filled with nil. The caller frees the previous one, if any.
     fileprivate func makeArray(_ capacity: Int, _ heap: Heap) {
         check(capacity <= Table.capacityMax, "a table has an array of bounded length")
         let array = heap.state.pointee.allocator.allocate(capacity * 8).assumingMemoryBound(to: Value.self)
@@ -78,7 +78,7 @@ extension Table {
     /// The size of this many entries with their buckets.
     static func entryBytes(_ capacity: Int) -> Int { capacity * (MemoryLayout<Entry>.stride + 4) }
 
-    /// Sets a key without metamethods. Throws for the keys nil and NaN, and where scripts may not write.
+    /// Sets a key without metamethods. Throws if the key is nil or NaN, or if the table is read-only.
     package func set(_ key: Value, _ value: Value, _ heap: Heap) throws(Failure) {
         if !fields.pointee.header.flags.isDisjoint(with: .guarded) { try allowWrite(heap) }
         if key.isNumber {
@@ -98,13 +98,13 @@ extension Table {
         }
     }
 
-    /// Sets a string key without metamethods. Throws where scripts may not write.
+    /// Sets a string key without metamethods. Throws if the table is read-only.
     package func set(_ key: ByteString, _ value: Value, _ heap: Heap) throws(Failure) {
         if !fields.pointee.header.flags.isDisjoint(with: .guarded) { try allowWrite(heap) }
         put(Value(key), value, heap)
     }
 
-    /// Sets an integer key without metamethods. Throws where scripts may not write.
+    /// Sets an integer key without metamethods. Throws if the table is read-only.
     package func set(_ key: Int, _ value: Value, _ heap: Heap) throws(Failure) {
         try set(Value(key), value, heap)
     }
@@ -137,7 +137,7 @@ extension Table {
         addEntry(key, value, hash: key.isString ? heap.hash(ByteString(key.address)) : Table.hash(key))
     }
 
-    /// Whether the table must grow for the next key. Where keys were removed there may be room for others.
+    /// Whether the table must grow before the next key is added. If keys were removed, it first uses its spare capacity.
     private func needsGrowth(_ heap: Heap) -> Bool {
         let capacity = entryCapacity(heap)
         let count = Int(fields.pointee.entryCount)
@@ -149,7 +149,7 @@ extension Table {
         return true
     }
 
-    /// Adds an entry for a key that has none. There must be room.
+    /// Adds an entry for a new key. The hash part must have a free entry.
     @inline(__always)
     private func addEntry(_ key: Value, _ value: Value, hash: UInt32) {
         let position = fields.pointee.entryCount
@@ -161,7 +161,7 @@ extension Table {
         fields.pointee.entryCount = position + 1
     }
 
-    /// Makes the array longer, and moves the entries there that belong there now.
+    /// Grows the array part, and moves the keys that now fit in it out of the hash part.
     private func resizeArray(_ capacity: Int, _ heap: Heap) {
         check(capacity > Int(fields.pointee.arrayCapacity), "the array grows")
         let old = fields.pointee.array
@@ -175,7 +175,7 @@ extension Table {
             if entry.pointee.value.isNil || !entry.pointee.key.isNumber { continue }
             let arrayIndex = arrayIndex(entry.pointee.key.asNumber)
             if arrayIndex < 0 { continue }
-            // The entry stays, without value, until the table grows.
+            // The entry remains, with a nil value, until the table grows.
             fields.pointee.array[arrayIndex] = entry.pointee.value
             entry.pointee.value = .nil
         }
@@ -221,7 +221,7 @@ extension Table {
     /// The power-of-two range of a key: 1; 2; 3 and 4; 5 to 8; …
     private static func octave(_ key: Int) -> Int { key == 1 ? 0 : Int.bitWidth - (key - 1).leadingZeroBitCount }
 
-    /// The largest array of which more than half is in use, and how much of it.
+    /// The largest array size that would be more than half full, and the number of keys in that array.
     private static func bestArray(_ inEachOctave: borrowing InlineArray<33, Int>) -> (size: Int, used: Int) {
         var best = (size: 0, used: 0)
         var used = 0

@@ -2,12 +2,12 @@ import Base
 
 /// A Lua table: an array for the keys 1, 2, 3…, and entries in the order in which their keys were first set.
 ///
-/// The order of `pairs` is that order, so it depends neither on addresses nor on the seed of the hashes. Buckets hold the number
-/// of an entry; entries of one bucket are chained. A key whose value became nil keeps its entry until the table grows, because a
+/// `pairs` follows that order, so it depends neither on addresses nor on the seed of the hashes. Buckets hold the index of an
+/// entry; entries of one bucket are chained. A key whose value became nil keeps its entry until the table grows, because a
 /// traversal may be positioned on it.
 ///
-/// Which keys are stored in the array part is decided as in Lua 5.1, and at the same moments: where an array has holes, `#`
-/// depends on it.
+/// Which keys are stored in the array part is decided as in Lua 5.1, and at the same moments: the result of `#` depends on it if
+/// the array has holes.
 package struct Table: BitwiseCopyable {
     let object: UnsafeMutableRawPointer
 
@@ -57,7 +57,7 @@ package struct Table: BitwiseCopyable {
     /// The key's index in the array part, or -1.
     @inline(__always)
     func arrayIndex(_ key: Double) -> Int {
-        // No integer above the capacity matters, so the conversion is of 32 bits and can't trap.
+        // Keys above the capacity are excluded first, so the conversion to 32 bits can't trap.
         guard key >= 1 && key <= Double(fields.pointee.arrayCapacity) else { return -1 }
         let whole = Int32(key)
         return Double(whole) == key ? Int(whole) - 1 : -1
@@ -108,12 +108,14 @@ package struct Table: BitwiseCopyable {
     /// The hash of a non-string key. An object's hash comes from its address, which affects only the bucket chains.
     @inline(__always)
     static func hash(_ key: Value) -> UInt32 {
-        // A small integer has only high bits set, and a product's low bits depend only on the factors' low bits.
+        // The double of a small integer has only high bits set, and a product's low bits depend only on the factors' low bits. So
+        // fold the high half in first.
         let product = (key.bits ^ key.bits >> 32) &* 0x9E37_79B9_7F4A_7C15
         return UInt32(truncatingIfNeeded: product >> 32)
     }
 
-    /// A border as the manual defines it: `#table`. With an array that is full, its end or what follows it.
+    /// The result of `#table`: a *border*, an index whose value is not nil (or 0) and is followed by nil. If the array part is
+    /// full, the search continues in the hash part.
     package var length: Int {
         let capacity = Int(fields.pointee.arrayCapacity)
         let array = fields.pointee.array
@@ -149,7 +151,7 @@ package struct Table: BitwiseCopyable {
     /// The table whose fields are the metamethods.
     package var metatable: Table? { fields.pointee.metatable.map { Table($0) } }
 
-    /// Whether scripts may not write to the table.
+    /// Whether the table is read-only for scripts.
     package var isReadOnly: Bool { fields.pointee.header.flags.contains(.readOnly) }
 
     /// The next key and value of a traversal, or nil at its end. `position` starts at 0. Between steps, values may be changed or
@@ -169,7 +171,7 @@ package struct Table: BitwiseCopyable {
         return nil
     }
 
-    /// Like `next(_:)`, but charges for skipped slots, of which a table that has shrunk may have many.
+    /// Like `next(_:)`, but charges for skipped slots. A table whose keys were removed may have many.
     @inline(__always)
     func next(_ position: inout Int, _ heap: Heap) -> (key: Value, value: Value)? {
         let before = position
@@ -178,7 +180,7 @@ package struct Table: BitwiseCopyable {
         return entry
     }
 
-    /// The traversal position after `key`, if `hint` is that position.
+    /// Returns `hint` if it is the traversal position after `key`; otherwise nil.
     @inline(__always)
     func place(hint: Double, after key: Value) -> Int? {
         let capacity = Int(fields.pointee.arrayCapacity)
@@ -201,9 +203,9 @@ package struct Table: BitwiseCopyable {
     }
 }
 
-/// A key with its value.
+/// A key and its value in a table's hash part.
 struct Entry {
-    /// No entry: the end of a chain, an empty bucket.
+    /// Marks the end of a chain, or an empty bucket.
     static let none = UInt32.max
 
     var key: Value
@@ -225,12 +227,12 @@ extension UnsafeMutablePointer<Entry> {
 struct TableObject {
     var header: ObjectHeader
     var metatable: UnsafeMutableRawPointer?
-    /// `arrayCapacity` values: those of the keys from 1.
+    /// The array part: the values of the keys 1 to `arrayCapacity`.
     var array: UnsafeMutablePointer<Value>
     var arrayCapacity: UInt32
     /// Number of entries at which the next new key triggers a rehash.
     var entryLimit: UInt32
-    /// `entryCount` entries, with room for as many as there are buckets.
+    /// The hash part: `entryCount` entries, with a capacity equal to the number of buckets.
     var entries: UnsafeMutablePointer<Entry>
     /// The first entry of each bucket.
     var buckets: UnsafeMutablePointer<UInt32>

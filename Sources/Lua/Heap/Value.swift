@@ -51,7 +51,7 @@ package struct Value: Sendable, BitwiseCopyable {
     /// The light userdata with address 0 (`cjson.null`).
     package static let null = Value(bits: numbersEnd | 3)
 
-    /// In place of a key that was collected.
+    /// Replaces a weak table's key that was garbage-collected.
     static let dead = Value(bits: numbersEnd | 4)
     /// Marks a lookup that must call a metamethod or raise an error.
     static let undecided = Value(bits: numbersEnd | 5)
@@ -61,11 +61,11 @@ package struct Value: Sendable, BitwiseCopyable {
     @inline(__always)
     init(_ object: UnsafeMutableRawPointer, tag: UInt64) { bits = tag << 48 | UInt64(UInt(bitPattern: object)) }
 
-    /// A number. Every NaN becomes the same one, so that its bits, which differ between processors, are never seen.
+    /// A number. NaNs are normalized to one bit pattern, because their bits differ between CPUs.
     @inline(__always)
     package init(_ number: Double) { bits = number == number ? number.bitPattern : 0x7FF8_0000_0000_0000 }
 
-    /// A number; above 2^53 the nearest double.
+    /// An integer as a Lua number. Above 2^53 it is rounded to the nearest double.
     @inline(__always)
     package init(_ number: Int) { bits = Double(number).bitPattern }
 
@@ -81,7 +81,8 @@ package struct Value: Sendable, BitwiseCopyable {
     @inline(__always)
     package init(_ table: Table) { self.init(table.object, tag: Tag.table) }
 
-    /// The result of arithmetic. Processors make only two NaNs (0x7FF8… and 0xFFF8…), and both are numbers here.
+    /// Wraps the result of arithmetic without normalizing NaN. CPUs produce only two NaNs (0x7FF8… and 0xFFF8…), and neither
+    /// collides with a tag.
     @inline(__always)
     static func result(_ number: Double) -> Value { Value(bits: number.bitPattern) }
 
@@ -100,15 +101,15 @@ package struct Value: Sendable, BitwiseCopyable {
     @inline(__always)
     package var isNil: Bool { bits == Value.numbersEnd }
 
-    /// Whether a condition takes the value for true: everything but nil and false.
+    /// Whether the value counts as true in a condition. All values do, except nil and false.
     @inline(__always)
     package var isTruthy: Bool { bits &- Value.numbersEnd > 1 }
 
-    /// The number of a value that is known to be one.
+    /// The value as a number, unchecked. The caller must know that it is one.
     @inline(__always)
     var asNumber: Double { Double(bitPattern: bits) }
 
-    /// The address of the object of a value that is known to have one.
+    /// The object's address, unchecked. The caller must know that the value refers to an object.
     @inline(__always)
     var address: UnsafeMutableRawPointer {
         UnsafeMutableRawPointer(bitPattern: UInt(bits & 0xFFFF_FFFF_FFFF)).unsafelyUnwrapped
@@ -135,7 +136,7 @@ package struct Value: Sendable, BitwiseCopyable {
         }
     }
 
-    /// Whether both are the same without metamethods: `rawequal`.
+    /// Equality without metamethods, like `rawequal`.
     @inline(__always)
     package func equals(_ other: Value, _ heap: Heap) -> Bool {
         if isNumber && other.isNumber { return asNumber == other.asNumber }

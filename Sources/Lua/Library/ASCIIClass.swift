@@ -1,4 +1,4 @@
-/// The classes of characters that C's `ctype.h` has in the "C" locale: bytes above 127 are in none but `%A` and the like.
+/// The character classes of C's `ctype.h` in the "C" locale. Bytes above 127 match only complements such as `%A`.
 enum ASCIIClass {
     static func isDigit(_ byte: UInt8) -> Bool { byte &- 0x30 <= 9 }
     static func isLetter(_ byte: UInt8) -> Bool { (byte | 0x20) &- 0x61 < 26 }

@@ -11,7 +11,7 @@ struct TextBuilder {
     /// The backing storage, if it is a Lua string that no script has seen. That lets the text survive while Lua code runs.
     private var object: ByteString?
 
-    /// An empty text. Pass `isKept` if it will often be kept between two steps of a native function.
+    /// Creates an empty builder. Pass `isKept` if it will often be saved with `keep` between two steps of a native function.
     init(_ heap: Heap, capacity: Int = 240, isKept: Bool = false) throws(Failure) {
         self.heap = heap
         self.capacity = capacity
@@ -25,7 +25,7 @@ struct TextBuilder {
         }
     }
 
-    /// The text that `keep` gave away, with the number of bytes that it had.
+    /// Restores a builder from the value that `keep` returned and the `count` that it had then.
     init(_ heap: Heap, kept: Value, count: Int) {
         let string = ByteString(kept.address)
         check(kept.isString && count <= string.count, "the saved text is restored after a call")
@@ -36,7 +36,7 @@ struct TextBuilder {
         start = string.object + ByteString.bytesOffset
     }
 
-    /// The text as a value for the stack, to come back in a later step.
+    /// Returns the storage as a Lua value, so that it can be saved on the stack for a later step.
     mutating func keep() -> Value {
         if let object { return Value(object) }
         let string = heap.makeString(count: capacity)
@@ -47,14 +47,14 @@ struct TextBuilder {
 
     var view: ByteView { ByteView(start: start, count: count) }
 
-    /// Gives the memory back, if that wasn't done. The text can't be used any more.
+    /// Frees the storage, unless it is already freed. The builder can't be used afterwards.
     mutating func free() {
         if object == nil && capacity > 0 { heap.state.pointee.allocator.deallocate(start, capacity) }
         capacity = 0
         count = 0
     }
 
-    /// The string, and the end of the builder.
+    /// Returns the text as a Lua string and frees the builder.
     mutating func finish() throws(Failure) -> ByteString {
         defer { free() }
         if count > 4096 { try heap.requireMemory(forString: count) }
@@ -82,7 +82,7 @@ struct TextBuilder {
         capacity = larger
     }
 
-    /// Room for `bytes` more; `commit` says how many of them were written.
+    /// Returns space for at least `bytes` more bytes. Call `commit` with the number of bytes written.
     @inline(__always)
     mutating func reserve(_ bytes: Int) throws(Failure) -> UnsafeMutableRawBufferPointer {
         if capacity - count < bytes { try grow(bytes) }
@@ -125,7 +125,7 @@ struct TextBuilder {
         count += MemoryLayout<Number>.size
     }
 
-    /// The text of a number, with `precision` significant digits at most.
+    /// Appends a number with at most `precision` significant digits.
     mutating func append(number: Double, precision: Int = NumberText.precision) throws(Failure) {
         heap.charge(conversionOf: number)
         try heap.requireInstructions()

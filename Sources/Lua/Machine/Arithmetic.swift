@@ -1,4 +1,4 @@
-/// The operations on numbers, the same on every machine.
+/// Lua's arithmetic operators. They give identical results on every machine.
 enum Arithmetic {
     /// `left - floor(left / right) * right`, as Lua 5.1 computes it.
     @inline(__always)

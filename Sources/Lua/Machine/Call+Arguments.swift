@@ -1,8 +1,8 @@
 import Base
 
-/// Arguments as numbers, strings and tables, with the errors that Lua's library gives.
+/// Typed access to arguments, with the conversions and error messages of Lua's standard library.
 extension Call {
-    /// A number, or a string that is one.
+    /// The argument as a number. A numeric string is converted.
     @inline(__always)
     package func number(_ index: Int) throws(Failure) -> Double {
         let value = self[index]
@@ -14,29 +14,29 @@ extension Call {
         guard let string = self[index].string, let number = NumberText.parse(string.view, heap) else {
             throw .argumentType(index, expected: "number")
         }
-        // There may be thousands of arguments.
+        // Check the instruction limit after each conversion, because a call may have thousands of arguments.
         try heap.requireInstructions()
         return number
     }
 
-    /// As `number`, with a default for nil or a missing argument.
+    /// Like `number(_:)`, with a default for a nil or missing argument.
     package func number(_ index: Int, default other: Double) throws(Failure) -> Double {
         self[index].isNil ? other : try number(index)
     }
 
-    /// A number with its fraction dropped; `Int.min` if it is out of range.
+    /// The argument truncated to an integer; `Int.min` if it is out of range.
     @inline(__always)
     package func integer(_ index: Int) throws(Failure) -> Int {
         let number = try number(index)
         return abs(number) < 0x1p63 ? Int(number) : Int.min
     }
 
-    /// As `integer`, with a default for nil or a missing argument.
+    /// Like `integer(_:)`, with a default for a nil or missing argument.
     package func integer(_ index: Int, default other: Int) throws(Failure) -> Int {
         self[index].isNil ? other : try integer(index)
     }
 
-    /// A string, or the text of a number.
+    /// The argument as a string. A number is converted.
     @inline(__always)
     package func string(_ index: Int) throws(Failure) -> ByteString {
         let value = self[index]
@@ -51,20 +51,20 @@ extension Call {
         return string
     }
 
-    /// The name of an option as text.
+    /// A string argument that names an option, as a Swift `String`.
     func option(_ index: Int) throws(Failure) -> String {
         let name = try string(index)
         heap.charge(bytes: name.count * 4)
         return name.text
     }
 
-    /// A table.
+    /// The argument, which must be a table.
     package func table(_ index: Int) throws(Failure) -> Table {
         guard let table = self[index].table else { throw .argumentType(index, expected: "table") }
         return table
     }
 
-    /// A function.
+    /// The argument, which must be a function.
     package func functionValue(_ index: Int) throws(Failure) -> Value {
         guard self[index].kind == .function else { throw .argumentType(index, expected: "function") }
         return self[index]

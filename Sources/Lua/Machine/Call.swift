@@ -19,19 +19,19 @@ package struct Call {
     var limit: UnsafeMutablePointer<Value>
     /// Number of arguments.
     package let count: Int
-    /// 0 at first; after a call that `run` asked for, the step given there.
+    /// 0 on the first call. On re-entry after `run`, the step that was passed to `run`.
     package let step: Int
     /// Number of values pushed before the last `run`.
     package let keptCount: Int
     /// Number of results of the function that `run` called.
     package let calleeResultCount: Int
-    /// Where the results of the native function begin, from `base`.
+    /// The offset from `base` of the native function's first result.
     var firstResult: Int
     /// The action that the native function requests from the machine, if it does not simply return.
     var request: Frame.Kind?
     /// The offset from `base` of the value to call. Its arguments follow it.
     var calleeOffset = 0
-    /// The step that follows, or -1 if the results of the called function are those of the native one.
+    /// The step for re-entry, or -1 if the callee's results become the native function's results.
     var nextStep = 0
 
     @inline(__always)
@@ -48,20 +48,20 @@ package struct Call {
         limit = machine.thread.pointee.stackLimit
     }
 
-    /// Strings, tables and their memory.
+    /// The heap, for creating strings and tables.
     package var heap: Heap { machine.heap }
 
     /// The argument at `index`, from 0; nil if there are fewer.
     @inline(__always)
     package subscript(index: Int) -> Value { UInt(bitPattern: index) < UInt(bitPattern: count) ? base[index] : .nil }
 
-    /// The generator of the run: the same numbers on every node.
+    /// The run's random generator, which gives the same numbers on every node.
     package var random: RandomGenerator {
         get { machine.state.pointee.random }
         nonmutating set { machine.state.pointee.random = newValue }
     }
 
-    /// What the host gave the engine for its functions.
+    /// The object that the host set as `Engine.host`.
     package var host: AnyObject? { machine.state.pointee.host }
 
     /// Charges this many instructions. Throws if the run has too few left.
@@ -81,7 +81,7 @@ package struct Call {
 
     // MARK: results
 
-    /// Adds a result.
+    /// Pushes a result.
     @inline(__always)
     package mutating func push(_ value: Value) {
         if top == limit { growStack(1) }
@@ -89,22 +89,22 @@ package struct Call {
         top += 1
     }
 
-    /// Adds a number as result.
+    /// Pushes a number as a result.
     @inline(__always)
     package mutating func push(_ number: Double) { push(Value(number)) }
 
-    /// Adds a number as result.
+    /// Pushes an integer as a result.
     @inline(__always)
     package mutating func push(_ number: Int) { push(Value(number)) }
 
-    /// Adds a truth value as result.
+    /// Pushes a boolean as a result.
     @inline(__always)
     package mutating func push(_ boolean: Bool) { push(Value(boolean)) }
 
-    /// Adds a string as result.
+    /// Pushes a string as a result.
     package mutating func push(_ bytes: ByteView) { push(Value(heap.makeString(bytes))) }
 
-    /// Adds a string as result. Not for hot paths.
+    /// Pushes a string as a result. Not for hot paths.
     package mutating func push(text: String) { push(Value(heap.makeString(text))) }
 
     // MARK: calling Lua
@@ -121,7 +121,7 @@ package struct Call {
         for argument in arguments { push(argument) }
     }
 
-    /// As above, with one argument.
+    /// Like `run(_:_:step:)` above, with a single argument.
     package mutating func run(_ function: Value, _ argument: Value, step: Int) {
         request(.native, step)
         push(function)
@@ -155,7 +155,7 @@ package struct Call {
         nextStep = step
     }
 
-    /// What was pushed before the last `run`.
+    /// A value that was pushed before the last `run`.
     package func kept(_ index: Int) -> Value {
         check(index >= 0 && index < keptCount, "the index of a kept value is within bounds")
         return base[count + index]
@@ -174,10 +174,10 @@ package struct Call {
         return Value(heap.makeNative(first.number, captured).object, tag: Value.Tag.native)
     }
 
-    /// Number of values that this function was made with.
+    /// The number of values that this closure captured.
     package var capturedCount: Int { NativeClosure(function.address).capturedCount }
 
-    /// A value that this function was made with; it may be changed, and stays so for the next call.
+    /// A captured value of this closure. Changes persist across calls.
     package subscript(captured index: Int) -> Value {
         get { NativeClosure(function.address).captured(index).pointee }
         nonmutating set {

@@ -1,6 +1,6 @@
 import Base
 
-/// A native function with the values that it was made with.
+/// A native function with its captured values.
 struct NativeClosure {
     let object: UnsafeMutableRawPointer
 
@@ -9,7 +9,7 @@ struct NativeClosure {
 
     static let valuesOffset = 24
 
-    /// Which of the machine's native functions it calls.
+    /// The function's index in `MachineState.natives`.
     @inline(__always)
     var number: UInt32 { object.load(fromByteOffset: 16, as: UInt32.self) }
 
@@ -22,7 +22,7 @@ struct NativeClosure {
 }
 
 extension Heap {
-    /// A function that calls a registered native function.
+    /// Creates a closure of the registered native function with this index.
     func makeNative(_ number: UInt32, _ captured: [Value]) -> NativeClosure {
         let object = makeObject(.native, bytes: NativeClosure.valuesOffset + captured.count * 8)
         object.storeBytes(of: number, toByteOffset: 16, as: UInt32.self)

@@ -15,7 +15,8 @@ extension Engine {
         if let strings = machine.state.pointee.stringMetatable { protect(strings) }
     }
 
-    /// Makes tables read-only for scripts, with all tables that they refer to: "Attempt to modify a readonly table".
+    /// Makes a table and all tables that it refers to read-only. A script that writes to one gets "Attempt to modify a readonly
+    /// table".
     package func protect(_ table: Table) {
         check(isBeingSetUp, "tables are protected before the first run")
         if table.isReadOnly { return }

@@ -4,27 +4,27 @@ import Base
 ///
 /// A *run* is one execution of a script: call `begin`, then `call`, then `resume` until it is no longer paused, read the results,
 /// and call `end`. At the end, all objects that the run created are freed and its changes to older objects are undone. So every
-/// run starts from the same state, on every node. Lasting objects are created between runs: compiled scripts, and function
+/// run starts from the same state, on every node. Persistent objects are created between runs: compiled scripts, and function
 /// libraries (`beginLibrary`).
 package final class Engine {
     let machine: Machine
     /// The engine's execution state.
     private var activity = Activity.setup
 
-    /// Whether there was no run yet.
+    /// Whether the engine is still being set up, before its first run.
     var isBeingSetUp: Bool { activity == .setup }
 
     private enum Activity {
         case setup, idle, run, library
     }
 
-    /// Objects that live as long as their owner wants: a compiled script, or a library of functions.
+    /// A group of objects that persist until `discard`: a compiled script or a function library.
     package struct Unit {
-        /// The newest of the objects.
+        /// The head of the list of objects.
         fileprivate let objects: UnsafeMutableRawPointer?
-        /// Of a script: the function to call.
+        /// For a script, the function to call. Nil for a library.
         package let function: Value
-        /// Memory that it takes.
+        /// The unit's memory use in bytes.
         package let bytes: Int
     }
 
@@ -34,7 +34,7 @@ package final class Engine {
         package let message: [UInt8]
     }
 
-    /// An engine with the libraries of the language.
+    /// Creates an engine with the built-in libraries.
     ///
     /// - Parameters:
     ///   - limits: the resource limits of each run.
@@ -68,7 +68,7 @@ package final class Engine {
         machine.state.deallocate()
     }
 
-    /// Strings, tables and their memory.
+    /// The heap, for creating strings and tables.
     package var heap: Heap { machine.heap }
 
     /// The resource limits of the next run.
@@ -80,17 +80,16 @@ package final class Engine {
         }
     }
 
-    /// The table of global variables. The host may have several, for scripts and for libraries of functions; `begin` names the
-    /// one to use.
+    /// The table of global variables. The host may have several, for scripts and for function libraries; `begin` selects one.
     package var globals: Table { machine.state.pointee.globals }
 
-    /// What `os.clock` gives when the next run begins, in seconds.
+    /// The value of `os.clock` at the start of the next run, in seconds.
     package var clock: Double {
         get { machine.state.pointee.clock }
         set { machine.state.pointee.clock = newValue }
     }
 
-    /// What native functions see as `call.host`.
+    /// The object that native functions get as `call.host`.
     package var host: AnyObject? {
         get { machine.state.pointee.host }
         set { machine.state.pointee.host = newValue }
@@ -123,7 +122,7 @@ package final class Engine {
         for (name, text) in library.texts { try table.set(heap.makeName(name), Value(heap.makeName(text)), heap) }
     }
 
-    /// A permanent string, for fields that the host looks for or sets in each run. Before the first run only.
+    /// Interns a persistent string, for a field name that the host reads or sets in each run. Before the first run only.
     package func makeName(_ text: StaticString) -> ByteString {
         check(activity == .setup, "names are complete when the first run begins")
         return heap.makeName(ByteView(text))
@@ -144,7 +143,7 @@ package final class Engine {
         return heap.state.pointee.declared.map { Variable(place: $0) }
     }
 
-    /// A global variable of a table that scripts can't change.
+    /// A handle to a global variable from `declare`. The host can set it, but scripts can't.
     package struct Variable {
         let place: UnsafeMutablePointer<Value>
     }
@@ -155,7 +154,7 @@ package final class Engine {
         variable.place.pointee = value
     }
 
-    /// A Lua function that calls a native one. Before the first run only.
+    /// Registers a native function and returns it as a Lua value. Before the first run only.
     package func makeFunction(_ function: @escaping NativeFunction, capturing captured: [Value] = []) -> Value {
         check(activity == .setup, "native functions are complete when the first run begins")
         let state = machine.state
@@ -171,7 +170,7 @@ package final class Engine {
         return Value(heap.makeNative(UInt32(state.pointee.nativeCount - 1), captured).object, tag: Value.Tag.native)
     }
 
-    /// Ends the set-up: what exists now is old for every run.
+    /// Ends the set-up. All existing objects become *old*: they persist, and a run's changes to them are undone.
     package func finishSetup() {
         check(activity == .setup, "an engine is set up once")
         machine.state.pointee.thread = nil
@@ -182,9 +181,9 @@ package final class Engine {
 
     // MARK: scripts
 
-    /// Compiles a script, between runs. It costs nothing of a run's limits.
+    /// Compiles a script between runs. The work does not count against any run's limits.
     ///
-    /// - Parameter name: as Lua names sources: `@user_script` is shown as "user_script".
+    /// - Parameter name: the source's name in Lua's convention: `@user_script` is shown as "user_script".
     package func compile(_ source: ByteView, name: ByteView) throws(CompileError) -> Unit {
         if activity == .setup { finishSetup() }
         check(activity == .idle, "scripts are compiled between runs")
@@ -208,7 +207,7 @@ package final class Engine {
         return Unit(objects: objects, function: function, bytes: heap.state.pointee.allocator.used - before)
     }
 
-    /// Frees a script or a library of functions. None of its values may be used any more.
+    /// Frees a script or a function library. Its values must not be used afterwards.
     package func discard(_ unit: Unit) {
         check(activity == .idle, "persistent objects are freed only between runs")
         heap.free(all: unit.objects)
@@ -219,8 +218,8 @@ package final class Engine {
     /// Begins a run.
     ///
     /// - Parameters:
-    ///   - seed: of `math.random`; 0 gives the numbers of the first script in a new Redis.
-    ///   - globals: the global variables, if not those of the engine.
+    ///   - seed: the seed for `math.random`; 0 gives the numbers of the first script in a new Redis.
+    ///   - globals: the table of global variables; nil for the engine's own.
     package func begin(seed: UInt64, globals: Table? = nil) {
         if activity == .setup { finishSetup() }
         check(activity == .idle, "one run at a time")
@@ -229,7 +228,7 @@ package final class Engine {
         prepare(seed, globals)
     }
 
-    /// Begins a run whose objects may last, as a library that registers functions. It ends with `endLibrary`.
+    /// Begins a run whose objects may persist, for loading a function library. End it with `endLibrary`.
     package func beginLibrary(seed: UInt64, globals: Table? = nil) {
         if activity == .setup { finishSetup() }
         check(activity == .idle, "one run at a time")
@@ -255,7 +254,7 @@ package final class Engine {
         state.pointee.outcome = nil
     }
 
-    /// Sets a global variable for this run, also where scripts may not.
+    /// Sets a global variable for this run, even if the globals are read-only.
     package func setGlobal(_ name: StaticString, _ value: Value) {
         let table = machine.state.pointee.globals
         table.noteChange(heap)
@@ -301,14 +300,15 @@ package final class Engine {
         case exceeded(Failure.Limit)
     }
 
-    /// A line of a source.
+    /// A source name and line number.
     package struct Position: Sendable, Equatable {
         /// The name in error messages: "user_script" for a script compiled as "@user_script".
         package let source: [UInt8]
         package let line: Int
     }
 
-    /// Where the error arose, after `Progress.failed`: in the newest Lua function, which may have called a native one that threw.
+    /// The error's position after `Progress.failed`. It is in the innermost Lua function, even if a native function threw the
+    /// error.
     package var failurePosition: Position? { machine.state.pointee.failurePosition }
 
     /// Whether a garbage collection is in progress. The run finishes it before continuing.
@@ -316,7 +316,7 @@ package final class Engine {
 
     /// Continues the run for about `budget` instructions: until the first budget check after that many.
     ///
-    /// - Parameter budget: negative if the run has already gone further. It then only continues its garbage collection.
+    /// - Parameter budget: negative if the run has already exceeded its allowance. Only its garbage collection continues then.
     package func resume(budget: Int) -> Progress {
         let state = machine.state
         check(budget >= 0 || isCollecting, "the budget is negative only while a collection continues")
@@ -349,7 +349,7 @@ package final class Engine {
         heap.state.pointee.allocator.budget = granted - due
     }
 
-    /// Instructions that the run took until now.
+    /// The instructions that the run has used so far.
     package var instructionsUsed: Int { heap.state.pointee.limits.instructionsMax - heap.instructionsLeft }
 
     /// The run's memory use, including garbage.
@@ -385,8 +385,8 @@ package final class Engine {
         state.pointee.failurePosition = nil
     }
 
-    /// Runs a program at once, before the first run: for parts of a library that are written in Lua. Errors in it have no
-    /// position.
+    /// Compiles and runs a source immediately, before the first run. It is for library functions that are written in Lua, so
+    /// errors in it have no source position.
     package func evaluate(_ source: ByteView, name: ByteView, _ arguments: [Value]) throws(Failure) -> [Value] {
         let prototype: Prototype
         do throws(SyntaxError) {
@@ -395,7 +395,7 @@ package final class Engine {
         return try call(Value(heap.makeClosure(prototype).object, tag: Value.Tag.closure), arguments)
     }
 
-    /// Calls a function at once and without limits, before the first run: for set-up and for tests of libraries.
+    /// Calls a function immediately and to completion, before the first run. It is for set-up and for library tests.
     package func call(_ function: Value, _ arguments: [Value]) throws(Failure) -> [Value] {
         check(activity == .setup, "functions are evaluated directly only during setup")
         let thread = machine.thread

@@ -1,21 +1,22 @@
-/// How a native function fails. The machine makes an error value of it, with the position of the caller where Lua has one.
+/// An error thrown by a native function. The machine converts it to a Lua error value, and adds the caller's position in the
+/// cases where Lua does.
 package enum Failure: Error {
-    /// `error(value, 0)`: any value, as it is.
+    /// Any value, raised unchanged, like `error(value, 0)`.
     case value(Value)
-    /// A text: "user_script:3: text".
+    /// A fixed message, raised with a position: "user_script:3: text".
     case message(StaticString)
-    /// An error of the machine itself: it has a position where an instruction made it, and none in a native function ("table
-    /// index is nil").
+    /// An error of the VM itself, such as "table index is nil". It has a position if an instruction raised it, and none if a
+    /// native function did.
     case machine(StaticString)
     /// A message built at run time (`Heap.makeString`).
     case text(Value)
-    /// Something is wrong with an argument, counted from 0: "user_script:3: bad argument #1 to 'rep' (text)".
+    /// An invalid argument, whose index counts from 0: "user_script:3: bad argument #1 to 'rep' (text)".
     case argument(Int, StaticString)
     /// Like `argument`, with a message built at run time.
     case argumentText(Int, Value)
-    /// An argument has another type than expected: "… (number expected, got no value)".
+    /// An argument of the wrong type: "… (number expected, got no value)".
     case argumentType(Int, expected: StaticString)
-    /// The end of the run: `pcall` doesn't catch it.
+    /// A resource limit was exceeded. This ends the run; `pcall` doesn't catch it.
     case limit(Limit)
 
     /// A limit of the run.
@@ -24,6 +25,6 @@ package enum Failure: Error {
         case memory
     }
 
-    /// A text made from parts. Not for hot paths.
+    /// A failure with a message built from a Swift string. Not for hot paths.
     package static func text(_ text: String, _ heap: Heap) -> Failure { .text(Value(heap.makeString(text))) }
 }

@@ -1,8 +1,8 @@
 import Base
 
 extension Call {
-    /// Appends the bytes of an argument: a string, or a number with all its digits (`%.17g`, and integers without an exponent). False
-    /// for other values.
+    /// Appends an argument that is a string or a number. A number keeps its full precision (`%.17g`; integers have no exponent).
+    /// Returns false for other values.
     package func appendBytes(_ index: Int, to buffer: ByteBuffer) -> Bool {
         let value = self[index]
         if let string = value.string {
@@ -18,10 +18,10 @@ extension Call {
         return true
     }
 
-    /// A value as `tostring` shows it without metamethods; valid during the call.
+    /// The result of `tostring` without metamethods; valid during the call.
     package func text(of value: Value) -> ByteView { machine.text(of: value).string?.view ?? .empty }
 
-    /// Appends a string, or a number as `tostring` has it. False for other values.
+    /// Appends an argument that is a string, or a number formatted as by `tostring`. Returns false for other values.
     package func appendText(_ index: Int, to buffer: ByteBuffer) -> Bool {
         guard self[index].string != nil || self[index].number != nil else { return false }
         if let text = machine.text(of: self[index]).string { buffer.append(text.view) }
@@ -30,6 +30,6 @@ extension Call {
 }
 
 extension Engine {
-    /// A value as `tostring` shows it without metamethods; valid until the end of the run.
+    /// The result of `tostring` without metamethods; valid until the end of the run.
     package func text(of value: Value) -> ByteView { machine.text(of: value).string?.view ?? .empty }
 }

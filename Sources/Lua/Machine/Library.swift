@@ -1,14 +1,14 @@
-/// Native functions and constants under a name, as the table `math` has them.
+/// A named set of native functions and constants, such as `math`.
 package struct Library: Sendable {
-    /// The global variable that holds the table; nil for functions that are global variables themselves.
+    /// The name of the global variable that holds the table; nil to install the functions as globals.
     package var name: String?
     /// The functions with their names.
     package var functions: [(name: String, function: NativeFunction)]
-    /// Numbers and `cjson.null`.
+    /// Constants that are not heap objects: numbers and `cjson.null`.
     package var constants: [(name: String, value: Value)]
-    /// Strings, as the version of a library.
+    /// String constants, such as the library's version.
     package var texts: [(name: String, text: String)]
-    /// Whether the functions share a table, which each has as `call[captured: 0]`: settings that a script may change for its own
+    /// Whether the functions share a settings table, as `call[captured: 0]`. A script's changes to it last until the end of its
     /// run.
     package var hasSettings: Bool
 

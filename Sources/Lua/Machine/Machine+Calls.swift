@@ -27,7 +27,7 @@ extension Frame {
         }
     }
 
-    /// The frame after its stack moved.
+    /// A copy of the frame, adjusted for a stack that moved by `distance` slots.
     func moved(by distance: Int) -> Frame {
         var frame = self
         frame.base += distance
@@ -72,7 +72,7 @@ extension Machine {
             let isRegister = destination.continuation == .results && frame.pointee.kind == .lua
             return typeFailure("call", value, register: isRegister ? position - frame.pointee.base : nil)
         }
-        // The value becomes the first argument of its handler.
+        // The called value becomes the first argument of its `__call` metamethod.
         let position = thread.makeRoom(position, count + 2, heap)
         for index in stride(from: count, through: 0, by: -1) { position[index + 1] = position[index] }
         position[0] = handler
@@ -80,7 +80,7 @@ extension Machine {
         return .call(position, count + 1, destination)
     }
 
-    /// Adds the frame of a Lua function.
+    /// Pushes the frame for a call of a Lua function.
     func enter(
         _ closure: Closure, _ position: UnsafeMutablePointer<Value>, _ count: Int, _ destination: Frame.Destination,
         tailCalls: UInt32
@@ -119,7 +119,7 @@ extension Machine {
     /// Spare stack slots above a frame's registers, used for calling metamethods.
     static let slack = 8
 
-    /// The table `arg` of functions that use no "...".
+    /// Builds the Lua 5.0 table `arg`, for a variadic function whose body doesn't use "...".
     private func argumentTable(_ first: UnsafeMutablePointer<Value>, _ count: Int) -> Value {
         let table = heap.makeTable(arrayCapacity: count, entries: 1)
         for index in 0..<count { table.fields.pointee.array[index] = first[index] }
@@ -159,7 +159,7 @@ extension Machine {
         switch request {
         case .native:
             if call.nextStep < 0 {
-                // Its results are those of the function that it asked for.
+                // A tail call: the callee's results become the native function's results.
                 let count = call.top - position - 1
                 for index in 0...count { frame.function[index] = position[index] }
                 return .call(
@@ -211,7 +211,7 @@ extension Machine {
         }
     }
 
-    /// Gives results to the native function whose frame is the newest.
+    /// Passes a callee's results to the native function in the newest frame.
     private func answer(_ position: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let frame = thread.pointee.frame.pointee
         thread.pointee.frame -= 1

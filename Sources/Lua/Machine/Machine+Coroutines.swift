@@ -20,7 +20,7 @@ extension Machine {
         state.pointee.thread = target
         state.pointee.resumeDepth += 1
         if target.pointee.frame == target.pointee.frames {
-            // Its first function lies at the bottom of the stack.
+            // First resume: the coroutine's function is at the bottom of its stack.
             let function = target.makeRoom(target.pointee.stack, arguments + 2, heap)
             (function + 1).update(from: position + 1, count: arguments)
             return .call(function, arguments, .init(wanted: -1, .end))
@@ -53,7 +53,7 @@ extension Machine {
         return handOver(first, count, from: current)
     }
 
-    /// The first function of a coroutine, or of the run, returned.
+    /// Handles the return of the outermost function of a coroutine or of the run.
     func end(_ first: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let current = thread
         guard let resumer = current.pointee.resumer else {
@@ -72,7 +72,7 @@ extension Machine {
         state.pointee.resumeDepth -= 1
     }
 
-    /// Gives values of another coroutine to the function that resumed it.
+    /// Passes the values that a coroutine yielded or returned to the function that resumed it.
     private func handOver(_ first: UnsafeMutablePointer<Value>, _ count: Int, from other: UnsafeMutablePointer<Thread>) -> Next {
         let frame = thread.pointee.frame.pointee
         check(frame.kind == .resuming, "a coroutine's resumer is waiting for it")

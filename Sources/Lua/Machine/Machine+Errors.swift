@@ -26,7 +26,7 @@ extension Machine {
         return (prototype, max(frame.pointee.next - prototype.fields.pointee.code - 1, 0))
     }
 
-    /// The current instruction of the newest Lua function.
+    /// The source position of the current instruction in the newest Lua function outside the library.
     private func newestPosition() -> Engine.Position? {
         var frame = thread.pointee.frame
         while frame.pointee.kind != .lua || Closure(frame.pointee.closure).prototype.fields.pointee.isLibrary {
@@ -47,7 +47,8 @@ extension Machine {
 
     // MARK: messages
 
-    /// The error value that a failure becomes: of an instruction, or of a native function with its arguments.
+    /// Converts a failure to a Lua error value. `arguments` is nil if an instruction failed; otherwise it points to the native
+    /// function's arguments.
     func value(of failure: Failure, _ arguments: UnsafeMutablePointer<Value>? = nil, _ count: Int = 0) -> Value {
         switch failure {
         case .value(let value): return value
@@ -81,10 +82,10 @@ extension Machine {
         return Array("bad argument #\(number) to '".utf8) + name + Array("' (".utf8) + message + Array(")".utf8)
     }
 
-    /// An error of the current instruction.
+    /// Fails the current instruction with this message.
     func failure(_ text: String) -> Next { .fail(.text(Value(heap.makeString(text)))) }
 
-    /// "attempt to index local 'x' (a nil value)". Only a value in a register can have a name.
+    /// A type error, such as "attempt to index local 'x' (a nil value)". Only a value in a register can have a name.
     func typeFailure(_ verb: StaticString, _ value: Value, register: Int?) -> Next {
         let frame = thread.pointee.frame
         var message = Array("attempt to \(verb) ".utf8)
@@ -148,7 +149,7 @@ extension Machine {
             }
             leave(dead, for: resumer, as: .dead)
             if !dead.pointee.isWrapped { return returnFailure(error) }
-            // A wrapped coroutine fails as a function would, with the position of its call in front.
+            // A wrapped coroutine propagates the error like a function, prefixed with the position of its call.
             resumer.pointee.frame -= 1
             if let string = error.string { error = text(string.view.array) }
         }
@@ -159,7 +160,7 @@ extension Machine {
         thread.pointee.frame = frame
     }
 
-    /// Ends the newest frame with false and the error.
+    /// Pops the newest frame, which returns false and the error, as `pcall` does.
     private func returnFailure(_ error: Value) -> Next {
         let frame = thread.pointee.frame.pointee
         thread.pointee.frame -= 1
@@ -169,10 +170,10 @@ extension Machine {
         return deliver(position, 2, frame.moved(by: position - frame.base))
     }
 
-    /// Errors of `xpcall`'s handler that go to the handler again.
+    /// The maximum number of calls of an `xpcall` handler that keeps raising errors itself.
     private static let handlingMax = 190
 
-    /// Calls the handler of the newest frame.
+    /// Calls the error handler of the `xpcall` in the newest frame.
     private func handle(_ error: Value) -> Next {
         let frame = thread.pointee.frame
         frame.pointee.kind = .handling

@@ -56,7 +56,7 @@ extension Machine {
         return .undecided
     }
 
-    /// Reads `object[key]` for the current instruction, where `lookUp` couldn't decide.
+    /// Reads `object[key]` for the current instruction, after `lookUp` returned `Value.undecided`.
     func read(_ object: Value, _ key: Value, register: Int?) -> Next {
         var (object, register) = (object, register)
         for _ in 0..<Machine.chainMax {
@@ -118,7 +118,7 @@ extension Machine {
         return .call(position, third == nil ? 2 : 3, .init(wanted: 1, .instruction, detail: detail))
     }
 
-    /// An operation whose operands aren't both numbers.
+    /// Performs an arithmetic operation whose operands may need a conversion or a metamethod.
     func compute(_ event: Event, _ left: Value, _ right: Value, registers: (Int?, Int?)) -> Next {
         if let first = number(left), let second = number(right) {
             return finishInstruction(with: .result(Arithmetic.compute(event, first, second)))
@@ -137,6 +137,7 @@ extension Machine {
         return value.isString ? NumberText.parse(ByteString(value.address).view, heap) : nil
     }
 
+    /// The length operator `#`.
     func measure(_ value: Value, register: Int) -> Next {
         if value.isString { return finishInstruction(with: Value(ByteString(value.address).count)) }
         if value.isTable { return finishInstruction(with: Value(Table(value.address).length)) }
@@ -161,7 +162,7 @@ extension Machine {
         return comparisonFailure(left, right)
     }
 
-    /// `left <= right`, or else `not (right < left)`.
+    /// `left <= right`. Without an `__le` metamethod, it evaluates `not (right < left)`.
     func compareLessEqual(_ left: Value, _ right: Value) -> Next {
         if left.isNumber && right.isNumber { return finishInstruction(with: Value(left.asNumber <= right.asNumber)) }
         if left.isString && right.isString {
@@ -190,7 +191,7 @@ extension Machine {
             ? failure("attempt to compare two \(first) values") : failure("attempt to compare \(first) with \(second)")
     }
 
-    /// Whether both are equal, asking `__eq` if they are two tables.
+    /// `left == right`. For two different tables, it calls `__eq`.
     func compareEqual(_ left: Value, _ right: Value) -> Next {
         if left.equals(right, heap) { return finishInstruction(with: .true) }
         if left.isTable && right.isTable, let handler = commonMetamethod(left, right, .equal) {

@@ -1,6 +1,6 @@
 import Base
 
-/// Instructions whose common case didn't apply, and those that are rare.
+/// Slow paths: rare instructions, and the cases that the interpreter loop doesn't handle inline.
 extension Machine {
     /// Executes an instruction of the newest frame, whose `next` already points past it.
     @inline(never)
@@ -95,8 +95,8 @@ extension Machine {
         return .go
     }
 
-    /// The next round of a loop over `pairs` or `ipairs`, without a call: nil if the function is another one, false at the
-    /// end.
+    /// Runs the next iteration of a `pairs` or `ipairs` loop without a call. Returns false at the end of the loop, and nil if the
+    /// iterator must be called after all.
     @inline(never)
     func iterate(_ loop: UnsafeMutablePointer<Value>, _ count: Int) -> Bool? {
         guard loop[1].isTable else { return nil }
@@ -172,7 +172,7 @@ extension Machine {
 
     // MARK: calls
 
-    /// Calls a native function; mostly it returns its results at once.
+    /// Calls a native function, with a fast path for one that returns its results immediately.
     @inline(never)
     func callNative(_ function: UnsafeMutablePointer<Value>, _ count: Int, _ wanted: Int32) {
         let frame = Frame(
@@ -182,7 +182,7 @@ extension Machine {
         do throws(Failure) {
             try state.pointee.natives[Int(NativeClosure(frame.closure).number)].function(&call)
             if call.request == nil {
-                // Few results, mostly one.
+                // Copy with a simple loop, because there is usually only one result.
                 let position = call.base - 1
                 let results = call.top - call.base - call.firstResult
                 let first = call.base + call.firstResult
@@ -207,7 +207,8 @@ extension Machine {
         if heap.state.pointee.allocator.budget < 0 && state.pointee.outcome == nil { _ = handleExhaustedBudget() }
     }
 
-    /// A return whose results are many, or go elsewhere than into registers. The captured variables are closed.
+    /// Performs a return that has several results, or whose results don't go into registers. The captured variables must already
+    /// be closed.
     @inline(never)
     func returnSlowPath(_ instruction: Instruction) {
         let frame = thread.pointee.frame.pointee

@@ -11,7 +11,7 @@ struct MachineState {
     var globals: Table
     /// The metatable of all strings.
     var stringMetatable: Table?
-    /// `math.random`; seeded by the host for each run.
+    /// The generator for `math.random`, seeded by the host for each run.
     var random = RandomGenerator(seed: 0)
     /// The running coroutine, and the run's main coroutine.
     var thread: UnsafeMutablePointer<Thread>?
@@ -20,9 +20,9 @@ struct MachineState {
     var resumeDepth = 0
     /// What ended or interrupted the run; nil while it is running.
     var outcome: Outcome?
-    /// Where the error arose that ended the run.
+    /// The position of the error that ended the run.
     var failurePosition: Engine.Position?
-    /// Belongs to the host's functions.
+    /// The host's context object, for its native functions.
     var host: AnyObject?
     /// The functions that `pairs` and `ipairs` return.
     var next = Value.nil
@@ -31,9 +31,9 @@ struct MachineState {
     var rest = Value.nil
     /// A Lua function that calls the first of its arguments with the others.
     var relay = Value.nil
-    /// A Lua function that calls its argument and returns what `pcall` does.
+    /// A Lua function that calls its argument through `pcall` and returns the results.
     var attempt = Value.nil
-    /// Seconds that `os.clock` gave when the run began.
+    /// The value of `os.clock` at the start of the run, in seconds.
     var clock = 0.0
     /// The names of metamethods, by `Event`.
     var eventNames: UnsafeMutablePointer<ByteString>
@@ -48,28 +48,29 @@ struct MachineState {
         case paused
         /// A native function waits for the host.
         case waiting
-        /// The results lie on the main stack.
+        /// The run finished. Its results are on the main stack.
         case finished(UnsafeMutablePointer<Value>, Int)
         case failed(Value)
         case exceeded(Failure.Limit)
     }
 }
 
-/// The virtual machine. A handle of one word: copies are the same machine.
+/// The virtual machine. This is a one-word handle: copies refer to the same machine.
 struct Machine {
     let state: UnsafeMutablePointer<MachineState>
 
     @inline(__always)
     var heap: Heap { state.pointee.heap }
 
-    /// The running coroutine. There always is one during a run.
+    /// The running coroutine. Valid only during a run.
     @inline(__always)
     var thread: UnsafeMutablePointer<Thread> { state.pointee.thread.unsafelyUnwrapped }
 
     // MARK: budget
 
     /// Runs between two instructions when the budget is negative: collects garbage, pauses, or ends the run at a limit. Returns
-    /// false if the run does not continue now. These points are the same on every machine, whatever the budgets are.
+    /// false if the run does not continue now. Collections and limits take effect at the same instruction on every node, whatever
+    /// budgets the host grants.
     @inline(never)
     func handleExhaustedBudget() -> Bool {
         var steps = heap.state.pointee.allocator.budget

@@ -1,6 +1,6 @@
 import Base
 
-/// Names for messages, found in the code as Lua 5.1 does: which instruction gave a register its value?
+/// Finds variable names for error messages as Lua 5.1 does, by searching for the instruction that set a register.
 extension Prototype {
     enum NameKind {
         case local, global, field, upvalue, method

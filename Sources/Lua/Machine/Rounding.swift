@@ -1,10 +1,10 @@
 /// Rounding in a few instructions, without a call into the C library.
 extension Double {
-    /// Whether there is no fraction. Infinities have none.
+    /// Whether the number has no fractional part. True for infinities.
     @inline(__always)
     var isWhole: Bool { abs(self) < 0x1p52 ? Double(Int64(self)) == self : self == self }
 
-    /// The next lower integer.
+    /// The largest integer that is not greater than this number.
     @inline(__always)
     package var floored: Double {
         if !(abs(self) < 0x1p52) { return self }

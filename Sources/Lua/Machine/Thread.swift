@@ -16,26 +16,27 @@ struct Thread {
     var frameLimit: UnsafeMutablePointer<Frame>
     /// The newest frame. The first one is a guard that is never run.
     var frame: UnsafeMutablePointer<Frame>
-    /// The captured variables that live in the stack, the highest first.
+    /// The list of captured variables that are still on the stack, highest address first.
     var captured: UnsafeMutablePointer<CapturedVariable>?
     /// The coroutine that resumed this one.
     var resumer: UnsafeMutablePointer<Thread>?
     var status: Status
-    /// Whether errors and results go to the resumer as those of a function (`coroutine.wrap`).
+    /// Whether `coroutine.wrap` created it. The resumer then gets its results and errors as from an ordinary call.
     var isWrapped = false
 
     static let firstStack = 64
     static let firstFrames = 8
 }
 
-/// One call that isn't finished.
+/// A call frame: the state of one unfinished call.
 struct Frame {
     /// What the frame runs.
     enum Kind: UInt8 {
         case lua
-        /// A native function that is called again with the results of what it called.
+        /// A native function that is waiting for its callee, and is then called again with the results.
         case native
-        /// `pcall`; `xpcall`, whose handler is its second argument; `xpcall` while the handler runs.
+        /// `protected` is `pcall`. `handled` is `xpcall`, whose handler is its second argument. `handling` is `xpcall` while the
+        /// handler runs.
         case protected, handled, handling
         /// `coroutine.resume`, until the coroutine yields or ends.
         case resuming
@@ -47,7 +48,7 @@ struct Frame {
 
     /// Where the results go.
     enum Continuation: UInt8 {
-        /// To the place of the function, as many as wanted.
+        /// To the function's stack slot and those after it, adjusted to `wanted` values.
         case results
         /// To the interrupted instruction of the frame below, which called a metamethod.
         case instruction
@@ -65,15 +66,16 @@ struct Frame {
     var next: UnsafeMutablePointer<Instruction>
     var constants: UnsafeMutablePointer<Value>
     var closure: UnsafeMutableRawPointer
-    /// Results wanted; -1 for all.
+    /// The number of results that the caller expects; -1 for all.
     var wanted: Int32
     var kind: Kind
     var continuation: Continuation
-    /// Of a metamethod: which part of the instruction called it.
+    /// For a metamethod call: how to continue the instruction (the register of a concatenation, or `Machine.isNegated`).
     var detail: UInt8 = 0
     /// The number of tail calls that led to this frame.
     var tailCalls: UInt32 = 0
-    /// Of a native function: arguments, values kept, and the step that follows.
+    /// For a native function: the number of arguments, the number of kept values, and the next step. For a variadic Lua function,
+    /// `count` is the number of variable arguments.
     var count: Int32 = 0
     var kept: Int32 = 0
     var step: Int32 = 0
@@ -101,7 +103,7 @@ extension Heap {
         return thread
     }
 
-    /// In place of an address of code; never read.
+    /// A placeholder code address for native frames; never read.
     static var noCode: UnsafeMutablePointer<Instruction> { UnsafeMutablePointer(bitPattern: 16).unsafelyUnwrapped }
 
     func dropParts(of thread: UnsafeMutablePointer<Thread>) {
@@ -131,7 +133,7 @@ extension Heap {
 }
 
 extension UnsafeMutablePointer<Thread> {
-    /// Moves captured variables that live in the stack from `level` on into their own objects.
+    /// Closes upvalues: moves the captured variables at `level` and above from the stack into their own objects.
     func close(from level: UnsafeMutablePointer<Value>) {
         while let variable = pointee.captured, variable.pointee.place >= level {
             pointee.captured = variable.pointee.next
@@ -142,7 +144,7 @@ extension UnsafeMutablePointer<Thread> {
         }
     }
 
-    /// The captured variable for a place in the stack.
+    /// Finds or creates the captured variable for a stack slot.
     func capture(_ position: UnsafeMutablePointer<Value>, _ heap: Heap) -> UnsafeMutablePointer<CapturedVariable> {
         var previous: UnsafeMutablePointer<CapturedVariable>?
         var current = pointee.captured
@@ -157,7 +159,8 @@ extension UnsafeMutablePointer<Thread> {
         return variable
     }
 
-    /// Makes room for `count` values from `position` on. The stack may move; returns where `position` is then.
+    /// Ensures capacity for `count` values starting at `position`. The stack may move, so it returns the new address of
+    /// `position`.
     func makeRoom(_ position: UnsafeMutablePointer<Value>, _ count: Int, _ heap: Heap) -> UnsafeMutablePointer<Value> {
         if pointee.stackLimit - position >= count { return position }
         let old = pointee.stack
@@ -184,7 +187,7 @@ extension UnsafeMutablePointer<Thread> {
         return fresh + (position - old)
     }
 
-    /// Adds a frame. False if there are too many.
+    /// Pushes a frame. Returns false if the call depth limit is reached.
     @inline(__always)
     func push(_ frame: Frame, _ heap: Heap) -> Bool {
         if pointee.frame + 1 == pointee.frameLimit && !growFrames(heap) { return false }

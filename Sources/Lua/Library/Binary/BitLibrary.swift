@@ -11,7 +11,7 @@ extension Library {
         ])
 }
 
-/// Numbers count modulo 2^32, rounded to the nearest integer; results have a sign.
+/// Arguments are rounded to the nearest integer and taken modulo 2^32. Results are signed.
 enum BitLibrary {
     private static func bits(_ call: Call, _ index: Int) throws(Failure) -> UInt32 {
         // Adding 1.5 * 2^52 leaves the integer in the low bits, whatever the size of the number.
@@ -62,7 +62,7 @@ enum BitLibrary {
         push(number &>> positions | number &<< (0 &- positions), &call)
     }
 
-    /// Hexadecimal digits: as many as asked for, capital letters for a negative number of them.
+    /// `bit.tohex`. The second argument is the number of digits; a negative number selects upper case.
     static func tohex(_ call: inout Call) throws(Failure) {
         var rest = try bits(call, 0)
         let wanted = call.count > 1 ? Int32(bitPattern: try bits(call, 1)) : 8

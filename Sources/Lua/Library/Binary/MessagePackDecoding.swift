@@ -7,7 +7,7 @@ enum MessagePackDecoding {
     private static let frameSize = 3
     private static let depthMax = 4000
 
-    /// Reads the parts of the input.
+    /// Reads MessagePack items from the input.
     private struct Reader {
         var bytes: ByteReader
 
@@ -22,7 +22,7 @@ enum MessagePackDecoding {
             return Value(heap.makeString(view))
         }
 
-        /// A value, or the number of elements of a table that begins.
+        /// A complete value, or the header of an array or map with its element count.
         enum Item {
             case value(Value)
             case array(Int)
@@ -44,7 +44,7 @@ enum MessagePackDecoding {
             case 0xCC: return .value(Value(Int(try integer(UInt8.self))))
             case 0xCD: return .value(Value(Int(try integer(UInt16.self))))
             case 0xCE: return .value(Value(Int(try integer(UInt32.self))))
-            // From 2^63 on these are negative in lua-cmsgpack.
+            // As in lua-cmsgpack, unsigned values of 2^63 and above become negative.
             case 0xCF, 0xD3: return .value(Value(Int(try integer(Int64.self))))
             case 0xD0: return .value(Value(Int(try integer(Int8.self))))
             case 0xD1: return .value(Value(Int(try integer(Int16.self))))
@@ -80,7 +80,7 @@ enum MessagePackDecoding {
     private static func unpack(_ call: inout Call, limit: Int, offset: Int) throws(Failure) {
         let text = try call.string(0).view
         if offset < 0 || limit < 0 {
-            // lua-cmsgpack also prints the length instead of the limit.
+            // The message prints the length instead of the limit, as lua-cmsgpack does.
             throw .text("Invalid request to unpack with offset of \(offset) and limit of \(text.count).", call.heap)
         }
         if offset > text.count { throw .text("Start offset \(offset) greater than input length \(text.count).", call.heap) }
@@ -116,15 +116,15 @@ enum MessagePackDecoding {
 
     private struct State {
         var reader: Reader
-        /// Tables on the stack that aren't full.
+        /// The number of unfinished tables on the stack.
         var depth = 0
-        /// Results that are complete.
+        /// The number of complete results.
         var count = 0
         /// The number of values read since the last pause.
         var values = 0
     }
 
-    /// Reads on until one more result is complete; false when it is time to pause before that.
+    /// Reads until one more result is complete. Returns false if it must pause first.
     private static func readValue(_ call: inout Call, _ state: inout State) throws(Failure) -> Bool {
         while state.values < JSONEncoding.valuesPerPauseCheck {
             state.values += 1
@@ -161,7 +161,7 @@ enum MessagePackDecoding {
         return nil
     }
 
-    /// Puts a value into the table on top. Returns the table if that was its last value.
+    /// Adds a value to the innermost unfinished table. Returns the table if that was its last value.
     private static func attach(_ value: Value, _ call: inout Call, _ depth: inout Int) throws(Failure) -> Value? {
         let slots = call.top - frameSize
         let table = Table(slots[0].address)

@@ -50,7 +50,7 @@ enum MessagePackEncoding {
 
     static func pack(_ call: inout Call) throws(Failure) {
         if call.count == 0 { throw .argument(-1, "MessagePack pack needs input.") }
-        // After the open tables come the text, its length and the index of the next argument.
+        // The saved state is the unfinished tables, followed by the output, its length and the index of the next argument.
         let frames = max(call.keptCount - 3, 0)
         for index in 0..<frames { call.push(call.kept(index)) }
         var text =
@@ -143,7 +143,7 @@ enum MessagePackEncoding {
         return -1
     }
 
-    /// The number of elements: 15 at most in the first byte, else in 16 or 32 bits.
+    /// Writes an element count. Up to 15 fits in the type byte; larger counts follow it in 16 or 32 bits.
     private static func append(count: Int, short: UInt8, long: UInt8, to text: inout TextBuilder) throws(Failure) {
         if count <= 15 { return try text.append(short | UInt8(count)) }
         if count <= 0xFFFF {

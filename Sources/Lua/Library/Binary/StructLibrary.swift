@@ -131,7 +131,7 @@ enum StructLibrary {
             if argument >= call.count { throw .argument(argument, "string expected, got nil") }
             let value = try call.string(argument).view
             let size = format.size == 0 ? value.count : format.size
-            // The error names the following argument.
+            // The error message deliberately names the next argument.
             if value.count < size { throw .argument(argument + 1, "string too short") }
             try text.append(value.slice(0, size))
             if format.option == UInt8(ascii: "s") { try text.append(0) }

@@ -2,7 +2,7 @@ import Base
 
 /// `cjson.decode`.
 ///
-/// Unfinished tables are kept on the Lua stack, two values each: the table, and the key of the value that is read.
+/// Unfinished tables are kept on the Lua stack, two values each: the table, and the key of the value being read.
 enum JSONDecoding {
     private static let frameSize = 2
 
@@ -39,15 +39,15 @@ enum JSONDecoding {
                 value = try attach(complete, &call, &reader, &depth)
             }
             if values > JSONEncoding.valuesPerPauseCheck || heap.shouldPause(since: left) {
-                // The token that was read last is read once more.
+                // Save the start of the current token, which is read again after the pause.
                 call.push(reader.tokenStart)
                 return call.pause(step: 1)
             }
         }
     }
 
-    /// The value that begins with the current token; nil if it is a table that isn't empty: the current token is that of its
-    /// first value then.
+    /// Reads the value that starts at the current token. For a non-empty array or object, it pushes a new table, advances to the
+    /// first value and returns nil.
     private static func read(_ call: inout Call, _ reader: inout JSONReader, _ depth: inout Int, depthMax: Int) throws(Failure)
         -> Value?
     {
@@ -70,7 +70,8 @@ enum JSONDecoding {
         return nil
     }
 
-    /// Puts a value into the table on top. Returns the table if that was its last value; else the next one's token is read.
+    /// Adds a value to the innermost unfinished table. Returns the table if that was its last value; otherwise advances to the
+    /// next value.
     private static func attach(_ value: Value, _ call: inout Call, _ reader: inout JSONReader, _ depth: inout Int) throws(Failure)
         -> Value?
     {

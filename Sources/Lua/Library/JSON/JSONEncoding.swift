@@ -5,7 +5,7 @@ import Base
 /// Unfinished tables are kept on the Lua stack, three values each. So nesting needs no recursion, and a long text can be written
 /// across several pauses.
 enum JSONEncoding {
-    /// Values that are written or read before the machine gets a chance to pause.
+    /// The number of values to encode or decode before the machine gets a chance to pause.
     static let valuesPerPauseCheck = 1 << 15
 
     /// A table that is being written.
@@ -105,7 +105,7 @@ enum JSONEncoding {
     }
 }
 
-/// Writes single values.
+/// Encodes scalar values and keys, and decides whether a table is an array.
 struct JSONWriter {
     let depthMax: Int
     private let invalidNumbers: Int
@@ -119,7 +119,8 @@ struct JSONWriter {
         sparse = (settings[.sparseConvert] != 0, settings[.sparseRatio], settings[.sparseSafe])
     }
 
-    /// The largest key of a table that has positive integers as keys only and isn't too sparse; -1 for what becomes an object.
+    /// The array length (the largest key) if all keys are positive integers and the table is not too sparse. Returns -1 if the
+    /// table is encoded as an object.
     func arrayLength(_ table: Table, _ call: Call) throws(Failure) -> Int {
         var position = 0
         var largest = 0
@@ -137,7 +138,7 @@ struct JSONWriter {
             if !sparse.convert { throw .message("Cannot serialise table: excessively sparse array") }
             return -1
         }
-        // Each key that is missing is written as null.
+        // Charge for the full length, because each missing key is written as null.
         try call.charge(largest)
         return largest
     }

@@ -4,7 +4,7 @@ import Base
 struct JSONReader {
     enum Token {
         case objectBegin, objectEnd, arrayBegin, arrayEnd, string, number, boolean, null, colon, comma, end
-        /// No token: `problem` says why.
+        /// Invalid input; `problem` holds the reason.
         case invalid
     }
 
@@ -12,10 +12,10 @@ struct JSONReader {
     private let heap: Heap
     /// Whether to accept numbers that are valid in C but not in JSON: "inf", "nan", "0x10", "+1".
     private let allowsInvalidNumbers: Bool
-    /// Where the next token is looked for.
+    /// The offset at which the next token is read.
     var place = 0
     private(set) var token = Token.end
-    /// Where the token begins, or where the problem is.
+    /// The offset of the current token, or of the invalid input.
     private(set) var tokenStart = 0
     /// The token's value.
     private(set) var value = Value.nil
@@ -31,7 +31,7 @@ struct JSONReader {
     @inline(__always)
     private func byte(_ position: Int) -> UInt8 { position < text.count ? text[position] : 0 }
 
-    /// The error that another token was expected.
+    /// The error for finding the current token instead of `expected`.
     func failure(_ expected: String) -> Failure {
         let found: StaticString
         switch token {
@@ -112,7 +112,7 @@ struct JSONReader {
         }
     }
 
-    /// Whether what begins here is a number for C, but not for JSON.
+    /// Whether the text at `place` is a number in C but not in JSON.
     private var isInvalidNumber: Bool {
         if byte(place) == UInt8(ascii: "+") { return true }
         let start = place + (byte(place) == UInt8(ascii: "-") ? 1 : 0)
@@ -161,7 +161,7 @@ struct JSONReader {
         fail("unexpected end of string")
     }
 
-    /// Reads on from the first escape in a string.
+    /// Reads the rest of a string, starting at its first escape.
     private mutating func readEscapedString(from start: Int) throws(Failure) {
         var string = try TextBuilder(heap, capacity: max(240, place - start + 64))
         defer { string.free() }
@@ -207,7 +207,7 @@ struct JSONReader {
         return unit
     }
 
-    /// One escape, or two that are a surrogate pair, and its length.
+    /// Decodes one "\u" escape or a surrogate pair. Returns the code point and the number of input bytes.
     private func unicodeEscape() -> (scalar: UInt32, count: Int)? {
         guard let first = unicodeUnit(place) else { return nil }
         if first & 0xF800 != 0xD800 { return (first, 6) }

@@ -24,7 +24,7 @@ struct JSONSettings {
         case sparseRatio, sparseSafe, encodeMaxDepth, decodeMaxDepth, encodeInvalidNumbers, decodeInvalidNumbers, precision,
             keepBuffer
 
-        /// The value of a setting that wasn't changed.
+        /// The setting's default value.
         var standard: Int {
             switch self {
             case .sparseConvert, .encodeInvalidNumbers: 0
@@ -65,7 +65,7 @@ struct JSONSettings {
         call.push(settings[key])
     }
 
-    /// Sets an option by name if one is given, and returns its current value: "off" and "on" as false and true.
+    /// Sets an option by name if one is given, and returns its current value. "off" and "on" are returned as false and true.
     private static func choice(_ call: inout Call, _ index: Int, _ key: Key, hasNull: Bool = false) throws(Failure) {
         let settings = JSONSettings(call)
         if call[index].kind == .boolean {

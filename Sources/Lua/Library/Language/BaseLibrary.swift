@@ -1,7 +1,7 @@
 import Base
 
 extension Library {
-    /// The functions that are global variables themselves. `pairs` and `ipairs` come with `Engine.installLanguage`.
+    /// The global functions. `Engine.installLanguage` adds `pairs` and `ipairs`.
     static let base = Library(
         nil,
         [
@@ -19,7 +19,7 @@ extension Library {
 }
 
 extension Value.Kind {
-    /// The name as a string that exists already.
+    /// The type name as an interned Lua string, which needs no allocation.
     func nameString(_ call: Call) -> Value { Value(call.heap.findName(name)) }
 }
 
@@ -100,7 +100,7 @@ enum BaseLibrary {
         call.push(Value(table))
     }
 
-    /// Results that a native function may have, as in C.
+    /// The maximum number of results of a native function, as in the C implementation of Lua.
     private static let resultsMax = 8000
 
     static func unpack(_ call: inout Call) throws(Failure) {
@@ -166,7 +166,7 @@ enum BaseLibrary {
         }
     }
 
-    /// Collects the source chunks that a function returns, in a table.
+    /// `load`: calls the reader function repeatedly, collects the returned strings in a table, and compiles them.
     static func load(_ call: inout Call) throws(Failure) {
         let function = try call.functionValue(0)
         let pieces: Table
@@ -218,7 +218,7 @@ enum BaseLibrary {
 }
 
 extension Call {
-    /// "bad argument #1 to 'x' (invalid option 'y')"
+    /// The error "bad argument #1 to 'x' (invalid option 'y')".
     func badOption(_ index: Int, _ option: String) -> Failure {
         .value(machine.argumentValue(index, Array("invalid option '\(option)'".utf8)))
     }
@@ -233,7 +233,7 @@ extension Machine {
         case .nil, .boolean: return Value(heap.findName(value.isNil ? "nil" : value.isTruthy ? "true" : "false"))
         case .userdata: return Value(heap.makeString("userdata: (nil)"))
         case .table, .function, .thread:
-            // In place of the address there is a number that is the same on every machine.
+            // Print the object's identity instead of its address, so that the text is the same on every node.
             let number = String(0x7F00_0000_0000 + UInt64(heap.identity(of: value.address)) * 32, radix: 16)
             return Value(heap.makeString("\(value.kind.name): 0x\(number)"))
         }

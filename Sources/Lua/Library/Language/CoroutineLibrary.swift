@@ -1,7 +1,7 @@
 import Base
 
 extension Library {
-    /// `coroutine`.
+    /// The `coroutine` library.
     static let coroutine = Library(
         "coroutine",
         [
@@ -49,7 +49,7 @@ enum CoroutineLibrary {
         call.calleeOffset = 0
     }
 
-    /// Returns a function with the coroutine; that function resumes it.
+    /// `coroutine.wrap`. It returns a closure of this same function that captures the coroutine. Calling that closure resumes it.
     fileprivate static func wrap(_ call: inout Call) throws(Failure) {
         if call.capturedCount == 0 {
             let thread = try make(call, isWrapped: true)

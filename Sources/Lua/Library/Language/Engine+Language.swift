@@ -1,7 +1,7 @@
 import Base
 
 extension Engine {
-    /// Installs what belongs to the language itself.
+    /// Installs the standard globals and the built-in libraries.
     func installLanguage() throws(Failure) {
         for name in [
             "nil", "true", "false", "boolean", "number", "string", "table", "function", "thread", "userdata", "n", "KEYS", "ARGV",

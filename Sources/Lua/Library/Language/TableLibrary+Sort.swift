@@ -4,9 +4,10 @@ import Base
 /// swaps.
 ///
 /// Numbers and strings are sorted here. Everything else is compared by Lua functions or metamethods, which a native function
-/// can't call inside a loop: for these the same algorithm is a Lua function.
+/// can't call inside a loop: those tables are sorted by a Lua version of the same algorithm.
 extension TableLibrary {
-    /// Takes the function that raises "invalid order function for sorting", and returns the sort function.
+    /// The Lua version of the sort. The chunk takes a function that raises "invalid order function for sorting", and returns the
+    /// sort function.
     static let sortSource: StaticString = """
         local fail = ...
         local function sort(t, low, high, less)
@@ -55,7 +56,7 @@ extension TableLibrary {
         throw .value(call.machine.messageWithScriptPosition(Array("invalid order function for sorting".utf8)))
     }
 
-    /// Captures the function that `sortSource` returns.
+    /// `table.sort`. Its captured value is the function that `sortSource` returns.
     static func sort(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
         if call.step == 1 {
@@ -71,7 +72,7 @@ extension TableLibrary {
         if table.isReadOnly { throw .machine("Attempt to modify a readonly table") }
         if call[1].isNil, try sortPlain(table, count, call) { return }
         if table.metatable == nil { return call.finish(call[captured: 0], [Value(table), Value(count), call[1]]) }
-        // Metamethods must not see the accesses.
+        // Sort a copy without a metatable, so that the accesses trigger no metamethods.
         let limits = call.heap.state.pointee.limits
         // The length of a table with holes can far exceed its memory, and the copy can't pause.
         if limits.boundsTableWork && count > limits.bytesMax / MemoryLayout<Value>.stride { throw .limit(.memory) }
@@ -82,10 +83,11 @@ extension TableLibrary {
         call.run(call[captured: 0], [Value(copy), Value(count), call[1]], step: 1)
     }
 
-    /// Elements, and bytes of them, that are sorted without a pause.
+    /// The maximum element count and total string size that are sorted natively, without a pause.
     private static let plainMax = (elements: 1 << 18, bytes: 1 << 24)
 
-    /// Sorts a table of numbers only or strings only. False if there is something else, or too much.
+    /// Sorts a table of only numbers or only strings natively. Returns false if it has other values, or if the sort would take
+    /// too long.
     private static func sortPlain(_ table: Table, _ count: Int, _ call: Call) throws(Failure) -> Bool {
         guard count <= min(Int(table.fields.pointee.arrayCapacity), plainMax.elements) else { return false }
         let values = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
@@ -101,17 +103,18 @@ extension TableLibrary {
             // Each string is compared about log2(count) times.
             call.heap.charge(bytes: bytes * (Int.bitWidth - count.leadingZeroBitCount))
         }
-        // This write first saves an old table for undo.
+        // This write makes an old table save its undo record before the array is changed in place.
         try table.set(1, values[0], call.heap)
         let own = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
         try call.charge(count * (Int.bitWidth - count.leadingZeroBitCount))
-        // Some orders make quicksort quadratic. The Lua function takes those over: it counts every comparison and can pause.
+        // Some inputs make quicksort quadratic. The Lua version sorts those, because it is charged for every comparison and can
+        // pause.
         let depthMax = isBounded ? 4 * (Int.bitWidth - count.leadingZeroBitCount) : .max
         if isNumbers { return sort(own, depthMax: depthMax) { $0.asNumber < $1.asNumber } }
         return sort(own, depthMax: depthMax) { ByteString($0.address).view.compare(ByteString($1.address).view) < 0 }
     }
 
-    /// False, with the values in some other order, once a range has been partitioned `depthMax` times.
+    /// Quicksort. Gives up and returns false, with the values partly sorted, once a range has been partitioned `depthMax` times.
     @inline(__always)
     private static func sort(_ values: UnsafeMutableBufferPointer<Value>, depthMax: Int, _ less: (Value, Value) -> Bool) -> Bool {
         var pending = [(low: 0, high: values.count - 1, depth: 0)]
@@ -121,7 +124,7 @@ extension TableLibrary {
                 depth += 1
                 if less(values[high], values[low]) { values.swapAt(low, high) }
                 if high - low == 1 { break }
-                // As if counted from 1.
+                // Compute the middle as Lua does, with indexes that start at 1.
                 let middle = (low + high + 2) / 2 - 1
                 if less(values[middle], values[low]) {
                     values.swapAt(middle, low)

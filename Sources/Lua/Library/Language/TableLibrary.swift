@@ -1,7 +1,7 @@
 import Base
 
 extension Library {
-    /// `table`, but for `sort`, which `Engine.installLanguage` adds.
+    /// The `table` library, except `sort`, which `Engine.installLanguage` adds.
     static let table = Library(
         "table",
         [
@@ -108,11 +108,14 @@ enum TableLibrary {
         try table.set(end, .nil, call.heap)
     }
 
-    /// Instructions for moving one element outside the table's array: two hash lookups, and the table grows or is rebuilt every few moves.
+    /// The instructions charged for moving one element outside the table's array: two hash lookups, and the table grows or is
+    /// rebuilt every few moves.
     private static let hashedMoveCost: Int = 16
 
-    /// Whether `insert` or `remove` moves many keys outside the array. Memory doesn't bound their number: a position can be negative, and a table
-    /// with the keys 1, 2, 4, 8… can have a length of two billion. Throws at once if the run can't afford the move.
+    /// Whether `insert` or `remove` moves many keys outside the array. Memory doesn't bound their number: a position can be
+    /// negative, and a table
+    /// with the keys 1, 2, 4, 8… can have a length of two billion. Throws at once if the run has too few instructions left for
+    /// the move.
     private static func isLongMove(_ distance: Int, in table: Table, from first: Int, _ call: Call) throws(Failure) -> Bool {
         if distance <= 64 || !call.heap.state.pointee.limits.boundsTableWork { return false }
         let inArray = max(0, Int(table.fields.pointee.arrayCapacity) - max(first, 1) + 1)
@@ -143,7 +146,7 @@ enum TableLibrary {
         call.pause(step: 1)
     }
 
-    /// The removed value and `end` are pushed already.
+    /// Continues a long `table.remove`. The caller has already pushed the removed value and `end`.
     private static func continueRemove(_ call: inout Call, in table: Table, gap: Int, end: Int) throws(Failure) {
         var gap = gap
         if try move(gap: &gap, to: end, in: table, call.heap) {
@@ -162,7 +165,7 @@ enum TableLibrary {
         call.push(largest)
     }
 
-    /// Calls a function for each key until it returns something.
+    /// Calls a function for each key and value, until it returns a value other than nil.
     static func foreach(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
         let function = try call.functionValue(1)

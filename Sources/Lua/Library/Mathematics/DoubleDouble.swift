@@ -1,4 +1,5 @@
-/// A number as the sum of two doubles, the second at most half a unit in the last place of the first: about 106 bits. (Dekker, A
+/// A number with about 106 bits of precision, stored as the sum of two doubles. `low` is at most half a unit in the last place of
+/// `high`. (Dekker, A
 /// floating-point technique for extending the available precision, 1971.)
 struct DoubleDouble {
     var high: Double
@@ -10,7 +11,7 @@ struct DoubleDouble {
         self.low = low
     }
 
-    /// The exact sum, where `a` is not the smaller one.
+    /// The exact sum. Requires |a| >= |b|.
     @inline(__always)
     init(larger a: Double, plus b: Double) {
         high = a + b
@@ -25,7 +26,7 @@ struct DoubleDouble {
         low = (a - (high - part)) + (b - part)
     }
 
-    /// The exact product, where nothing overflows.
+    /// The exact product, provided that nothing overflows.
     @inline(__always)
     init(_ a: Double, times b: Double) {
         let (aHigh, aLow) = DoubleDouble.halves(a)
@@ -34,7 +35,7 @@ struct DoubleDouble {
         low = ((aHigh * bHigh - high) + aHigh * bLow + aLow * bHigh) + aLow * bLow
     }
 
-    /// Two parts of 26 bits.
+    /// Splits a double into two parts of 26 significant bits each.
     @inline(__always)
     private static func halves(_ value: Double) -> (Double, Double) {
         let large = value * 134_217_729

@@ -1,5 +1,5 @@
-/// Exponentials, logarithms and powers with the same bits on every machine: nothing but IEEE 754's operations is used. Results
-/// differ from the exact ones by less than 0.6 units in the last place, `sinh` and `tanh` of small numbers by less than two.
+/// Exponentials, logarithms and powers that give identical bits on every machine, because they use only basic IEEE 754
+/// operations. The error is below 0.6 units in the last place, and below two for `sinh` and `tanh` of small numbers.
 package enum ElementaryFunctions {
     /// `value * 2^exponent`, rounded once.
     static func scaled(_ value: Double, exponent: Int) -> Double {
@@ -16,7 +16,7 @@ package enum ElementaryFunctions {
 
     // MARK: exponentials
 
-    /// e^x as a number between 0.9 and 2.1 and a power of two; for |x| < 2000.
+    /// e^x as `value * 2^exponent`, with `value` between 0.9 and 2.1. Requires |x| < 2000.
     private static func exponential(_ x: DoubleDouble) -> (value: DoubleDouble, exponent: Int) {
         // x = count * ln 2 / 32 + rest
         let count = (x.high * 0x1.71547652b82fep5 + 0x1.8p52) - 0x1.8p52
@@ -72,7 +72,7 @@ package enum ElementaryFunctions {
         return (power + DoubleDouble(high: sign * inverse.high, low: sign * inverse.low)).rounded / 2
     }
 
-    /// e^x / 2, which may be finite where e^x isn't.
+    /// e^x / 2, which may be finite even if e^x overflows.
     private static func halfExponential(_ x: Double) -> Double {
         if x > 711 { return .infinity }
         let (value, exponent) = exponential(DoubleDouble(high: x))
@@ -100,7 +100,7 @@ package enum ElementaryFunctions {
         let part = bits &- (offset & 0xFFF0_0000_0000_0000)
         let index = 3 * Int(truncatingIfNeeded: offset >> 46 & 63)
         let reciprocal = ElementaryTables.logarithms[index]
-        // part * reciprocal = 1 + rest: exact, as both factors of each product are short.
+        // part * reciprocal = 1 + rest. This is exact, because both factors of each product have few significant bits.
         let high = Double(bitPattern: part & 0xFFFF_FFFF_F800_0000)
         let rest = DoubleDouble(high * reciprocal - 1, plus: (Double(bitPattern: part) - high) * reciprocal)
         let r = rest.high
@@ -144,7 +144,7 @@ package enum ElementaryFunctions {
         return powSpecialCases(x, y)
     }
 
-    /// For a positive, finite x that isn't 1.
+    /// x^y for a positive, finite x other than 1.
     private static func power(_ x: Double, _ y: Double) -> Double {
         let logarithm = logarithm(x)
         // Far outside the range of a double.
@@ -161,7 +161,7 @@ package enum ElementaryFunctions {
             return (x.magnitude > 1) == (y > 0) ? .infinity : 0
         }
         let isInteger = y.isWhole
-        // From 2^53 on every number is even.
+        // Every double of 2^53 or more is even.
         let isOdd = isInteger && y.magnitude < 0x1p53 && Int64(y) & 1 == 1
         let isNegative = x.sign == .minus && isOdd
         let magnitude: Double

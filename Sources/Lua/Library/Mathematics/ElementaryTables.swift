@@ -17,8 +17,8 @@ enum ElementaryTables {
         -0x1.e9c23179c2893p-54, 0x1.f50765b6e454p0, 0x1.9d3e12dd8a18bp-54,
     ]
 
-    /// For each 64th of an octave from 0.6875 on: a short number close to the reciprocal of its middle, and minus the logarithm
-    /// of that.
+    /// Three numbers for each of 64 intervals from 0.6875 to 1.375: an approximate reciprocal of the midpoint with few
+    /// significant bits, the negated logarithm of that reciprocal, and the logarithm's rounding error.
     static let logarithms: InlineArray<192, Double> = [
         0x1.728p0, -0x1.7a8c586cdf544p-2, -0x1.f5a893f9fecddp-58, 0x1.6ep0, -0x1.6e08eaa2ba1e4p-2, 0x1.cfb1b39ca3a0fp-56,
         0x1.6ap0, -0x1.62c82f2b9c795p-2, -0x1.7b7af915300e5p-57, 0x1.66p0, -0x1.5767717455a6cp-2, -0x1.526adb283660cp-56,
@@ -65,7 +65,7 @@ enum ElementaryTables {
         -0x1.bf76229d3b917p-56, 0x1.921fb54442d18p-1, 0x1.1a62633145c07p-55,
     ]
 
-    /// The fraction bits of 2/pi, from the second word on.
+    /// The fractional bits of 2/pi, preceded by one word of zeros.
     static let twoByPi: InlineArray<22, UInt64> = [
         0x0000000000000000, 0xA2F9836E4E441529, 0xFC2757D1F534DDC0, 0xDB6295993C439041, 0xFE5163ABDEBBC561, 0xB7246E3A424DD2E0,
         0x06492EEA09D1921C, 0xFE1DEB1CB129A73E, 0xE88235F52EBB4484, 0xE99C7026B45F7E41, 0x3991D639835339F4, 0x9C845F8BBDF9283B,

@@ -1,7 +1,7 @@
 import Base
 
 extension Library {
-    /// `math`.
+    /// The `math` library.
     package static let math = Library(
         "math",
         [
@@ -66,7 +66,7 @@ enum MathLibrary {
             number.isInfinite ? (number < 0 ? -0.0 : 0) : number - whole == 0 && number.sign == .minus ? -0.0 : number - whole)
     }
 
-    /// A significand from 0.5 to 1 and an exponent.
+    /// Splits a number into a significand from 0.5 to 1 and a binary exponent.
     static func frexp(_ call: inout Call) throws(Failure) {
         let number = try call.number(0)
         if number == 0 || !number.isFinite {
@@ -85,8 +85,8 @@ enum MathLibrary {
 
     // MARK: random numbers
 
-    /// The generator of Redis's scripts: `lrand48` of POSIX, whose 48 bits are the low ones of the run's generator. So a seed
-    /// gives the same numbers as in Redis.
+    /// The next random fraction from POSIX `lrand48`, the generator that Redis uses for scripts, so a seed gives the same numbers
+    /// as in Redis. Its state is the low 48 bits of the run's generator.
     private static func nextFraction(_ call: Call) -> Double {
         let state = (call.random.state &* 0x5_DEEC_E66D &+ 0xB) & 0xFFFF_FFFF_FFFF
         call.random.state = state
@@ -94,7 +94,7 @@ enum MathLibrary {
         return Double((state >> 17) % limit) / Double(limit)
     }
 
-    /// The generator of a run: with seed 0 in the state that a new Redis begins with.
+    /// The generator for a run. Seed 0 gives the state of a newly started Redis.
     static func generator(seed: UInt64) -> RandomGenerator { RandomGenerator(seed: seed << 16 ^ 0x1234_ABCD_330E) }
 
     static func randomseed(_ call: inout Call) throws(Failure) {

@@ -1,25 +1,26 @@
-/// Sines, tangents and arcs with the same bits on every machine, off by less than one unit in the last place.
+/// Trigonometric functions and their inverses. They give identical bits on every machine, with an error below one unit in the
+/// last place.
 extension ElementaryFunctions {
     private static let halfPi = DoubleDouble(high: 0x1.921fb54442d18p0, low: 0x1.1a62633145c07p-54)
     private static let pi = DoubleDouble(high: 0x1.921fb54442d18p1, low: 0x1.1a62633145c07p-53)
 
     // MARK: sine, cosine, tangent
 
-    /// x as a remainder from -pi/4 to pi/4 and a number of quarter turns, modulo 4. For a finite x.
+    /// Reduces a finite x to a remainder from -pi/4 to pi/4 and a number of quarter turns modulo 4.
     ///
-    /// x is multiplied by those bits of 2/pi that matter modulo 4, as integers (Payne and Hanek, 1983): a quarter turn is exact
-    /// for any size.
+    /// It multiplies x, in integer arithmetic, by the bits of 2/pi that matter modulo 4 (Payne and Hanek, 1983). So the reduction
+    /// is accurate for any magnitude.
     private static func reduced(_ x: Double) -> (rest: DoubleDouble, quarters: Int) {
         if x.magnitude <= 0x1.921fb54442d18p-1 { return (DoubleDouble(high: x), 0) }
         let (significand, exponent) = x.magnitude.integerParts
-        // The table has 64 zeros in front.
+        // The table starts with 64 zero bits.
         let first = exponent - 2 + 64
         let (word, shift) = (first >> 6, UInt64(first & 63))
         func bits(_ index: Int) -> UInt64 {
             let value = ElementaryTables.twoByPi[word + index]
             return shift == 0 ? value : value << shift | ElementaryTables.twoByPi[word + index + 1] >> (64 - shift)
         }
-        // The low 192 bits of the product: two of them for the quarters, the others for the fraction.
+        // The low 192 bits of the product: the top two count quarter turns, and the rest are the fraction.
         let low = significand.multipliedFullWidth(by: bits(2))
         let middle = significand.multipliedFullWidth(by: bits(1))
         let (second, carry) = middle.low.addingReportingOverflow(low.high)
@@ -98,7 +99,7 @@ extension ElementaryFunctions {
         return (quarters & 1 == 0 ? sine / cosine : -(cosine / sine)).rounded
     }
 
-    // MARK: arcs
+    // MARK: inverse functions
 
     /// The arc tangent of a quotient from 0 to 1.
     private static func arc(_ quotient: DoubleDouble) -> DoubleDouble {
@@ -116,8 +117,8 @@ extension ElementaryFunctions {
         return table + DoubleDouble(larger: near.high, plus: near.low + near.high * series)
     }
 
-    /// The angle of the point (x, y), for finite numbers of which one is not 0. Both have two parts, and sizes that can be
-    /// multiplied.
+    /// The angle of the point (x, y). The coordinates must be finite, not both 0, and scaled so that products don't overflow or
+    /// underflow.
     private static func angle(_ y: DoubleDouble, _ x: DoubleDouble) -> Double {
         let (height, width) = (y.high < 0 ? -y : y, x.high < 0 ? -x : x)
         var angle = height.high <= width.high ? arc(height / width) : halfPi + -arc(width / height)

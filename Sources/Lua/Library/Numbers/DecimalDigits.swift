@@ -4,7 +4,7 @@ import Base
 ///
 /// Common numbers use 128-bit arithmetic. For the others, all digits are computed and then rounded.
 enum DecimalDigits {
-    /// 5 to the 0 … 27: all that fit 64 bits.
+    /// 5^0 to 5^27: all powers of five that fit in 64 bits.
     private static let powersOfFive: InlineArray<28, UInt64> = [
         1, 5, 25, 125, 625, 3125, 15_625, 78_125, 390_625, 1_953_125, 9_765_625, 48_828_125, 244_140_625, 1_220_703_125,
         6_103_515_625, 30_517_578_125, 152_587_890_625, 762_939_453_125, 3_814_697_265_625, 19_073_486_328_125,
@@ -12,14 +12,15 @@ enum DecimalDigits {
         298_023_223_876_953_125, 1_490_116_119_384_765_625, 7_450_580_596_923_828_125,
     ]
 
-    /// 10 to the 0 … 19: all that fit 64 bits.
+    /// 10^0 to 10^19: all powers of ten that fit in 64 bits.
     static let powersOfTen: InlineArray<20, UInt64> = [
         1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000, 100_000_000_000,
         1_000_000_000_000, 10_000_000_000_000, 100_000_000_000_000, 1_000_000_000_000_000, 10_000_000_000_000_000,
         100_000_000_000_000_000, 1_000_000_000_000_000_000, 10_000_000_000_000_000_000,
     ]
 
-    /// `value * 10^power` as the nearest integer, where 128 bits are enough to know it and 64 to hold it.
+    /// `value * 10^power`, rounded to the nearest integer. Nil if computing it needs more than 128 bits, or the result more than
+    /// 64.
     private static func scaled(_ value: Double, power: Int) -> UInt64? {
         let (significand, exponent) = value.integerParts
         if power >= 0 {
@@ -37,7 +38,8 @@ enum DecimalDigits {
             let half: UInt128 = 1 << UInt128(shift - 1)
             return UInt64(truncatingIfNeeded: kept) + (rest > half || (rest == half && kept & 1 == 1) ? 1 : 0)
         }
-        // Non-integers have few enough digits before the point.
+        // Only large integers are handled here. Other numbers have few digits before the point, so they rarely need a negative
+        // power.
         if power < -19 || exponent < 0 || exponent > 70 { return nil }
         let divisor = UInt128(powersOfTen[-power])
         let (quotient, rest) = (UInt128(significand) << UInt128(exponent)).quotientAndRemainder(dividingBy: divisor)
@@ -48,7 +50,7 @@ enum DecimalDigits {
     /// `count` significant digits (17 at most) as an integer, and the power of ten of the first one; nil if 128 bits are not
     /// enough.
     static func short(_ value: Double, significant count: Int) -> (digits: UInt64, exponent: Int)? {
-        // floor(log10(2^e)): the exponent, or one less than it.
+        // floor(log10(2^e)), which is the decimal exponent or one less.
         let exponent = (Int(value.exponent) * 78_913) >> 18
         guard let digits = scaled(value, power: count - 1 - exponent) else { return nil }
         if digits < powersOfTen[count] { return (digits, exponent) }
@@ -69,8 +71,8 @@ enum DecimalDigits {
         return try digits.withView { try body($0, all.exponent + (carried ? 1 : 0)) }
     }
 
-    /// Calls `body` with the digits of a number that is not negative up to `decimals` places after the point, as one integer
-    /// without leading zeros (none at all when it rounds to zero).
+    /// Calls `body` with the digits of a non-negative number, rounded to `decimals` places. The digits have no decimal point and
+    /// no leading zeros, so they are empty if the number rounds to zero.
     static func withFixed<Result>(_ value: Double, decimals: Int, _ body: (ByteView) throws -> Result) rethrows -> Result {
         if value == 0 { return try body(.empty) }
         if let digits = scaled(value, power: decimals) {
@@ -98,7 +100,7 @@ enum DecimalDigits {
         }
     }
 
-    /// All digits of a positive number, without zeros in front, and the power of ten of the first one.
+    /// All digits of a positive number, without leading zeros, and the decimal exponent of the first digit.
     private static func exact(_ value: Double) -> (digits: [UInt8], exponent: Int) {
         let (significand, exponent) = value.integerParts
         var integer = LargeInteger(significand)
@@ -118,8 +120,8 @@ enum DecimalDigits {
         return (text.view.array, text.count - 1 + min(exponent, 0))
     }
 
-    /// The first `count` digits, filled up with zeros, and whether rounding made a "1" and zeros out of nines (which then stand
-    /// for a power of ten more).
+    /// Rounds to `count` digits, padding with zeros. `carried` is true if the digits were all nines and became "10…0"; the
+    /// decimal exponent is then one higher.
     private static func rounded(_ digits: [UInt8], count: Int) -> (digits: [UInt8], carried: Bool) {
         if count >= digits.count {
             return (digits + [UInt8](repeating: UInt8(ascii: "0"), count: count - digits.count), false)

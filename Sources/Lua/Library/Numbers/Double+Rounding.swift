@@ -1,6 +1,6 @@
 extension Double {
-    /// The double nearest to `bits * 2^exponent`, ties to even; `isInexact` says that the exact number is a little larger than
-    /// that (there must be more than 54 bits then).
+    /// The double nearest to `bits * 2^exponent`, with ties to even. Pass `isInexact` if the exact number is slightly larger than
+    /// that; `bits` must then have more than 54 significant bits.
     init(rounding bits: UInt128, exponent: Int, isInexact: Bool = false) {
         if bits == 0 {
             self = 0
@@ -11,7 +11,7 @@ extension Double {
             self = .infinity
             return
         }
-        // The power of two that the last bit of the result stands for.
+        // The binary exponent of the result's lowest bit.
         let last = max(leading - 52, -1074)
         let shift = last - exponent
         var kept: UInt128
@@ -25,7 +25,7 @@ extension Double {
             let half: UInt128 = 1 << UInt128(shift - 1)
             if rest > half || (rest == half && (isInexact || kept & 1 == 1)) { kept += 1 }
         }
-        // The highest of 53 bits adds one to the exponent's field, and so does a carry into the 54th.
+        // The implicit 53rd bit adds one to the exponent field, and so does a carry into the 54th bit.
         self = Double(bitPattern: UInt64(last + 1074) << 52 + UInt64(truncatingIfNeeded: kept))
     }
 

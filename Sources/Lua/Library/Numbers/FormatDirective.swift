@@ -1,20 +1,20 @@
 import Base
 
-/// One directive of C's `printf`, `%-08.3f`, and what it makes of a value.
+/// A directive of C's `printf`, such as `%-08.3f`, with methods that format values accordingly.
 struct FormatDirective {
-    /// Enough capacity for any number: width and precision have two digits.
+    /// A buffer size that fits any formatted number, because width and precision have at most two digits.
     static let bytesMax = 512
 
     var isLeftAligned = false
     var hasPlus = false
     var hasBlank = false
-    /// `#`: a point, an "0x" or a "0" that would otherwise be left out.
+    /// The `#` flag: adds a decimal point, "0x" or leading "0" that would otherwise be omitted.
     var isAlternative = false
     var hasZeros = false
     var width = 0
-    /// Decimals, digits or bytes at most; nil when there is no point.
+    /// The precision: a number of decimals, digits or bytes, depending on the conversion. Nil if the directive has none.
     var precision: Int?
-    /// The letter.
+    /// The conversion letter, such as `d` or `f`.
     var conversion: UInt8 = 0
 
     // MARK: integers
@@ -51,7 +51,7 @@ struct FormatDirective {
             let digits = ByteView(UnsafeRawBufferPointer(rebasing: space[position...]))
             var zeros = max(0, (precision ?? 1) - digits.count)
             if radix == 8 && isAlternative && zeros == 0 { zeros = 1 }
-            // A precision makes the flag for zeros void.
+            // The `0` flag is ignored if a precision is given.
             let isFilled = hasZeros && !isLeftAligned && precision == nil
             if isFilled { zeros = max(zeros, width - sign.utf8CodeUnitCount - digits.count) }
             let blanks = width - sign.utf8CodeUnitCount - zeros - digits.count
@@ -63,7 +63,7 @@ struct FormatDirective {
         }
     }
 
-    // MARK: numbers with a point
+    // MARK: floating-point numbers
 
     /// Appends a number as `%e`, `%f` or `%g` does, depending on the letter; upper-case letters give upper-case output.
     func append(_ value: Double, to writer: inout RawWriter) {

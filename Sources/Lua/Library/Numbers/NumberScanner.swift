@@ -5,7 +5,8 @@ enum NumberScanner {
     /// The number of digits that can affect rounding. Any non-zero digits after them count as one sticky digit.
     private static let digitsMax = 800
 
-    /// A number at the beginning of `text`, including leading spaces, and where it ends; nil when there is none.
+    /// Parses the number at the start of `text`, after any spaces. Returns its value and end offset, or nil if there is no
+    /// number.
     static func double(_ text: ByteView) -> (value: Double, end: Int)? {
         var position = 0
         while position < text.count, ASCIIClass.isSpace(text[position]) { position += 1 }
@@ -19,7 +20,7 @@ enum NumberScanner {
         return (isNegative ? -magnitude : magnitude, position + end)
     }
 
-    /// "inf", "infinity", "nan" and "nan(…)", in any case of letters.
+    /// Parses "inf", "infinity", "nan" and "nan(…)", ignoring case.
     private static func word(_ text: ByteView) -> (Double, Int)? {
         if text.count < 3 { return nil }
         if text.slice(0, 3).equalsIgnoringCase("inf") {
@@ -88,7 +89,7 @@ enum NumberScanner {
 
     // MARK: base 10
 
-    /// Whether a number without a sign needs more than 128 bits to be rounded, which takes a hundred times as long.
+    /// Whether rounding this unsigned number needs more than 128 bits. Such a number takes a hundred times as long to parse.
     static func isLong(_ text: ByteView) -> Bool { decimal(text) { _, _, _ in .nan }?.0.isNaN ?? false }
 
     private static func decimal(_ text: ByteView, long: (ByteView, Int, Int) -> Double = long) -> (Double, Int)? {
@@ -107,7 +108,7 @@ enum NumberScanner {
                 if digit != 0 || significant > 0 {
                     if significant == 0 { first = position }
                     significant += 1
-                    // Wraps when there are more than nineteen, and is not used then.
+                    // This overflows after 19 digits, but `significand` is not used in that case.
                     significand = significand &* 10 &+ UInt64(digit)
                 }
             } else if text[position] == UInt8(ascii: "."), !hasPoint {
@@ -125,7 +126,7 @@ enum NumberScanner {
         return (long(text.slice(first, position - first), significant, power), end)
     }
 
-    /// `significand * 10^power`, where 128 bits are enough to round it.
+    /// `significand * 10^power`, or nil if rounding it needs more than 128 bits.
     private static func short(_ significand: UInt64, power: Int) -> Double? {
         if power == 0 { return Double(significand) }
         if power > 0 {
@@ -134,7 +135,7 @@ enum NumberScanner {
         }
         if power < -19 { return nil }
         let divisor = DecimalDigits.powersOfTen[-power]
-        // Both exact, so that one correctly rounded operation gives the correctly rounded result (Clinger, 1990).
+        // Both operands are exact, so one correctly rounded division gives the correctly rounded result (Clinger, 1990).
         if significand <= 1 << 53 { return Double(significand) / Double(divisor) }
         let (up, upDivisor) = (significand.leadingZeroBitCount, divisor.leadingZeroBitCount)
         let (high, by) = (significand << UInt64(up), divisor << UInt64(upDivisor))
@@ -142,8 +143,8 @@ enum NumberScanner {
         return Double(rounding: UInt128(quotient), exponent: upDivisor - up - 63, isInexact: rest != 0)
     }
 
-    /// The double nearest to a long row of digits, which begins with one that isn't zero and may have a point in it; the last one
-    /// stands for `10^power`.
+    /// The double nearest to a long sequence of digits. The first digit is not zero, the text may contain a decimal point, and
+    /// the last digit has the weight `10^power`.
     private static func long(_ text: ByteView, count: Int, power: Int) -> Double {
         if count + power > 310 { return .infinity }
         if count + power < -330 { return 0 }
@@ -170,7 +171,7 @@ enum NumberScanner {
         }
         var divisor = LargeInteger(1)
         divisor.multiply(byPowerOfTen: -rest)
-        // Shifted so that the quotient has 67 or 68 bits: enough to round by, with what remains.
+        // Shift so that the quotient has 67 or 68 bits. Together with the remainder, that is enough for correct rounding.
         let shift = 67 - (integer.bitCount - divisor.bitCount)
         if shift > 0 { integer = integer.shifted(left: shift) } else { divisor = divisor.shifted(left: -shift) }
         let (quotient, isExact) = integer.divided(by: divisor, bits: 69)
@@ -179,8 +180,8 @@ enum NumberScanner {
 
     // MARK: integers
 
-    /// An unsigned integer at the beginning of `text` as `strtoul` reads it: spaces and a sign before it, "0x" before base 16;
-    /// overflow saturates, and a negative number wraps modulo 2^64.
+    /// Parses the integer at the start of `text` like `strtoul`. It accepts leading spaces, a sign, and "0x" in base 16. Overflow
+    /// saturates, and a negative number wraps modulo 2^64.
     static func unsigned(_ text: ByteView, radix: Int) -> (value: UInt64, end: Int)? {
         var position = 0
         while position < text.count, ASCIIClass.isSpace(text[position]) { position += 1 }

@@ -1,20 +1,20 @@
 import Base
 
-/// Numbers as texts (`%.14g`) and texts as numbers, as Lua 5.1 has them.
+/// Converts numbers to text (`%.14g`) and text to numbers, as Lua 5.1 does.
 package enum NumberText {
-    /// Significant digits that `tostring` and `..` give.
+    /// The number of significant digits that `tostring` and `..` produce.
     static let precision = 14
     /// A buffer size that fits `precisionMax` digits with sign, point and exponent.
     static let bytesMax = 120
     static let precisionMax = 99
 
-    /// The text of a number as a string.
+    /// Formats a number as a Lua string, and charges the run for it.
     package static func string(_ number: Double, _ heap: Heap) -> ByteString {
         heap.charge(conversionOf: number)
         return withText(number) { heap.makeString($0) }
     }
 
-    /// As `parse`, for a run, which is charged.
+    /// Like `parse(_:)`, but charges the run for the work.
     static func parse(_ text: ByteView, _ heap: Heap) -> Double? {
         heap.charge(bytes: text.count)
         guard let number = parse(text) else { return nil }
@@ -41,7 +41,7 @@ package enum NumberText {
     /// Writes the text of a number as `%.<precision>g` gives it; returns the number of bytes.
     static func write(_ number: Double, precision: Int, to space: UnsafeMutableRawBufferPointer) -> Int {
         var writer = RawWriter(space)
-        // Most numbers are integers of few digits, which need no exponent. (Converting there and back drops a fraction.)
+        // Fast path: most numbers are short integers, which need no exponent. The round trip through `Int64` detects a fraction.
         if number.magnitude < 1e14 && precision >= 14 {
             let integer = Int64(number)
             if Double(integer) == number {
@@ -60,8 +60,8 @@ package enum NumberText {
         return writer.count
     }
 
-    /// Reads a whole text as a number, as Lua converts strings: spaces around it are fine, "0x" makes it hexadecimal, a zero byte
-    /// ends it. nil for anything else.
+    /// Parses the whole text as a number, as Lua converts strings: surrounding spaces are allowed, "0x" starts a hexadecimal
+    /// number, and a zero byte ends the text. Returns nil for anything else.
     package static func parse(_ text: ByteView) -> Double? {
         if let value = parseDigits(text) { return value }
         let text = text.slice(0, text.firstIndex(of: 0) ?? text.count)
@@ -76,7 +76,7 @@ package enum NumberText {
         return isBlank(text.dropFirst(end)) ? Double(value) : nil
     }
 
-    /// A few digits and nothing else, the most common text.
+    /// Fast path for the most common input: up to 15 digits and nothing else.
     private static func parseDigits(_ text: ByteView) -> Double? {
         if text.isEmpty || text.count > 15 { return nil }
         var value: Int64 = 0

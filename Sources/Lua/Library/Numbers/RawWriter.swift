@@ -1,6 +1,6 @@
 import Base
 
-/// Writes the parts of a short text into space that is large enough for it.
+/// Writes short text into a fixed buffer, which the caller must make large enough.
 struct RawWriter {
     private let space: UnsafeMutableRawBufferPointer
     private(set) var count = 0
@@ -23,7 +23,7 @@ struct RawWriter {
         count += bytes.count
     }
 
-    /// Appends a sign, or nothing.
+    /// Appends a sign or prefix, which may be empty.
     mutating func append(_ sign: StaticString) {
         for index in 0..<sign.utf8CodeUnitCount { append(sign.utf8Start[index]) }
     }
@@ -49,7 +49,7 @@ struct RawWriter {
         count += digits
     }
 
-    /// An exponent as C writes it: with a sign and two digits at least.
+    /// Appends an exponent as C does, with a sign and at least two digits.
     mutating func append(exponent: Int, marker: UInt8) {
         append(marker)
         append(exponent < 0 ? UInt8(ascii: "-") : UInt8(ascii: "+"))
@@ -57,7 +57,8 @@ struct RawWriter {
         append(decimal: UInt64(exponent.magnitude))
     }
 
-    /// A finite number that is not negative as `%g` writes it: plain while the exponent is from -4 to below the precision.
+    /// Appends a finite, non-negative number as `%g` does. It uses scientific notation if the exponent is below -4 or at least
+    /// `precision`.
     mutating func append(general value: Double, precision: Int, keepsZeros: Bool, marker: UInt8) {
         if value == 0 {
             append(UInt8(ascii: "0"))

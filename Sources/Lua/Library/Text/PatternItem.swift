@@ -23,12 +23,12 @@ struct PatternItem {
         self.end = end
     }
 
-    /// Steps that it takes to look for a byte in a long set.
+    /// The extra steps charged for testing one byte against a long set.
     var setCost: Int { kind == .set ? set.count >> 3 : 0 }
-    /// Bytes at most that `end` looks for in a set.
+    /// The maximum number of set membership tests in one call of `end(of:from:)`.
     static let testsMax = 32 + 256
 
-    /// Reads the item at `start`, which lies in the pattern.
+    /// Parses the item at `start`, which must be a valid index into the pattern.
     @inline(__always)
     init(_ pattern: ByteView, at start: Int) throws(Failure) {
         let first = pattern[start]
@@ -48,7 +48,7 @@ struct PatternItem {
         let isInverted = position < pattern.count && pattern[position] == UInt8(ascii: "^")
         if isInverted { position += 1 }
         let first = position
-        // A bracket that comes first belongs to the set.
+        // A "]" at the start is a member of the set and does not close it.
         repeat {
             if position >= pattern.count { throw .message("malformed pattern (missing ']')") }
             position += pattern[position] == UInt8(ascii: "%") ? 2 : 1
@@ -84,7 +84,7 @@ struct PatternItem {
         return end
     }
 
-    /// The bytes that match, a bit for each.
+    /// A bitmap of the bytes that match.
     var members: InlineArray<4, UInt64> {
         var members = InlineArray<4, UInt64>(repeating: 0)
         for candidate in 0..<256 where matches(UInt8(candidate)) { members[candidate >> 6] |= 1 << UInt64(candidate & 63) }

@@ -3,16 +3,17 @@ import Base
 /// Matches Lua's patterns by backtracking, with an explicit stack whose depth is bounded by the pattern's length. Every step is
 /// charged to the run. A long match returns `paused`, and a new matcher continues it from `savedMatch`.
 struct PatternMatcher {
-    /// Captures that a pattern may have.
+    /// The maximum number of captures in a pattern.
     static let capturesMax = 32
-    /// Steps of one match without `Limits.pausesMatches`: some tenths of a second, in which the machine can't pause.
+    /// The step limit for one match if `Limits.pausesMatches` is off. That is a few tenths of a second, during which the machine
+    /// can't pause.
     static let stepsMax = 1 << 23
     /// The result of a match that is not finished yet.
     static let paused: Int = -2
 
-    /// A part of the subject that a pattern marked.
+    /// A captured substring of the *subject*, the string being searched.
     struct Capture {
-        /// The number of bytes of a capture that isn't closed yet.
+        /// The length that marks a capture that is not closed yet.
         static let open: Int32 = -1
         /// The length that marks a position capture, `()`.
         static let place: Int32 = -2
@@ -24,15 +25,15 @@ struct PatternMatcher {
     /// A backtracking point: what to do when the current attempt fails.
     private struct Alternative {
         enum Kind: UInt8 {
-            /// A capture is forgotten.
+            /// Discard the newest capture.
             case unopen
-            /// Capture number `subject` is open again.
+            /// Reopen the capture whose index is in `subject`.
             case unclose
             /// Continue with `item` at position `subject`.
             case skip
             /// Retry with one repetition fewer than `count` from `subject`, then continue with `item`.
             case fewer
-            /// One byte more for the repeated `item`.
+            /// Match one more byte with the non-greedy `item`.
             case more
         }
 
@@ -52,11 +53,11 @@ struct PatternMatcher {
     let pattern: ByteView
     /// The byte that every match begins with, or -1.
     private let firstByte: Int
-    /// Otherwise, if known, a bitmap of the bytes that a match can begin with.
+    /// If `firstByte` is -1: a bitmap of the bytes that a match can begin with, once it has been computed.
     private var firstBytes: InlineArray<4, UInt64>?
     /// The number of start positions tried without `firstBytes`.
     private var blindAttempts = 0
-    /// After this many, computing `firstBytes` pays off.
+    /// After this many attempts, computing `firstBytes` pays off.
     private static let blindAttemptsMax = 32
     /// The total steps of all matches by this matcher.
     private(set) var stepsTotal = 0
@@ -69,7 +70,8 @@ struct PatternMatcher {
     private var alternativeCount = 0
     private var alternativeCapacity = 0
 
-    /// The pattern, without the `^` of an anchor, ends at its first zero byte, if it has one. `free` ends the matcher.
+    /// `pattern` must not include the `^` anchor, and ends at its first zero byte. Call `free` when the matcher is no longer
+    /// needed.
     init(_ machine: Machine, subject: ByteView, pattern: ByteView) {
         self.machine = machine
         let pauses: Bool = machine.heap.state.pointee.limits.pausesMatches
@@ -114,7 +116,7 @@ struct PatternMatcher {
         return Int(pattern[0])
     }
 
-    /// The next place, at or after `start`, where a match can begin; nil if there is none.
+    /// The first position at or after `start` where a match can begin; nil if there is none.
     @inline(__always)
     mutating func nextStart(_ start: Int) -> Int? {
         if start > subject.count { return nil }
@@ -132,14 +134,14 @@ struct PatternMatcher {
         return found
     }
 
-    /// Gives the memory back.
+    /// Frees the backtracking stack.
     func free() {
         guard let alternatives else { return }
         machine.heap.state.pointee.allocator.deallocate(
             alternatives, alternativeCapacity * MemoryLayout<Alternative>.stride)
     }
 
-    /// Matches the pattern with the subject from `start` on; returns the end of the match, -1 if there is none, or `paused`.
+    /// Matches the pattern against the subject at `start`. Returns the end of the match, -1 if it fails, or `paused`.
     mutating func match(at start: Int) throws(Failure) -> Int {
         steps = 0
         stepsLimit = min(machine.heap.instructionsLeft, stepsMax)
@@ -277,7 +279,7 @@ struct PatternMatcher {
 
     // MARK: items
 
-    /// A single-byte item with its optional quantifier: `*`, `+`, `-` or `?`.
+    /// Matches a single-byte item with its optional quantifier: `*`, `+`, `-` or `?`.
     @inline(__always)
     private mutating func matchSingle(_ position: inout Int, _ start: inout Int) throws(Failure) -> Bool {
         let item = try PatternItem(pattern, at: start)
@@ -320,7 +322,7 @@ struct PatternMatcher {
         return true
     }
 
-    /// Goes back to the last place where something else can be tried; false when there is none.
+    /// Backtracks to the most recent untried alternative. Returns false if none is left.
     private mutating func backtrack(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         while alternativeCount > 0 {
             alternativeCount -= 1
@@ -355,7 +357,7 @@ struct PatternMatcher {
         return false
     }
 
-    /// `%bxy`: from an x to the y that closes it.
+    /// `%bxy`: matches from an x to the y that balances it.
     private mutating func matchBalanced(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         if item + 3 >= pattern.count { throw .message("unbalanced pattern") }
         let (open, close) = (pattern[item + 2], pattern[item + 3])
@@ -379,7 +381,7 @@ struct PatternMatcher {
         return true
     }
 
-    /// `%f[set]`: between a byte outside of the set and one inside. Both ends of the subject count as a zero byte.
+    /// `%f[set]`: matches between a byte outside the set and a byte in it. Both ends of the subject count as a zero byte.
     private mutating func matchFrontier(_ position: Int, _ item: inout Int) throws(Failure) -> Bool {
         if item + 2 >= pattern.count || pattern[item + 2] != UInt8(ascii: "[") {
             throw .message("missing '[' after '%f' in pattern")
@@ -391,7 +393,7 @@ struct PatternMatcher {
             && set.matches(position < subject.count ? subject[position] : 0)
     }
 
-    /// `%1`: what a capture holds, once more.
+    /// `%1` to `%9`: a back-reference, which matches the text of an earlier capture.
     private mutating func matchCapture(_ position: inout Int, _ item: inout Int) throws(Failure) -> Bool {
         let index = Int(pattern[item + 1]) - 0x31
         if index < 0 || index >= captureCount || captures[index].count == Capture.open {

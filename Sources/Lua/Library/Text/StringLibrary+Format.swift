@@ -61,7 +61,7 @@ extension StringLibrary {
         return directive
     }
 
-    /// Two digits at most.
+    /// Parses a width or precision of at most two digits.
     private static func readNumber(_ format: ByteView, _ position: inout Int) -> Int {
         var number = 0
         for _ in 0..<2 where position < format.count && ASCIIClass.isDigit(format[position]) {
@@ -111,7 +111,7 @@ extension StringLibrary {
         }
     }
 
-    /// In C a zero byte ends the output, so neither it nor the padding after it is appended.
+    /// `%c`. In C a zero byte ends the output, so neither a zero byte nor the padding after it is appended.
     private static func appendCharacter(_ byte: UInt8, _ directive: FormatDirective, _ text: inout TextBuilder) throws(Failure) {
         let blanks = directive.width - 1
         if !directive.isLeftAligned { try text.append(UInt8(ascii: " "), count: blanks) }
@@ -131,7 +131,7 @@ extension StringLibrary {
         if directive.isLeftAligned { try text.append(UInt8(ascii: " "), count: blanks) }
     }
 
-    /// A text that Lua reads back as the same string.
+    /// `%q`: quotes a string so that Lua reads it back unchanged.
     private static func appendQuoted(_ whole: ByteView, _ text: inout TextBuilder) throws(Failure) {
         try text.append(UInt8(ascii: "\""))
         var start = 0

@@ -4,7 +4,7 @@ import Base
 ///
 /// A long search is split into steps, between which the machine may pause.
 extension StringLibrary {
-    /// Steps of matching after which the machine gets a chance to pause.
+    /// The number of matching steps after which the machine gets a chance to pause.
     static let stepsPerPauseCheck = 1 << 20
     /// The value of `call.step` with which a search resumes inside a match. Step 1 resumes between two matches.
     private static let insideMatch: Int = 2
@@ -69,7 +69,8 @@ extension StringLibrary {
         return false
     }
 
-    /// `gmatch` makes the iterator, which is the same function with the text, the pattern and its place in the text.
+    /// `string.gmatch`. The iterator is a closure of this same function that captures the subject, the pattern and the current
+    /// position.
     static func gmatch(_ call: inout Call) throws(Failure) {
         if call.capturedCount == 3 { return try nextMatch(&call) }
         let subject = try call.string(0)
@@ -101,18 +102,19 @@ extension StringLibrary {
                 return call.pause(step: 1)
             }
         }
-        // The end is remembered: an iterator that is called once more finds nothing again.
+        // Record that the end was reached, so that further calls also find nothing.
         call[captured: 2] = Value(subject.count + 1)
     }
 }
 
 extension Call {
-    /// Lets the machine pause or collect if it is time, and then continues with `step`. What was pushed is kept.
+    /// Gives the machine a chance to pause or collect garbage, then calls this native function again with `step`. Pushed values
+    /// are kept.
     mutating func pause(step: Int) { run(machine.state.pointee.rest, [], step: step) }
 }
 
 extension PatternMatcher {
-    /// What a capture holds, or the whole match for capture 0 of a pattern without any.
+    /// The value of a capture. If the pattern has no captures, index 0 is the whole match.
     func capture(_ index: Int, from start: Int, to end: Int, _ heap: Heap) throws(Failure) -> Value {
         if index >= captureCount {
             if index != 0 { throw .message("invalid capture index") }
@@ -124,7 +126,8 @@ extension PatternMatcher {
         return try part(Int(capture.start), Int(capture.count), heap)
     }
 
-    /// A part of the subject as a string: there may be many of them, and each as long as the subject.
+    /// Copies part of the subject into a string. It checks the limits, because there may be many captures, each as long as the
+    /// subject.
     private func part(_ start: Int, _ count: Int, _ heap: Heap) throws(Failure) -> Value {
         if count > 4096 { try heap.requireMemory(forString: count) }
         let string = heap.makeString(subject.slice(start, count))
@@ -132,7 +135,7 @@ extension PatternMatcher {
         return Value(string)
     }
 
-    /// Adds the captures to the results, or the whole match where there are none and that is wanted.
+    /// Pushes the captures as results. If the pattern has none and `wholeIfNone` is set, pushes the whole match.
     func pushCaptures(_ call: inout Call, from start: Int, to end: Int, wholeIfNone: Bool) throws(Failure) {
         for index in 0..<(captureCount == 0 && wholeIfNone ? 1 : captureCount) {
             call.push(try capture(index, from: start, to: end, call.heap))

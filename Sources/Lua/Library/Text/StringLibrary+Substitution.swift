@@ -97,7 +97,7 @@ extension StringLibrary {
             return nil
         }
         let key = try state.matcher.capture(0, from: start, to: end, call.heap)
-        // As an index in Lua: what the table doesn't have may come from its metatable.
+        // Follow `__index` for a missing key, like an ordinary Lua table access.
         for _ in 0..<100 {
             let value = table.get(key, call.heap)
             guard value.isNil, let metatable = table.metatable else { return value }
@@ -119,18 +119,18 @@ extension StringLibrary {
 private struct Substitution {
     let replacement: Value
     let isAnchored: Bool
-    /// Matches at most.
+    /// The maximum number of matches to replace.
     let most: Int
     var matcher: PatternMatcher
     var text: TextBuilder
-    /// Where the next match is looked for.
+    /// The position at which the next search starts.
     var place = 0
-    /// Matches so far.
+    /// The number of matches so far.
     var matches = 0
-    /// Where the match ends whose replacement is asked for.
+    /// The end of the match that is being replaced.
     var end = 0
 
-    /// Leaves the state on the stack.
+    /// Saves the state on the Lua stack.
     mutating func keep(_ call: inout Call) {
         let count = text.count
         call.push(text.keep())
@@ -162,7 +162,7 @@ private struct Substitution {
         }
     }
 
-    /// Appends a replacement with its captures: "%1" to "%9", "%0" for the whole match.
+    /// Appends a replacement string, expanding "%1" to "%9" to the captures and "%0" to the whole match.
     mutating func appendTemplate(_ template: ByteView) throws(Failure) {
         // Charge for reading the template, which happens for every match even if the output is empty.
         text.heap.charge(bytes: template.count * 4)
@@ -171,7 +171,7 @@ private struct Substitution {
         while let percent = template.firstIndex(of: UInt8(ascii: "%"), from: start) {
             try text.append(template.slice(start, percent - start))
             start = min(percent + 2, template.count)
-            // Lua reads the terminating zero byte past the end.
+            // After a trailing "%", Lua reads the string's terminating zero byte.
             let byte = percent + 1 < template.count ? template[percent + 1] : 0
             if !ASCIIClass.isDigit(byte) {
                 try text.append(byte)

@@ -1,7 +1,7 @@
 import Base
 
 extension Library {
-    /// `string`: texts, patterns, `format`.
+    /// The `string` library.
     package static let string = Library(
         "string",
         [
@@ -13,9 +13,9 @@ extension Library {
         ])
 }
 
-/// The functions that need no patterns.
+/// The string functions. This file has those that use no patterns.
 enum StringLibrary {
-    /// A place as Lua counts: from 1, or from the end when it is negative.
+    /// Converts a Lua string index, which counts from the end if it is negative, to a position that counts from 1.
     static func place(_ place: Int, in count: Int) -> Int { place >= 0 ? place : max(0, place &+ count + 1) }
 
     static func len(_ call: inout Call) throws(Failure) { call.push(try call.string(0).count) }
@@ -47,7 +47,7 @@ enum StringLibrary {
         }
     }
 
-    /// A text of the same length.
+    /// Pushes a new string with the same length as the argument. `body` fills it in.
     @inline(__always)
     private static func transform(
         _ call: inout Call, _ body: (UnsafePointer<UInt8>, UnsafeMutablePointer<UInt8>, Int) -> Void
@@ -110,7 +110,7 @@ enum StringLibrary {
         call.push(Value(result))
     }
 
-    /// There is no binary form of functions: nothing would load it.
+    /// `string.dump` always fails, because the engine can't load binary chunks.
     static func dump(_ call: inout Call) throws(Failure) {
         _ = try call.functionValue(0)
         throw .message("unable to dump given function")

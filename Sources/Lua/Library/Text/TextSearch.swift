@@ -2,11 +2,11 @@ import Base
 
 /// Substring search in time linear in the two lengths.
 enum TextSearch {
-    /// Place of the first `needle` in `text` at or after `from`.
+    /// The index of the first occurrence of `needle` in `text` at or after `from`.
     static func firstIndex(of needle: ByteView, in text: ByteView, from: Int, _ heap: Heap) throws(Failure) -> Int? {
         if needle.isEmpty { return from }
         if needle.count == 1 { return text.firstIndex(of: needle[0], from: from) }
-        // The search for a few bytes is fast; what it finds is compared with the rest.
+        // Find the start of the needle with the fast byte search, then compare the rest.
         let head = needle.slice(0, min(needle.count, 32))
         let tail = needle.dropFirst(head.count)
         var compared = 0
@@ -23,7 +23,7 @@ enum TextSearch {
         return nil
     }
 
-    /// Never goes back in the text (Knuth, Morris and Pratt, 1977).
+    /// The linear-time fallback, which never moves backwards in the text (Knuth, Morris and Pratt, 1977).
     private static func firstIndexInOnePass(
         of needle: ByteView, in text: ByteView, from: Int, _ heap: Heap
     ) throws(Failure) -> Int? {
