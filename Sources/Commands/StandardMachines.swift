@@ -9,7 +9,7 @@ extension StateMachine {
 
 extension StateLoader {
     /// Loads a state that has the commands of this build.
-    package convenience init(checksDigest: Bool = true, keeps: Bool = true) {
-        self.init(table: .standard, checksDigest: checksDigest, keeps: keeps)
+    package convenience init(checksDigest: Bool = true, buildsState: Bool = true) {
+        self.init(table: .standard, checksDigest: checksDigest, buildsState: buildsState)
     }
 }

@@ -36,11 +36,11 @@ package enum HTTPRefusal: Error, Equatable, Sendable {
 
     package var text: String {
         switch self {
-        case .malformed: "this is no HTTP request"
-        case .method: "only GET and HEAD are answered: nothing can be changed here"
-        case .body: "a request has no body here"
+        case .malformed: "the request is not valid HTTP"
+        case .method: "only GET and HEAD are supported"
+        case .body: "a request must not have a body"
         case .head: "the head of a request has at most \(HTTPRequestParser.headBytesMax) bytes"
-        case .version: "only HTTP/1.0 and HTTP/1.1 are spoken here"
+        case .version: "only HTTP/1.0 and HTTP/1.1 are supported"
         }
     }
 }
@@ -79,7 +79,7 @@ package struct HTTPRequestParser: Sendable {
     private static func parse(_ head: ByteView) -> Outcome {
         var start = 0
         guard let first = line(head, &start) else { return .refusal(.malformed) }
-        let request: (HTTPRequest, isNew: Bool)
+        let request: (HTTPRequest, isHTTP11: Bool)
         switch requestLine(first) {
         case .success(let found): request = found
         case .failure(let refusal): return .refusal(refusal)
@@ -100,7 +100,7 @@ package struct HTTPRequestParser: Sendable {
             }
         }
         // HTTP/1.1 requires exactly one Host header.
-        if hosts > 1 || request.isNew && hosts == 0 { return .refusal(.malformed) }
+        if hosts > 1 || request.isHTTP11 && hosts == 0 { return .refusal(.malformed) }
         return .request(request.0)
     }
 
@@ -112,8 +112,8 @@ package struct HTTPRequestParser: Sendable {
         return head.slice(start, count)
     }
 
-    /// Parses "GET /path HTTP/1.1". `isNew` is true for HTTP/1.1.
-    private static func requestLine(_ line: ByteView) -> Result<(HTTPRequest, isNew: Bool), HTTPRefusal> {
+    /// Parses "GET /path HTTP/1.1". `isHTTP11` is true for HTTP/1.1.
+    private static func requestLine(_ line: ByteView) -> Result<(HTTPRequest, isHTTP11: Bool), HTTPRefusal> {
         let words = line.array.split(separator: 0x20, omittingEmptySubsequences: false)
         guard words.count == 3, !words[0].isEmpty, words[0].allSatisfy(isTokenByte) else { return .failure(.malformed) }
         let version = String(decoding: words[2], as: UTF8.self)

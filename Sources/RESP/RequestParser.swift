@@ -92,7 +92,7 @@ package struct RequestParser {
         } else {
             var length = plainLength(input, &position)
             if length < 0 {
-                switch length64(input, &position, tooLong: .multibulkCountTooBig) {
+                switch parseLengthLine(input, &position, tooLong: .multibulkCountTooBig) {
                 case .incomplete(let need): return .incomplete(need: need)
                 case .failure(let error): return .failure(error)
                 case .none: return .failure(.invalidMultibulkLength)
@@ -134,7 +134,7 @@ package struct RequestParser {
         let marker = input[position]
         var length = marker == UInt8(ascii: "$") ? plainLength(input, &position) : -1
         if length < 0 {
-            switch length64(input, &position, tooLong: .bulkCountTooBig) {
+            switch parseLengthLine(input, &position, tooLong: .bulkCountTooBig) {
             case .incomplete(let need): return .incomplete(need: need)
             case .failure(let error): return .failure(error)
             case .none:
@@ -167,7 +167,7 @@ package struct RequestParser {
     }
 
     /// Fast path for a typical header: a marker, one to nine digits without a leading zero, and CRLF. Returns -1 for anything
-    /// else, which `length64` then handles.
+    /// else, which `parseLengthLine` then handles.
     @inline(__always)
     private func plainLength(_ input: ByteView, _ position: inout Int) -> Int {
         var cursor = position + 1
@@ -206,7 +206,7 @@ package struct RequestParser {
 
     /// Parses any header (a marker at `position`, an integer and CRLF) and moves `position` past it.
     @inline(never)
-    private mutating func length64(
+    private mutating func parseLengthLine(
         _ input: ByteView, _ position: inout Int, tooLong: ProtocolError
     ) -> LengthOutcome {
         switch findLineEnd(ASCII.carriageReturn, in: input, line: position) {

@@ -39,9 +39,9 @@ extension SocketBackend {
     func wait(on ring: Ring, _ timeout: Nanoseconds?) -> Bool {
         if !isEpollWatched { ring.poll(epoll, tag: Tag.epoll) }
         isEpollWatched = true
-        ring.wait(receipts.isEmpty ? timeout : Nanoseconds(0))
+        ring.wait(receiveCompletions.isEmpty ? timeout : Nanoseconds(0))
         // The kernel completes about twenty receives per call and leaves the rest for the next.
-        while collectCompletions(ring) >= 16 && receipts.count < Ring.bufferCount / 2 { ring.wait(Nanoseconds(0)) }
+        while collectCompletions(ring) >= 16 && receiveCompletions.count < Ring.bufferCount / 2 { ring.wait(Nanoseconds(0)) }
         return !isEpollWatched
     }
 
@@ -55,7 +55,7 @@ extension SocketBackend {
             case Tag.epoll: isEpollWatched = false
             case Tag.cancellation: break
             case Tag.send: finishSend(Int(completion.tag >> 32), Int(completion.result))
-            default: receipts.append(completion)
+            default: receiveCompletions.append(completion)
             }
         }
         return count
@@ -66,7 +66,7 @@ extension SocketBackend {
     /// Reports what the ring has received, up to each connection's share of a turn.
     func report<Sink: NetworkSink>(_ ring: Ring, to sink: Sink) {
         var later: [Ring.Completion] = []
-        for completion in receipts {
+        for completion in receiveCompletions {
             let socket = SocketID(packed: completion.tag)
             if let index = index(of: socket), slots[index].turn == turn,
                 slots[index].turnBytes + Ring.bufferBytes > options.turnBytesMax
@@ -85,8 +85,8 @@ extension SocketBackend {
             }
             if completion.isLast, let index = index(of: socket) { leftRing(index, code: -completion.result, sink: sink) }
         }
-        receipts.removeAll(keepingCapacity: true)
-        receipts += later
+        receiveCompletions.removeAll(keepingCapacity: true)
+        receiveCompletions += later
     }
 
     /// Moves a connection with no unread bytes to the ring.

@@ -88,7 +88,7 @@ package final class SocketBackend: NetworkBackend {
     /// Whether the ring is polling the epoll descriptor.
     var isEpollWatched = false
     /// Completions of receives that are not reported yet.
-    var receipts: [Ring.Completion] = []
+    var receiveCompletions: [Ring.Completion] = []
     var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
     var sendsInFlight = 0
     /// Reused by `deferPolling`.
@@ -138,7 +138,7 @@ package final class SocketBackend: NetworkBackend {
         statistics.waits += 1
         turn += 1
         sink.woke()
-        let hasReceived = !receipts.isEmpty
+        let hasReceived = !receiveCompletions.isEmpty
         if let ring { report(ring, to: sink) }
         for position in 0..<count {
             let event = events[position]
@@ -154,7 +154,7 @@ package final class SocketBackend: NetworkBackend {
     }
 
     package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
-        if !unfinished.isEmpty || !receipts.isEmpty { return }
+        if !unfinished.isEmpty || !receiveCompletions.isEmpty { return }
         // The ring receives only inside a system call on it, so poll still sees a socket's pending bytes.
         wakeDescriptors.clear()
         wakeDescriptors.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))

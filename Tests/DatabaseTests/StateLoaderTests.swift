@@ -57,7 +57,7 @@ struct StateLoaderTests {
 
     /// Verifies a state in chunks of the given size without loading it, and returns its digest.
     static func read(_ bytes: [UInt8], piece: Int = .max) throws(StateFormatError) -> Digest? {
-        let loader = StateLoader(keeps: false)
+        let loader = StateLoader(buildsState: false)
         var problem: StateFormatError?
         bytes.withView { view in
             var offset = 0

@@ -104,7 +104,7 @@ final class RestoreTarget {
                 case .publish:
                     try file.finish()
                     return file.bytesWritten
-                case .create, .write, .rename, .remove, .read, .discard: check(false, "a state file is extended and published")
+                case .create, .write, .rename, .remove, .read, .discard: unreachable("a state file is extended and published")
                 }
             }
             progress(file.bytesWritten)

@@ -36,7 +36,7 @@ enum DumpCommands {
         if !entry.isString && entry.collection.memoryBytes > RDBFormat.stringBytesMax {
             return execution.reply.error("ERR the value is larger than the 512 MiB that one reply can hold")
         }
-        if !execution.allowsWork(entry.estimatedBytes) { return }
+        if !execution.allowsTemporaryMemory(entry.estimatedBytes) { return }
         let payload = ByteBuffer(capacity: 256)
         RDBEncoder(payload).append(entry)
         let hasExpiries = payload.view[0] == RDBType.hashExpiries.byte

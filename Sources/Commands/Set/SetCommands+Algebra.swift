@@ -204,7 +204,7 @@ extension SetCommands {
 
     private static func sunion(_ execution: Execution) {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
-        if !execution.allowsWork(estimatedBytes(sets[...])) { return }
+        if !execution.allowsTemporaryMemory(estimatedBytes(sets[...])) { return }
         replyAll(union(sets, execution), execution.reply)
     }
 
@@ -282,7 +282,7 @@ extension SetCommands {
         let reply = execution.reply
         guard let (first, others) = minuend(sets) else { return reply.set(0) }
         if !probesOtherSets(first, others) {
-            if execution.allowsWork(first.estimatedBytes) { replyAll(difference(sets, execution), reply) }
+            if execution.allowsTemporaryMemory(first.estimatedBytes) { replyAll(difference(sets, execution), reply) }
             return
         }
         let set = reply.beginSet()

@@ -128,7 +128,9 @@ enum SortCommands {
             return execution.reply.error("ERR SORT returns at most 67108864 values at once")
         }
         // Sorting needs temporary memory for three arrays: the elements, their sort keys and their order.
-        if !execution.allowsWork((options.keepsOrder ? range.count : count) * 3 * MemoryLayout<PackedElement>.stride) { return }
+        if !execution.allowsTemporaryMemory((options.keepsOrder ? range.count : count) * 3 * MemoryLayout<PackedElement>.stride) {
+            return
+        }
         let result: [PackedElement]
         if let entry, !range.isEmpty {
             if options.keepsOrder {

@@ -157,7 +157,7 @@ extension SortedSetCommands {
                 }
             }
         }
-        if !(index == 2 ? execution.reserve(estimatedBytes()) : execution.allowsWork(estimatedBytes())) { return }
+        if !(index == 2 ? execution.reserve(estimatedBytes()) : execution.allowsTemporaryMemory(estimatedBytes())) { return }
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
         let result = SortedSetValue()
         let add: (PackedElement, Double) -> Bool = { member, score in

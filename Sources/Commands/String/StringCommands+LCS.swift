@@ -41,7 +41,7 @@ extension StringCommands {
         if overflow || pairs > pairsMax {
             return execution.reply.error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
         }
-        if !execution.allowsWork(options.wantsLength ? 0 : pairs / 8) { return }
+        if !execution.allowsTemporaryMemory(options.wantsLength ? 0 : pairs / 8) { return }
         let table = SubsequenceTable(a, b, keepsRows: !options.wantsLength)
         if options.wantsLength {
             execution.reply.integer(table.length)

@@ -18,7 +18,7 @@ extension Execution {
             unreachable("only a hash with field TTLs has expiring fields")
         }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        keyspace.announce(entry, hash)
+        keyspace.prepareForInPlaceChange(entry, hash)
         hash.setReaderTime(at: now.milliseconds)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")

@@ -225,7 +225,7 @@ import RESP
         }
         let value = selected._withUnsafeGuaranteedRef { keyspace in
             let value = unsafeDowncast(keyspace.open(entry), to: type)
-            keyspace.announce(entry, value)
+            keyspace.prepareForInPlaceChange(entry, value)
             return value
         }
         return .value(value)
@@ -244,7 +244,7 @@ import RESP
         let isEmpty: Bool? = selected._withUnsafeGuaranteedRef { keyspace in
             keyspace.openUnretained(entry)._withUnsafeGuaranteedRef { collection in
                 let value = unsafeDowncast(collection, to: type)
-                keyspace.announce(entry, value)
+                keyspace.prepareForInPlaceChange(entry, value)
                 if !body(value) { return nil }
                 if value.count == 0 && !value.staysEmpty { return true }
                 let stamp = stamp()

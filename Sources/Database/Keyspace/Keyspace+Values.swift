@@ -249,7 +249,7 @@ extension Keyspace {
         stampEntry(moved, stamp)
     }
 
-    /// Updates the version, memory accounting and open views after an in-place change. `announce` must precede the change.
+    /// Updates the version, memory accounting and open views after an in-place change. `prepareForInPlaceChange` must precede the change.
     @inline(__always)
     func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
         if entry.version <= viewVersion { openViews.changed(entry, in: self) }
@@ -284,8 +284,8 @@ extension Keyspace {
 
     /// Declares that a collection may change in place during this command. An open view that still needs it keeps a copy.
     @inline(__always)
-    func announce(_ entry: StoredKey, _ value: CollectionValue) {
-        if entry.version <= viewVersion { openViews.announce(entry, value, in: self) }
+    func prepareForInPlaceChange(_ entry: StoredKey, _ value: CollectionValue) {
+        if entry.version <= viewVersion { openViews.prepareForInPlaceChange(entry, value, in: self) }
     }
 
     /// Gives open views the old value of a key that is about to be changed, replaced or removed. Returns true if they took its

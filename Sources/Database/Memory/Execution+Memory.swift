@@ -183,7 +183,7 @@ extension Execution {
     }
 
     /// Whether the running command may use this much temporary memory. Returns false after replying with `OOM`.
-    package func allowsWork(_ bytes: @autoclosure () -> Int) -> Bool {
+    package func allowsTemporaryMemory(_ bytes: @autoclosure () -> Int) -> Bool {
         if budget.workBytes == MemoryBudget.unlimited { return true }
         let bytes: Int = bytes()
         return bytes <= budget.workBytes || !refuse(workError(needed: bytes, available: budget.workBytes), reply)

@@ -14,7 +14,7 @@ extension ListpackReader {
     }
 
     /// The maximum listpack size for the fast path.
-    private static let unfragmentedBytesMax = 1 << 20
+    private static let fastPathBytesMax = 1 << 20
     /// The maximum length of an integer's text, including the sign.
     private static let integerBytesMax = 20
 
@@ -28,7 +28,7 @@ extension ListpackReader {
     static func list(
         _ view: ByteView, of meaning: Meaning, entriesMax: Int, bytesMax: Int, seed: UInt64
     ) -> PackedList? {
-        if view.count <= headerBytes || view.count > unfragmentedBytesMax || bytesMax < integerBytesMax { return nil }
+        if view.count <= headerBytes || view.count > fastPathBytesMax || bytesMax < integerBytesMax { return nil }
         if Int(view.integer(at: 0, as: UInt32.self)) != view.count || view[view.count - 1] != 0xFF { return nil }
         let bytes = view.slice(headerBytes, view.count - headerBytes - 1)
         let count = Int(view.integer(at: 4, as: UInt16.self))
@@ -78,7 +78,9 @@ extension ListpackReader {
             let step = meaning == .members ? 0 : 1
             var (place, left, isValue, strings, isPlain) = (0, count, 0, 0, true)
             while left > 0 {
-                guard let (body, back) = ownBytes(bytes, place, bytesMax: bytesMax, &strings, &isPlain) else { return nil }
+                guard let (body, back) = canonicalEntrySizes(bytes, place, bytesMax: bytesMax, &strings, &isPlain) else {
+                    return nil
+                }
                 if isValue == 0, !insert(bytes, place, body, into: table, seed: seed) { return nil }
                 isValue ^= step
                 place += body + back
@@ -90,7 +92,7 @@ extension ListpackReader {
 
     /// The sizes of an entry's body and backward length; nil if it is corrupt, not canonically encoded, or too long.
     @inline(__always)
-    private static func ownBytes(
+    private static func canonicalEntrySizes(
         _ bytes: ByteView, _ position: Int, bytesMax: Int, _ strings: inout Int, _ isPlain: inout Bool
     ) -> (body: Int, back: Int)? {
         let left = bytes.count - position

@@ -104,7 +104,7 @@ struct ListpackReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0 && offset < view.count - 1, "no element is read past the end of an intset")
+        check(remaining > 0 && offset < view.count - 1, "no element is read past the end of a listpack")
         remaining -= 1
         let entry = view.start + offset
         let body = PackedEntry.bodyBytes(entry)

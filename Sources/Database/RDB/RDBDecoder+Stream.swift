@@ -43,7 +43,7 @@ extension RDBDecoder {
         let groups = try reader.count(bytesEach: 4)
         for _ in 0..<groups { try group(form, of: stream) }
         // The producers' deduplication state is dropped, because Coracle handles retries per connection.
-        if form >= 4 { try reader.skipSentBefore() }
+        if form >= 4 { try reader.skipProducerDeduplicationState() }
         return stream
     }
 

@@ -122,12 +122,12 @@ extension RDBReader {
             }
             if form >= 5 { _ = try bytes(16 * (try count(bytesEach: 16))) }
         }
-        if form >= 4 { try skipSentBefore() }
+        if form >= 4 { try skipProducerDeduplicationState() }
     }
 
     /// Skips a stream's producer deduplication state: its duration and size limits; for each producer its name, and a name and an
     /// ID for each entry; and two counts.
-    func skipSentBefore() throws(RDBError) {
+    func skipProducerDeduplicationState() throws(RDBError) {
         try skipNumbers(2)
         let producers = try count(bytesEach: 2)
         for _ in 0..<producers {

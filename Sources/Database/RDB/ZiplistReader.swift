@@ -78,7 +78,7 @@ struct ZiplistReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0, "no element is read past the end of an intset")
+        check(remaining > 0, "no element is read past the end of a ziplist")
         guard let entry = ZiplistReader.entry(view, at: offset, limit: view.count - 1) else {
             unreachable("the entries of a validated ziplist can be decoded")
         }

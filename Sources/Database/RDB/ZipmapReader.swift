@@ -47,7 +47,7 @@ struct ZipmapReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0, "no element is read past the end of an intset")
+        check(remaining > 0, "no element is read past the end of a zipmap")
         guard let item = ZipmapReader.item(view, at: offset, isField: isField) else {
             unreachable("the pairs of a validated zipmap can be decoded")
         }

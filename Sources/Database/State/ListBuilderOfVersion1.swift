@@ -26,9 +26,9 @@ final class ListBuilderOfVersion1: ListBuilder {
     /// If this many elements have exactly the declared size, they are certainly a chunk and not the header of a key.
     private static let certainCount: UInt64 = 128
 
-    init(_ loader: StateLoader, seed: UInt64, keeps: Bool) {
+    init(_ loader: StateLoader, seed: UInt64, buildsState: Bool) {
         self.loader = loader
-        super.init(seed: seed, isChunked: true, keeps: keeps)
+        super.init(seed: seed, isChunked: true, buildsState: buildsState)
     }
 
     override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {

@@ -12,7 +12,7 @@ final class LongStringBuilder: ValueBuilder {
     /// Takes ownership of an entry whose length is set but whose bytes are not yet written.
     init(seed: UInt64, entry: StoredKey) {
         self.entry = entry
-        super.init(seed: seed, keeps: true)
+        super.init(seed: seed, buildsState: true)
     }
 
     deinit { if let entry { LazyFreeQueue.free(entry) } }

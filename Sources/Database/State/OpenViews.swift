@@ -2,8 +2,8 @@ import Base
 
 /// The open point-in-time views (`StateView`) of a state, and the copy-on-write that keeps them consistent.
 ///
-/// A keyspace calls `preserve` before it changes a key, and `announce` when a command opens a collection that it may change in
-/// place. Any view that still needs the old value then gets it. At `announce` it is not yet known whether the collection will
+/// A keyspace calls `preserve` before it changes a key, and `prepareForInPlaceChange` when a command opens a collection that it may change in
+/// place. Any view that still needs the old value then gets it. At `prepareForInPlaceChange` it is not yet known whether the collection will
 /// change. So a copy is kept, which costs one reference count on the root page, and dropped at the end of the command if nothing
 /// changed.
 final class OpenViews {
@@ -53,7 +53,7 @@ final class OpenViews {
 
     /// Keeps a copy of a collection if a view still needs it.
     @inline(never)
-    func announce(_ entry: StoredKey, _ value: CollectionValue, in keyspace: Keyspace) {
+    func prepareForInPlaceChange(_ entry: StoredKey, _ value: CollectionValue, in keyspace: Keyspace) {
         if announced.contains(where: { $0.entry.pointer == entry.pointer }) || !isNeeded(entry, of: keyspace) { return }
         announced.append(Announced(entry: entry, keyspace: Unmanaged.passUnretained(keyspace), before: value.copy()))
     }
@@ -138,7 +138,7 @@ final class OpenViews {
         return list.contains { $0._withUnsafeGuaranteedRef { $0.needs(entry, hash: hash, of: keyspace) } }
     }
 
-    /// Gives the views the copy made by `announce`; false if there is none.
+    /// Gives the views the copy made by `prepareForInPlaceChange`; false if there is none.
     private func passAnnouncedToViews(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         guard let position = announced.lastIndex(where: { $0.entry.pointer == entry.pointer }) else { return false }
         passToViews(entry, before: announced.remove(at: position).before, in: keyspace)

@@ -46,7 +46,7 @@ extension StateLoader {
             return false
         }
         if type == .list && form == StateForm.table { return true }
-        let builder = try ValueBuilder.make(type, form: form, seed: machine.seed, keeps: false)
+        let builder = try ValueBuilder.make(type, form: form, seed: machine.seed, buildsState: false)
         while !(try builder.step(&reader)) {}
         return false
     }

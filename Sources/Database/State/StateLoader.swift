@@ -10,7 +10,7 @@ package final class StateLoader {
     private let table: CommandTable
     private let checksDigest: Bool
     /// True to build the state, false to only verify it.
-    private let keeps: Bool
+    private let buildsState: Bool
     /// Received bytes that don't form a complete block yet.
     private let input = ByteBuffer()
     /// Bytes of verified blocks that don't form a complete item yet.
@@ -48,11 +48,11 @@ package final class StateLoader {
     ///
     /// - Parameters:
     ///   - checksDigest: false only in tests that feed it synthetic states.
-    ///   - keeps: false to verify a state without building it.
-    package init(table: CommandTable, checksDigest: Bool = true, keeps: Bool = true) {
+    ///   - buildsState: false to verify a state without building it.
+    package init(table: CommandTable, checksDigest: Bool = true, buildsState: Bool = true) {
         self.table = table
         self.checksDigest = checksDigest
-        self.keeps = keeps
+        self.buildsState = buildsState
     }
 
     // MARK: feeding
@@ -81,7 +81,7 @@ package final class StateLoader {
         case .ended:
             guard let machine else { throw error(.truncated) }
             self.machine = nil
-            if keeps {
+            if buildsState {
                 if !machine.execution.validateSystemKeys() {
                     throw error(.invalid("a system key is incomplete or inconsistent with the others"))
                 }
@@ -275,12 +275,12 @@ package final class StateLoader {
         if type != .string {
             let builder =
                 version == 1 && type == .list && head.form == StateForm.table
-                ? ListBuilderOfVersion1(self, seed: machine.seed, keeps: keeps)
-                : try ValueBuilder.make(type, form: head.form, seed: machine.seed, keeps: keeps)
+                ? ListBuilderOfVersion1(self, seed: machine.seed, buildsState: buildsState)
+                : try ValueBuilder.make(type, form: head.form, seed: machine.seed, buildsState: buildsState)
             open = (key.array, head, builder)
             return
         }
-        if !keeps { return try skipString(key, head, &reader) }
+        if !buildsState { return try skipString(key, head, &reader) }
         let entry: StoredKey
         var digest = self.digest(key, head)
         switch head.form {
@@ -380,7 +380,7 @@ package final class StateLoader {
         guard let keyspace else { throw .bad("data precedes the header") }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
-        if !keeps { return try skip(digest) }
+        if !buildsState { return try skip(digest) }
         if head.type == .string, let entry = (builder as? LongStringBuilder)?.takeEntry() {
             return try insert(entry, digest, keyspace)
         }

@@ -10,9 +10,9 @@ final class SortedSetBuilder: ValueBuilder {
     /// The previous score and member.
     private var last: (score: Double, member: [UInt8])?
 
-    init(seed: UInt64, isTable: Bool, keeps: Bool) {
+    init(seed: UInt64, isTable: Bool, buildsState: Bool) {
         self.isTable = isTable
-        super.init(seed: seed, keeps: keeps)
+        super.init(seed: seed, buildsState: buildsState)
     }
 
     deinit {
@@ -63,7 +63,7 @@ final class SortedSetBuilder: ValueBuilder {
 
     private func insert(_ member: PackedElement, _ score: Double) throws(StateReadError) {
         if member.isInteger { throw .bad("a member of a hash table is encoded as an integer") }
-        if !keeps { return }
+        if !buildsState { return }
         if table?.score(of: member.bytes) != nil { throw .bad("a member is duplicated") }
         table?.insert(member.bytes, score: score)
         bytes += SortedSetValue.entryBytes(member.bytes.count)
@@ -93,10 +93,10 @@ final class HashBuilder: ValueBuilder {
     private var left = 0
     private var bytes = 0
 
-    init(seed: UInt64, isTable: Bool, hasExpiries: Bool, keeps: Bool) {
+    init(seed: UInt64, isTable: Bool, hasExpiries: Bool, buildsState: Bool) {
         self.isTable = isTable
         self.hasExpiries = hasExpiries
-        super.init(seed: seed, keeps: keeps)
+        super.init(seed: seed, buildsState: buildsState)
     }
 
     deinit {
@@ -122,7 +122,7 @@ final class HashBuilder: ValueBuilder {
         pair.append(value.withBytes { Digest($0, seed: seed) })
         if let expiryTime {
             hasExpiry = true
-            if keeps {
+            if buildsState {
                 let expiryTimes = self.expiryTimes ?? FieldExpiries(seed: seed)
                 self.expiryTimes = expiryTimes
                 field.withBytes { expiryTimes.set($0, to: expiryTime) }
@@ -155,7 +155,7 @@ final class HashBuilder: ValueBuilder {
             return
         }
         if field.isInteger || value.isInteger { throw .bad("a field or value of a hash table is encoded as an integer") }
-        if !keeps { return }
+        if !buildsState { return }
         if table?.put(field.bytes, value: value.bytes, replacing: false) != .inserted { throw .bad("a hash field is duplicated") }
         bytes += HashValue.entryBytes(field.bytes.count, value.bytes.count)
     }

@@ -87,7 +87,7 @@ final class StreamBuilder: ValueBuilder {
             digest = stream.positionDigest
         }
         digest.append(made, elements: Digest(made.elements, seed: seed))
-        if !isFirst { if keeps { stream.add(made) } else { made.page.release() } }
+        if !isFirst { if buildsState { stream.add(made) } else { made.page.release() } }
         left -= 1
         if left == 0 { part = .groups }
     }
@@ -138,7 +138,7 @@ final class StreamBuilder: ValueBuilder {
         }
         if let lastPending, id <= lastPending { throw .bad("a group's pending entries are out of order") }
         lastPending = id
-        if keeps { group.put(id, pending, old: nil) }
+        if buildsState { group.put(id, pending, old: nil) }
         groupDigest.append(id, pending, consumer: Digest(group.consumerName(pending.consumer), seed: seed))
         left -= 1
     }

@@ -5,13 +5,13 @@ class ValueBuilder {
     let seed: UInt64
     /// False in verify-only mode: elements are discarded as they are read, `finish` is not called, and duplicates are left to the
     /// digest check.
-    final let keeps: Bool
+    final let buildsState: Bool
     /// The digest of what was read so far; at the end, of the whole content.
     final var digest = Digest()
 
-    init(seed: UInt64, keeps: Bool) {
+    init(seed: UInt64, buildsState: Bool) {
         self.seed = seed
-        self.keeps = keeps
+        self.buildsState = buildsState
     }
 
     /// Reads the next header or element. Returns true when the value is complete.
@@ -25,18 +25,20 @@ class ValueBuilder {
     }
 
     /// A builder for a value of this type and form.
-    static func make(_ type: ValueType, form: UInt8, seed: UInt64, keeps: Bool = true) throws(StateReadError) -> ValueBuilder {
+    static func make(_ type: ValueType, form: UInt8, seed: UInt64, buildsState: Bool = true) throws(StateReadError)
+        -> ValueBuilder
+    {
         if form > StateForm.last(of: type) { throw .bad("a value has an unknown encoding") }
         switch type {
-        case .list: return ListBuilder(seed: seed, isChunked: form == StateForm.table, keeps: keeps)
-        case .set where form == StateForm.integers: return IntegerSetBuilder(seed: seed, keeps: keeps)
-        case .set: return SetBuilder(seed: seed, isTable: form == StateForm.table, keeps: keeps)
-        case .sortedSet: return SortedSetBuilder(seed: seed, isTable: form == StateForm.table, keeps: keeps)
+        case .list: return ListBuilder(seed: seed, isChunked: form == StateForm.table, buildsState: buildsState)
+        case .set where form == StateForm.integers: return IntegerSetBuilder(seed: seed, buildsState: buildsState)
+        case .set: return SetBuilder(seed: seed, isTable: form == StateForm.table, buildsState: buildsState)
+        case .sortedSet: return SortedSetBuilder(seed: seed, isTable: form == StateForm.table, buildsState: buildsState)
         case .hash:
             return HashBuilder(
                 seed: seed, isTable: form & 1 == StateForm.table, hasExpiries: form & StateForm.fieldExpiries != 0,
-                keeps: keeps)
-        case .stream: return StreamBuilder(seed: seed, keeps: keeps)
+                buildsState: buildsState)
+        case .stream: return StreamBuilder(seed: seed, buildsState: buildsState)
         case .string: throw .bad("a string has a collection encoding")
         }
     }
@@ -48,7 +50,7 @@ final class StringSkipper: ValueBuilder {
 
     init(seed: UInt64, bytes: Int) {
         left = bytes
-        super.init(seed: seed, keeps: false)
+        super.init(seed: seed, buildsState: false)
     }
 
     override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
@@ -103,9 +105,9 @@ class ListBuilder: ValueBuilder {
     final var root: Page?
     private var bytes = 0
 
-    init(seed: UInt64, isChunked: Bool, keeps: Bool) {
+    init(seed: UInt64, isChunked: Bool, buildsState: Bool) {
         self.isChunked = isChunked
-        super.init(seed: seed, keeps: keeps)
+        super.init(seed: seed, buildsState: buildsState)
     }
 
     deinit {
@@ -160,7 +162,7 @@ class ListBuilder: ValueBuilder {
 
     /// Appends a page to a node's children.
     final func add(_ page: Page, to node: CountedNode) -> CountedNode {
-        if keeps { return node.inserting(page, key: 0, count: CountedTree.total(page), at: node.count) }
+        if buildsState { return node.inserting(page, key: 0, count: CountedTree.total(page), at: node.count) }
         page.release()
         return node
     }
@@ -224,9 +226,9 @@ final class SetBuilder: ValueBuilder {
     private var left = 0
     private var bytes = 0
 
-    init(seed: UInt64, isTable: Bool, keeps: Bool) {
+    init(seed: UInt64, isTable: Bool, buildsState: Bool) {
         self.isTable = isTable
-        super.init(seed: seed, keeps: keeps)
+        super.init(seed: seed, buildsState: buildsState)
     }
 
     deinit {
@@ -252,7 +254,7 @@ final class SetBuilder: ValueBuilder {
             try packed?.append(element)
         } else {
             if element.isInteger { throw .bad("a member of a hash table is encoded as an integer") }
-            if keeps && table?.put(element.bytes, replacing: false) != .inserted { throw .bad("a member is duplicated") }
+            if buildsState && table?.put(element.bytes, replacing: false) != .inserted { throw .bad("a member is duplicated") }
             bytes += SetValue.entryBytes(element.bytes.count)
         }
         digest.add(element.withBytes { Digest($0, seed: seed) })

@@ -98,7 +98,7 @@ struct FragmentTable {
             let count = try reader.count()
             let digest = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
             if partials.last.map({ owner <= $0.owner }) ?? false || count <= 0 || count >= total {
-                throw .bad("commands in pieces ascend by node, and lack their ends")
+                throw .bad("the partly received commands are out of order, or one is already complete")
             }
             partials.append(Partial(owner: owner, total: total, bytes: ByteBuffer(), count: count, digest: digest))
         }

@@ -30,7 +30,7 @@ extension StateMachine {
     }
 
     /// Aborts the script of the suspended read. This is safe because no other node runs it.
-    package func endReading(willReply: () -> Void) {
+    package func abortSuspendedRead(willReply: () -> Void) {
         check(open == nil && execution.isRead, "only a started read is ended")
         execution.endSuspended(willReply)
     }

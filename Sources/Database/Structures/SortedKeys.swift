@@ -25,19 +25,19 @@ func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride:
             if load(place) >= key { return place }
             steps -= 1
         } while steps > 0
-        return halved(key, start, stride, low: place + 1, high: count - 1)
+        return binarySearch(key, start, stride, low: place + 1, high: count - 1)
     }
     while load(place - 1) >= key {
         place -= 1
         steps -= 1
-        if steps == 0 { return halved(key, start, stride, low: 1, high: place) }
+        if steps == 0 { return binarySearch(key, start, stride, low: 1, high: place) }
     }
     return place
 }
 
 /// Binary search for an answer between `low` and `high`.
 @usableFromInline @inline(never)
-func halved(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
+func binarySearch(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
     check(low <= high, "a search continues only in a non-empty range")
     var (low, high) = (low, high)
     while low < high {

@@ -84,7 +84,7 @@ final class ClientConnection {
     /// destination list, where a reconnecting worker can find it.
     var hasUnrecoverableDelivery = false
     /// A reply that is held until it is known whether its popped element still belongs to this client.
-    var claimed: (handover: UInt64, reply: [UInt8])?
+    var claimed: (delivery: UInt64, reply: [UInt8])?
     /// Its commands wait until the client has read its replies (`ClientTable`).
     var awaitsReader = false
     /// Its unsent replies exceeded `clientAheadBytesMax`, and the output has not drained since.

@@ -349,9 +349,9 @@ final class ReadServer: NodeComponent {
         connection.hasOfferedScript = false
         switch machine.route(command, arguments) {
         case .readAfterCaching where mayOffer:
-            let notice = Arguments()
-            notice.replace(with: machine.scriptCacheUpdate(command, arguments))
-            writes.propose(.internalCommand, notice, for: connection, database: 0)
+            let internalCommand = Arguments()
+            internalCommand.replace(with: machine.scriptCacheUpdate(command, arguments))
+            writes.propose(.internalCommand, internalCommand, for: connection, database: 0)
             connection.hasOfferedScript = true
             if batch === connection.postponed {
                 batch.served -= 1
@@ -400,7 +400,7 @@ final class ReadServer: NodeComponent {
     func killScript() {
         guard let read = suspended else { unreachable("a running script is in the log, or is a read") }
         var start: Int = 0
-        replica.machine.endReading { start = read.connection.output.count }
+        replica.machine.abortSuspendedRead { start = read.connection.output.count }
         finishScript(read, from: start)
     }
 

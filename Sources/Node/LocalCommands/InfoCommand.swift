@@ -38,7 +38,7 @@ struct InfoCommand: LocalCommandFamily {
             if !text.isEmpty { text += "\r\n" }
             text += "# \(section.title)\r\n"
             let isOfReplica: Bool = section.name == InfoSection.replication.name && source.master != nil
-            for metric in section.metrics + (isOfReplica ? InfoSection.replicaFigures : []) {
+            for metric in section.metrics + (isOfReplica ? InfoSection.replicaMetrics : []) {
                 metric.forEachField(source) { text += "\($0):\($1)\r\n" }
             }
         }

@@ -15,7 +15,7 @@ struct SentinelCommands: LocalCommandFamily {
         if local == .sentinelHelp { return CommandHelp.reply("SENTINEL", Self.sentinelHelp, connection.writer) }
         if !connection.mode.admitSentinelQuery() {
             return replyError(
-                "ERR unknown command 'SENTINEL' for a connection that has asked INFO or CONFIG before: it was told that this is no Sentinel. Open a new one, or use the Sentinel port (kvd --sentinel-listen)"
+                "ERR unknown command 'SENTINEL' for a connection that has asked INFO or CONFIG before: it was told that this server is not a Sentinel. Open a new one, or use the Sentinel port (kvd --sentinel-listen)"
             )
         }
         if local == .sentinelMyID { return connection.writer.bulk(text: self.node.name(of: self.node.id)) }

@@ -25,7 +25,7 @@ final class MemoryManager: NodeComponent {
     private var isLow: Bool = false
     private var isRefusing: Bool = false
     /// A reused buffer for the eviction command.
-    private let notice: ByteBuffer = ByteBuffer(capacity: 16)
+    private let internalCommand: ByteBuffer = ByteBuffer(capacity: 16)
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
@@ -120,15 +120,15 @@ final class MemoryManager: NodeComponent {
         }
         // As in Redis, a pause of writes also pauses eviction.
         guard parameters.evicts, !pause.isActive else { return }
-        notice.append(byte: InternalCommand.evict.rawValue)
-        notice.append(integer: term)
-        let head: Int = notice.count
+        internalCommand.append(byte: InternalCommand.evict.rawValue)
+        internalCommand.append(integer: term)
+        let head: Int = internalCommand.count
         governor.chooseEvictions(
             from: machine, data: data, limitingNode: limitingNode?.report, at: max(context.now.wall, machine.time),
             random: &context.random,
-            into: notice)
-        if notice.count == head { return notice.truncate(to: 0) }
-        proposer.propose(notice, argumentEnds: [1, head, notice.count])
+            into: internalCommand)
+        if internalCommand.count == head { return internalCommand.truncate(to: 0) }
+        proposer.propose(internalCommand, argumentEnds: [1, head, internalCommand.count])
         governor.proposedThrough = proposer.lastNumber
     }
 

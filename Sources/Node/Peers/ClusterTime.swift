@@ -34,16 +34,16 @@ final class ClusterTime {
         let now: Instant = context.now.instant
         link.output.append(integer: clock.own.microseconds)
         link.output.append(integer: now.nanoseconds)
-        link.output.append(integer: link.peerInstant.map { ($0.told + (now - $0.heardAt)).nanoseconds } ?? 0)
+        link.output.append(integer: link.peerInstant.map { ($0.reported + (now - $0.heardAt)).nanoseconds } ?? 0)
     }
 
     /// Reads what `encodeClock` wrote. Earlier releases send nothing.
     func receiveClock(_ reader: inout ByteReader, of peer: Peer, on link: PeerLink) {
-        guard let wall = reader.integer(Int64.self), let told = reader.integer(UInt64.self),
-            let returned = reader.integer(UInt64.self), wall.magnitude <= 1 << 58, told <= 1 << 62
+        guard let wall = reader.integer(Int64.self), let reported = reader.integer(UInt64.self),
+            let returned = reader.integer(UInt64.self), wall.magnitude <= 1 << 58, reported <= 1 << 62
         else { return }
         let now: Instant = context.now.instant
-        link.peerInstant = (Instant(nanoseconds: told), now)
+        link.peerInstant = (Instant(nanoseconds: reported), now)
         // The echoed time is later than `now`, so this process was paused after it read its clock. Skip the reading: the peer
         // would seem to be ahead.
         if Instant(nanoseconds: returned) - now > Nanoseconds(context.options.clockTolerance.rawValue / 4) { return }

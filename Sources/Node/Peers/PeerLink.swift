@@ -25,7 +25,7 @@ final class PeerLink {
     /// When bytes last arrived.
     var heardAt: Instant
     /// The peer's monotonic time in its last keepalive, and when that keepalive arrived.
-    var peerInstant: (told: Instant, heardAt: Instant)?
+    var peerInstant: (reported: Instant, heardAt: Instant)?
     /// The peer has sent a frame after its hello.
     var hasSentFrame = false
     /// The peer was refused. Nothing more is read, and the driver closes the link after sending the reason.

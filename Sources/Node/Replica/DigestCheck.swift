@@ -53,12 +53,12 @@ final class DigestCheck {
 
     /// Handles an applied `digestRequested` or `digestComputed`. Other internal commands, and malformed ones, are ignored.
     func observe(_ arguments: Arguments, from owner: NodeID) {
-        guard arguments[0].count == 1, let notice = InternalCommand(rawValue: arguments[0][0]),
-            notice == .digestRequested || notice == .digestComputed,
+        guard arguments[0].count == 1, let internalCommand = InternalCommand(rawValue: arguments[0][0]),
+            internalCommand == .digestRequested || internalCommand == .digestComputed,
             (1..<arguments.count).allSatisfy({ arguments[$0].count == 8 })
         else { return }
         let numbers = (1..<arguments.count).map { arguments[$0].integer(at: 0, as: UInt64.self) }
-        if notice == .digestRequested {
+        if internalCommand == .digestRequested {
             requestedVoters = numbers.map { NodeID(UInt32(truncatingIfNeeded: $0)) }
         } else if numbers.count == 3, owner != id {
             // This node's own report may describe a state that it has replaced since, so its own digest is counted only in

@@ -40,11 +40,11 @@ final class Proposer: NodeComponent {
     }
 
     /// Proposes an internal command. It is numbered like a client's command, and no client waits for it.
-    func propose(_ notice: InternalCommand, _ numbers: UInt64...) { propose(notice, numbers) }
+    func propose(_ internalCommand: InternalCommand, _ numbers: UInt64...) { propose(internalCommand, numbers) }
 
-    func propose(_ notice: InternalCommand, _ numbers: [UInt64]) {
+    func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64]) {
         let bytes = ByteBuffer(capacity: 64)
-        bytes.append(byte: notice.rawValue)
+        bytes.append(byte: internalCommand.rawValue)
         for number in numbers { bytes.append(integer: number) }
         propose(bytes, argumentEnds: (0...numbers.count).map { 1 + $0 * 8 })
     }

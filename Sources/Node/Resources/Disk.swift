@@ -42,8 +42,10 @@ final class Disk: NodeComponent {
 
     // MARK: reading files back
 
-    func readBack(_ writer: StateFileWriter, keeps: Bool = false) -> FileReadBack {
-        FileReadBack(writer.name, byteCount: writer.byteCount, kind: writer.header.kind, keeps: keeps, options: context.options)
+    func readBack(_ writer: StateFileWriter, buildsState: Bool = false) -> FileReadBack {
+        FileReadBack(
+            writer.name, byteCount: writer.byteCount, kind: writer.header.kind, buildsState: buildsState, options: context.options
+        )
     }
 
     /// Requests the next chunk of a file, if it needs one.

@@ -196,9 +196,9 @@ extension LocalState {
         buffer.append(integer: baseTerm.rawValue)
         buffer.append(integer: appliedTerm.rawValue)
         buffer.append(integer: UInt32(termRuns.count))
-        for nodeIncarnation in termRuns {
-            buffer.append(integer: nodeIncarnation.first.rawValue)
-            buffer.append(integer: nodeIncarnation.term.rawValue)
+        for run in termRuns {
+            buffer.append(integer: run.first.rawValue)
+            buffer.append(integer: run.term.rawValue)
         }
         buffer.append(integer: UInt32(progress.count))
         for peer in progress {

@@ -62,7 +62,7 @@ extension InfoSection {
 
     /// The fields that a node adds to the replication section when it reports itself as a replica. It still accepts writes, and
     /// its reads are never stale.
-    static let replicaFigures: [Metric] = [
+    static let replicaMetrics: [Metric] = [
         .text("master_host", "Host of the leader's cluster port.") { $0.master?.host ?? "" },
         .gauge("master_port", "The leader's cluster port.") { Int($0.master?.port ?? 0) },
         .constant("master_link_status", "up"), .constant("master_sync_in_progress", "0"),

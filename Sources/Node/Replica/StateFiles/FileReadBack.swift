@@ -6,7 +6,7 @@ import Storage
 /// and its digest matches that of the point-in-time view. Until then the node does not compact the log, delete the previous file
 /// or count a snapshot part as stored.
 ///
-/// Without `keeps`, the state is decoded but not built, so verifying needs only as much memory as the largest element.
+/// Without `buildsState`, the state is decoded but not built, so verifying needs only as much memory as the largest element.
 final class FileReadBack {
     enum Progress {
         /// More bytes must be read from the disk.
@@ -30,16 +30,16 @@ final class FileReadBack {
     /// Bytes that were read and are not yet verified.
     private let arrived = ByteBuffer()
 
-    /// - Parameter keeps: whether to build the state in memory.
+    /// - Parameter buildsState: whether to build the state in memory.
     init(
-        _ name: FileName, byteCount: Int, kind: StateFileKind = .state, keeps: Bool, options: NodeOptions
+        _ name: FileName, byteCount: Int, kind: StateFileKind = .state, buildsState: Bool, options: NodeOptions
     ) {
         self.name = name
         self.byteCount = byteCount
         loader = StateFileLoader(
             file: name.text, kind: kind, others: kind == .state ? [] : [.group, .channels, .manifest],
             clusterID: options.clusterID,
-            nodeID: options.id, commands: options.commands, keeps: keeps)
+            nodeID: options.id, commands: options.commands, buildsState: buildsState)
     }
 
     /// The next range to read; nil if a read is in flight, bytes are waiting to be verified, or the whole file was requested.

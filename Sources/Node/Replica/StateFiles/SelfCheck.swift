@@ -41,7 +41,7 @@ final class SelfCheck {
         scriptQuota = options.scriptQuota
         self.machine?.requireScriptDecisions(afterEach: scriptQuota)
         if let file {
-            readBack = FileReadBack(file.name, byteCount: file.byteCount, keeps: true, options: options)
+            readBack = FileReadBack(file.name, byteCount: file.byteCount, buildsState: true, options: options)
         }
     }
 

@@ -195,7 +195,7 @@ final class StateFileFetcher: NodeComponent {
         }
         fetching.operationsInFlight.remove(at: position)
         if fetching.publication == operation, let writer = fetching.writer {
-            fetching.readBack = disk.readBack(writer, keeps: true)
+            fetching.readBack = disk.readBack(writer, buildsState: true)
         }
         context.isTurnWanted = true
         return true

@@ -18,13 +18,13 @@ package struct StateFileLoader {
     /// - Parameters:
     ///   - file: the file's name in error messages.
     ///   - nodeID: the node that the file must belong to; nil for any node of the cluster.
-    ///   - keeps: whether to build the state in memory. If false, loading needs only as much memory as the largest element.
+    ///   - buildsState: whether to build the state in memory. If false, loading needs only as much memory as the largest element.
     package init(
         file: String, kind: StateFileKind = .state, others: [StateFileSection] = [], clusterID: ClusterID, nodeID: NodeID?,
-        commands: CommandTable, keeps: Bool = true
+        commands: CommandTable, buildsState: Bool = true
     ) {
         reader = StateFileReader(file: file, kind: kind, clusterID: clusterID, nodeID: nodeID)
-        database = StateLoader(table: commands, keeps: keeps)
+        database = StateLoader(table: commands, buildsState: buildsState)
         self.others = others
     }
 
@@ -83,7 +83,7 @@ package struct StateFileLoader {
     /// - Throws: `damaged` if the file is incomplete.
     func end() throws(StorageError) { try reader.finish() }
 
-    /// The file's header, its state (without keys unless `keeps` was set), and the digest of the whole state.
+    /// The file's header, its state (without keys unless `buildsState` was set), and the digest of the whole state.
     package mutating func finish() throws(StorageError) -> (header: StateFileHeader, machine: StateMachine, digest: Digest) {
         try end()
         guard let header = reader.header else { throw invalidContent("it has no header") }

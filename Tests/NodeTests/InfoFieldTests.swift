@@ -5,7 +5,7 @@ import Testing
 @testable import Node
 
 /// Applications parse INFO, KV.STATUS and MEMORY STATS, so field names, their order and the value formats must stay stable.
-@Suite struct FigureTests {
+@Suite struct InfoFieldTests {
     /// Replies from the leader of three nodes, with every number replaced by 0.
     private static func replies(to commands: [String]) throws -> String {
         let cluster = try MiniCluster(3) { options in
@@ -30,15 +30,15 @@ import Testing
     }
 
     @Test func infoKeepsItsFields() throws {
-        let text = try FigureTests.replies(to: ["INFO everything"])
-        #expect(text == FigureTests.info + "\n\n")
+        let text = try InfoFieldTests.replies(to: ["INFO everything"])
+        #expect(text == InfoFieldTests.info + "\n\n")
     }
 
     @Test func statusAndMemoryStatsKeepTheirFields() throws {
         // Names and values alternate. A string is preceded by its length, and an integer by a colon.
-        let text = try FigureTests.replies(to: ["KV.STATUS", "MEMORY STATS"])
+        let text = try InfoFieldTests.replies(to: ["KV.STATUS", "MEMORY STATS"])
         let shown = text.replacing("$0\n", with: "").replacing("*0\n", with: "*\n").split(separator: "\n").joined(separator: " ")
-        #expect(shown == FigureTests.status.split(separator: "\n").joined(separator: " "))
+        #expect(shown == InfoFieldTests.status.split(separator: "\n").joined(separator: " "))
     }
 
     private static let status = """

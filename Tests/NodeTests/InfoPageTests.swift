@@ -4,7 +4,7 @@ import Testing
 @testable import Node
 
 /// docs/reference/figures.md describes every INFO field.
-@Suite struct FigurePageTests {
+@Suite struct InfoPageTests {
     private static let path = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().appending(path: "docs/reference/figures.md")
 
@@ -56,11 +56,11 @@ import Testing
 
     /// `CORACLE_REWRITE=1 swift test --filter PageTests` regenerates the page. Review the diff before you commit it.
     @Test func thePageIsCurrent() throws {
-        let text = FigurePageTests.text
+        let text = InfoPageTests.text
         if ProcessInfo.processInfo.environment["CORACLE_REWRITE"] == "1" {
-            try text.write(to: FigurePageTests.path, atomically: true, encoding: .utf8)
+            try text.write(to: InfoPageTests.path, atomically: true, encoding: .utf8)
         }
-        let isCurrent = try String(contentsOf: FigurePageTests.path, encoding: .utf8) == text
+        let isCurrent = try String(contentsOf: InfoPageTests.path, encoding: .utf8) == text
         #expect(isCurrent, "docs/reference/figures.md is out of date: run CORACLE_REWRITE=1 swift test --filter PageTests")
     }
 
