@@ -21,7 +21,7 @@ enum CommandScope {
 
     /// The global options that the command rejects or ignores.
     fileprivate func unusedOptions(by action: Tool.Action) -> [UnusedOption] {
-        var unusedOptions: [UnusedOption] = [.ignored(Tool.raw), .ignored(Tool.formatted), .ignored(Tool.three)]
+        var unusedOptions: [UnusedOption] = [.ignored(Tool.raw), .ignored(Tool.formatted), .ignored(Tool.resp3)]
         if !action.hasJSONOutput { unusedOptions.append(.rejected(Tool.json, "it has no JSON output")) }
         switch self {
         case .server: break

@@ -78,7 +78,7 @@ package enum Tool {
     // Options for single Redis commands.
     static let raw = Flag("raw", help: "Print replies without types or quotes (the default in a pipe).")
     static let formatted = Flag("no-raw", help: "Print replies with their types (the default on a terminal).")
-    static let three = Flag("resp3", short: "3", help: "Use the RESP3 protocol.")
+    static let resp3 = Flag("resp3", short: "3", help: "Use the RESP3 protocol.")
     static let line = RestOfLine("command", help: "A Redis command and its arguments.")
 
     // Options for the cluster commands.
@@ -223,7 +223,7 @@ package enum Tool {
                 kvctl --server 127.0.0.1:6379 info server
                 kvctl -- cluster info
             """,
-        version: version, declares: [data, server, json, raw, formatted, three] + Access.options,
+        version: version, declares: [data, server, json, raw, formatted, resp3] + Access.options,
         subcommands: [
             ToolCommand(
                 "cluster", abstract: "Runs a local cluster of kvd processes on this machine.",

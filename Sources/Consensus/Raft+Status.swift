@@ -35,7 +35,8 @@ extension Raft {
         if reads.isRoundInFlight, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
         for peer in progress {
             if let due = batchDeadline(of: peer) { deadline = min(deadline, due) }
-            // When the peer becomes late, another voter replaces it. Until then the caller may hold entries back for its window.
+            // Once this peer is overdue, the leader uses another voter for the quorum. Until then, the caller may delay new
+            // entries while this peer's send window is full.
             if options.thrifty, peer.isNeeded, peer.overdueAt > clock { deadline = min(deadline, peer.overdueAt) }
         }
         return deadline

@@ -19,12 +19,12 @@ enum RedisCommand {
         let connection: Connection
         do throws(Failure) { connection = try Servers.connect(values) } catch {
             // If the command is unknown too, a typo is the more useful explanation.
-            let (isKnown, hint) = RedisCommand.lookUpCommand(up: arguments[0])
+            let (isKnown, hint) = RedisCommand.lookUpCommand(named: arguments[0])
             if isKnown { throw error }
             throw .usage("'\(arguments[0])' is not a kvctl or Redis command\(hint)")
         }
         // JSON output needs maps, which only RESP3 has.
-        if values[Tool.three] || values[Tool.json] {
+        if values[Tool.resp3] || values[Tool.json] {
             let greeting = try connection.ask(["HELLO", "3"])
             if greeting.isError { throw Failure(greeting.text ?? "HELLO 3 failed") }
         }
@@ -48,7 +48,7 @@ enum RedisCommand {
         }
         show(first, style)
         if first.isError, first.text?.contains("unknown command") == true {
-            let hint = RedisCommand.lookUpCommand(up: arguments[0]).hint
+            let hint = RedisCommand.lookUpCommand(named: arguments[0]).hint
             if !hint.isEmpty { Console.error("kvctl has no such command either\(hint)\n") }
         }
         // These commands stream replies until the operator interrupts kvctl.
@@ -75,12 +75,12 @@ enum RedisCommand {
     }
 
     /// Whether Redis has this command and, if not, a "Did you mean" hint.
-    private static func lookUpCommand(up word: String) -> (isKnown: Bool, hint: String) {
+    private static func lookUpCommand(named word: String) -> (isKnown: Bool, hint: String) {
         let isKnown = Array(word.utf8).withView { CommandTable.standard.find($0) != nil }
         if isKnown { return (true, "") }
         let actions = Tool.command.actions
-        let below = actions.filter { $0.count > 1 && $0.last == word }.map { "'\($0.joined(separator: " "))'" }
-        if !below.isEmpty { return (false, ". Did you mean \(below.joined(separator: " or "))?") }
+        let matchingSubcommands = actions.filter { $0.count > 1 && $0.last == word }.map { "'\($0.joined(separator: " "))'" }
+        if !matchingSubcommands.isEmpty { return (false, ". Did you mean \(matchingSubcommands.joined(separator: " or "))?") }
         let names = actions.compactMap(\.first) + CommandTable.standard.commands.map(\.fullName)
         return (false, suggestion(for: word.lowercased(), among: names))
     }

@@ -22,18 +22,19 @@ extension Execution {
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read-only command publishes no messages")
         let receivers = pubSub.subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
-        // Every write can cause an event, so events enter the history only if there is a subscriber, or one may resume.
+        // Any write can cause a keyspace notification, so one enters the history only if it has a subscriber, or a disconnected
+        // subscriber may return for it.
         if !historyLimits.isOff
             && (!isEvent || receivers > 0 || indexes.namedSubscribers.departureCount > 0 || hasAbsentSubscribers(channel))
             && !isVolatile(channel)
         {
-            keep(isShard ? .shard : .channel, channel, message)
+            appendToHistory(isShard ? .shard : .channel, channel, message)
         }
         return receivers
     }
 
-    /// Whether a channel has subscribers on absent nodes. They don't count as receivers, but their node may be alive and deliver
-    /// the messages later.
+    /// Whether a channel has subscribers on absent (unreachable) nodes. They don't count as receivers, but their node may be
+    /// alive and deliver the messages later.
     private func hasAbsentSubscribers(_ channel: ByteView) -> Bool {
         if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .second { return false }
         return pubSub.subscriptions.find(.channel, channel) != nil

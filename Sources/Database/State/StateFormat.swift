@@ -41,7 +41,7 @@ package enum StateFormat {
     /// The maximum block size. No key that a command can create needs a longer block.
     static let blockBytesMax = 1 << 30
 
-    static let headItem: UInt8 = 0x01
+    static let headerItem: UInt8 = 0x01
     static let selectItem: UInt8 = 0x02
     static let endItem: UInt8 = 0x03
     static let fragmentItem: UInt8 = 0x04

@@ -179,7 +179,7 @@ package final class StateLoader {
         let code = try reader.byte()
         if code >= StateFormat.entryItem { return try entry(code, &reader) }
         switch code {
-        case StateFormat.headItem: try head(&reader)
+        case StateFormat.headerItem: try head(&reader)
         case StateFormat.selectItem:
             let number = try reader.count()
             guard let machine, number < keys.count else {

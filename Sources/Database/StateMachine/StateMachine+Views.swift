@@ -49,7 +49,7 @@ extension StateMachine {
 extension StateView {
     /// Appends the header item: all replicated state except the keys.
     static func append(headOf machine: StateMachine, to output: ByteBuffer) {
-        output.append(byte: StateFormat.headItem)
+        output.append(byte: StateFormat.headerItem)
         output.append(integer: machine.seed)
         output.append(integer: machine.time.microseconds)
         output.append(integer: machine.appliedIndex.rawValue)

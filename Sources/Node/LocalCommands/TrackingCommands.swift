@@ -31,7 +31,7 @@ struct TrackingCommands: LocalCommandFamily {
         } else if !arguments[2].equalsIgnoringCase("on") {
             return replyError("ERR syntax error")
         } else {
-            if let reason = rejectionReason(to: request, connection.tracking) { return replyError(reason) }
+            if let reason = rejectionReason(for: request, connection.tracking) { return replyError(reason) }
             tracker.start(
                 connection, options: request.options, redirection: request.redirection, prefixes: request.prefixes.map(\.array))
         }
@@ -83,11 +83,11 @@ struct TrackingCommands: LocalCommandFamily {
     }
 
     /// The error if a request's options conflict with each other or with those already in effect.
-    private func rejectionReason(to request: TrackingRequest, _ present: ClientTracking?) -> String? {
+    private func rejectionReason(for request: TrackingRequest, _ existing: ClientTracking?) -> String? {
         let options = request.options
         let broadcasts = options.contains(.broadcasts)
         if !broadcasts && !request.prefixes.isEmpty { return "ERR PREFIX option requires BCAST mode to be enabled" }
-        if let present, present.options.contains(.broadcasts) != broadcasts {
+        if let existing, existing.options.contains(.broadcasts) != broadcasts {
             return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it "
                 + "with a different mode."
         }
@@ -95,25 +95,25 @@ struct TrackingCommands: LocalCommandFamily {
             return "ERR OPTIN and OPTOUT are not compatible with BCAST"
         }
         if options.isSuperset(of: [.optIn, .optOut]) { return "ERR You can't specify both OPTIN mode and OPTOUT mode" }
-        if let present = present?.options,
-            options.contains(.optIn) && present.contains(.optOut) || options.contains(.optOut) && present.contains(.optIn)
+        if let existing = existing?.options,
+            options.contains(.optIn) && existing.contains(.optOut) || options.contains(.optOut) && existing.contains(.optIn)
         {
             return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it "
                 + "with a different mode."
         }
-        return broadcasts ? rejectionReason(to: request.prefixes, beside: present?.prefixes ?? []) : nil
+        return broadcasts ? rejectionReason(for: request.prefixes, existing: existing?.prefixes ?? []) : nil
     }
 
     /// A client's prefixes must not overlap, or it would get two invalidations for one key.
-    private func rejectionReason(to prefixes: [ByteView], beside present: [[UInt8]]) -> String? {
+    private func rejectionReason(for prefixes: [ByteView], existing: [[UInt8]]) -> String? {
         let count = prefixes.count + tracker.prefixes.all.count
         if count > context.options.limits.trackedPrefixesMax {
             return
                 "ERR the clients of this node would have \(count) prefixes, over the limit of \(context.options.limits.trackedPrefixesMax)"
         }
-        let overlapping = Self.overlapping(prefixes.map(\.array) + present)
+        let overlapping = Self.overlapping(prefixes.map(\.array) + existing)
         for (index, prefix) in prefixes.enumerated() where overlapping[index] {
-            for other in present where other.withView({ Self.overlap($0, prefix) }) {
+            for other in existing where other.withView({ Self.overlap($0, prefix) }) {
                 return
                     "ERR Prefix '\(prefix.text)' overlaps with an existing prefix '\(String(decoding: other, as: UTF8.self))'. "
                     + "Prefixes for a single client must not overlap."
@@ -169,11 +169,11 @@ struct TrackingCommands: LocalCommandFamily {
     private func clientTrackingInfo() {
         let tracking = connection.tracking
         let options = tracking?.options ?? []
-        let isGiven = tracking.map { $0.caching != .none } ?? false
+        let hasCachingOverride = tracking.map { $0.caching != .none } ?? false
         var flags: [StaticString] = [tracking == nil ? "off" : "on"]
         if options.contains(.broadcasts) { flags.append("bcast") }
-        if options.contains(.optIn) { flags += isGiven ? ["optin", "caching-yes"] : ["optin"] }
-        if options.contains(.optOut) { flags += isGiven ? ["optout", "caching-no"] : ["optout"] }
+        if options.contains(.optIn) { flags += hasCachingOverride ? ["optin", "caching-yes"] : ["optin"] }
+        if options.contains(.optOut) { flags += hasCachingOverride ? ["optout", "caching-no"] : ["optout"] }
         if options.contains(.noLoop) { flags.append("noloop") }
         if tracking?.isBroken == true { flags.append("broken_redirect") }
         let writer = connection.writer

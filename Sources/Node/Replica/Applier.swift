@@ -74,7 +74,7 @@ final class Applier: NodeComponent {
         }
         sink.didApplyEntries()
         batch.removeAll(keepingCapacity: true)
-        check(committed.isEmpty, "applying commits nothing")
+        check(committed.isEmpty, "no entry is committed while a batch is being applied")
         swap(&batch, &committed)
     }
 

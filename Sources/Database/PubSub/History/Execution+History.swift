@@ -60,7 +60,7 @@ extension Execution {
     var historyStart: Int64 { nowMilliseconds - Int64(historyLimits.seconds) * 1000 }
 
     /// Adds a message to the history.
-    func keep(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
+    func appendToHistory(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
         if name.count > Execution.topicBytesMax { return }
         let channel = pubSub.history.channel(kind, name)
         let (isNew, hadNoMessages, last) = (channel.lastSequence == 0, channel.hasNoMessages, channel.lastSequence)

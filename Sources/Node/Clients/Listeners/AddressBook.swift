@@ -13,7 +13,7 @@ struct AddressBook {
             return peer.listeners.address(of: listener, ordinary: peer.clientAddress)?
                 .reachable(peerHost: ClientAddress.host(of: peer.address), ownHost: ownHost)
         }
-        // The client may have come through --plain-listen.
+        // Return the address that the client connected to, which may be that of --plain-listen.
         if listener == .ordinary && connection.listener == .ordinary { return ClientAddress(text: connection.localAddress) }
         let server: ServerInformation = context.options.server
         let ordinary: ClientAddress = ClientAddress(host: server.clientAddress, port: server.clientPort)

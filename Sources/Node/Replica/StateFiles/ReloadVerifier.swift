@@ -57,7 +57,7 @@ final class ReloadVerifier: NodeComponent {
 
     /// Loads the next slice of the state file, or requests the next entries.
     private func advance(_ reload: SelfCheck) {
-        if reload.reading != nil { return }
+        if reload.pendingReadID != nil { return }
         if let machine = reload.machine { scripts.meterScripts(of: machine) }
         if !reload.apply(scriptSlice: context.options.scriptSlice) {
             context.isTurnWanted = true
@@ -66,7 +66,7 @@ final class ReloadVerifier: NodeComponent {
         } else if reload.isAtTarget {
             compare(reload)
         } else if let machine = reload.machine {
-            reload.reading = disk.requestEntries(
+            reload.pendingReadID = disk.requestEntries(
                 from: max(machine.appliedIndex, reload.lastRead).next, bytesMax: SelfCheck.bytesAtOnce)
         }
     }
@@ -87,8 +87,8 @@ final class ReloadVerifier: NodeComponent {
     }
 
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {
-        guard let reload = running, reload.reading == operation else { return forgetAbandoned(operation) }
-        reload.reading = nil
+        guard let reload = running, reload.pendingReadID == operation else { return forgetAbandoned(operation) }
+        reload.pendingReadID = nil
         do throws(StorageError) {
             reload.take(try disk.log.entriesRead(number: operation, bytes: bytes).entries)
             advance(reload)
@@ -99,8 +99,8 @@ final class ReloadVerifier: NodeComponent {
     }
 
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
-        guard let reload = running, reload.reading == operation else { return forgetAbandoned(operation) }
-        reload.reading = nil
+        guard let reload = running, reload.pendingReadID == operation else { return forgetAbandoned(operation) }
+        reload.pendingReadID = nil
         disk.log.forgetRead(operation)
         logIsUnreadable(reason)
         return true
@@ -126,7 +126,7 @@ final class ReloadVerifier: NodeComponent {
 
     private func finish(error: String?) {
         guard let client = running?.connection ?? pending?.client else { return }
-        if let operation = running?.reading { abandonedReads.append(operation) }
+        if let operation = running?.pendingReadID { abandonedReads.append(operation) }
         (running, pending) = (nil, nil)
         replica.sink.complete(client, error: error)
     }

@@ -20,9 +20,10 @@ final class SelfCheck {
     var machine: StateMachine?
     /// Reads the state file; nil once it is loaded.
     var readBack: FileReadBack?
-    /// The log read in flight; nil if there is none, for example while the next entries are not yet durable.
-    var reading: UInt64?
-    /// Entries that are read and not yet applied. Entries after the target may hold decisions for a script before it.
+    /// The id of the log read in flight; nil if there is none, for example while the next entries are not yet durable.
+    var pendingReadID: UInt64?
+    /// Entries that are read and not yet applied. Those after the target may say whether an earlier, paused script
+    /// continues or is killed.
     private var entries: [Entry] = []
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
