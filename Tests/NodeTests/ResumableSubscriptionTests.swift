@@ -1,4 +1,5 @@
 import Base
+import Foundation
 import LongTests
 import Node
 import Testing
