@@ -8,7 +8,7 @@ example = examples("failover.md") | examples("subscriptions.md")
 done, refused, tokens, mails, problems = [], [], [], [], []
 # The mailer reports when it gives up a connection, so that a message can be published exactly then.
 mailer_disconnected, subscribe = threading.Event(), example["subscribe"]
-example["subscribe"] = lambda *channels, **options: subscribe(*channels, **{"on_disconnect": mailer_disconnected.set, **options})
+subscribe.__globals__["subscribe"] = lambda *channels, **options: subscribe(*channels, **{"on_disconnect": mailer_disconnected.set, **options})
 
 
 def producer(day):
@@ -104,7 +104,9 @@ client.set("profile:ada", "second")
 until("the cache is told", lambda: example["profile"]("ada", str) == "second", seconds=5)
 expect("loads", loads, ["ada"])
 
-# A script makes all nodes answer BUSY.
+# A script makes all nodes answer BUSY. At the default limit it would end by itself after about as many seconds as that takes.
+instructions = client.config_get("script-max-instructions")["script-max-instructions"]
+client.config_set("script-max-instructions", 100 * int(instructions))
 with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as endless:
     mailer_disconnected.clear()
     endless.sendall(b'EVAL "while true do end" 0\r\n')
@@ -113,6 +115,7 @@ with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as endless:
     client.script_kill()
 client.publish("mails", "late")
 client.set("profile:ada", "third")
+client.config_set("script-max-instructions", instructions)
 until("the subscriber goes on", lambda: ("mails", "late") in mails, seconds=20)
 until("the cache goes on", lambda: example["tracking"].is_set() and example["profile"]("ada", str) == "third", seconds=20)
 
