@@ -83,7 +83,10 @@ import Testing
             options.limits.proposalBytesMax = 64 << 20
             options.limits.unfragmentedBytesMax = 1 << 20
             options.limits.proposalWindowBytes = 16 << 20
+            // After a failed read, the default retry delay would outlast the time that the cluster has to converge.
+            let retryDelay = options.stateFiles.retryDelay
             options.stateFiles = StateFileOptions()
+            options.stateFiles.retryDelay = retryDelay
             options.asksForSaves = false
             options.takesSnapshots = false
             options.scans = false
