@@ -128,6 +128,7 @@ private struct Client {
         for (command, reply) in [
             ("SET k 1", noKey), (large, noKey), ("GET k", noKey), ("KV.ONCE id SET k 1", noKey),
             ("MULTI;SET k 1;EXEC", "+OK +QUEUED *1 -NOPERM ACLs rules changed"),
+            ("MULTI;GET k;EXEC", "+OK +QUEUED *1 -NOPERM ACLs rules changed"),
             ("EVAL \"return redis.call('set','k',1)\" 0", "-ERR ACL failure in script"),
             ("EVAL \"return redis.acl_check_cmd('set','k',1)\" 0", "$-1"),
         ] {
@@ -139,7 +140,7 @@ private struct Client {
             cluster.paused = []
             #expect(app().hasPrefix(reply), "\(command.prefix(30))")
         }
-        #expect(admin("EXISTS k") == ":0" && app("INFO stats").contains("acl_access_denied_key:6"))
+        #expect(admin("EXISTS k") == ":0" && app("INFO stats").contains("acl_access_denied_key:7"))
         cluster.paused = [(leader + 1) % 3]
         #expect(admin("ACL SETUSER app allkeys", milliseconds: 30) == "+OK")
         app.send("SET k 1")

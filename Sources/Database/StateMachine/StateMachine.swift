@@ -306,9 +306,10 @@ package final class StateMachine {
     ///   - user: the `User.id` whose permissions apply.
     ///   - connection: identifies the client in `Deliveries.denials`.
     ///   - tracksAccess: whether the read counts as an access to its keys; false under CLIENT NO-TOUCH.
+    ///   - context: decides the wording of a permission error.
     package func read(
         _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
-        user: UInt64 = 0, connection: UInt64 = 0, tracksAccess: Bool = true
+        user: UInt64 = 0, connection: UInt64 = 0, tracksAccess: Bool = true, context: Denial.Context = .toplevel
     ) {
         check(open == nil && !execution.isSuspended, "no read runs while an entry is being applied")
         check(command.scope(of: arguments) == .read || command.runsScript, "only read commands and scripts run as reads")
@@ -317,14 +318,17 @@ package final class StateMachine {
         execution.random = RandomGenerator(seed: random)
         if !execution.notified.isEmpty { execution.events.removeAll() }
         execution.blocking.mayBlock = false
-        run(Unmanaged.passUnretained(command), arguments: arguments, database: database, reply: reply)
+        run(Unmanaged.passUnretained(command), arguments: arguments, database: database, reply: reply, context: context)
     }
 
     /// Runs the body of a command that has one.
     @inline(__always)
-    private func run(_ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter) {
+    private func run(
+        _ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter,
+        context: Denial.Context = .toplevel
+    ) {
         check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
-        if execution.checksPermissions, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
+        if execution.checksPermissions, execution.refuses(command.takeUnretainedValue(), arguments, context, reply) { return }
         if !command._withUnsafeGuaranteedRef({ execution.admits($0, arguments.views, reply) }) { return }
         // These fields are not retained. The previous command's values may dangle, so they are overwritten without being read.
         execution.arguments = arguments.views

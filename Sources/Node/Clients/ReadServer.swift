@@ -159,13 +159,13 @@ final class ReadServer: NodeComponent {
     @inline(__always)
     private func run(
         _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch,
-        _ machine: StateMachine
+        _ machine: StateMachine, inTransaction: Bool = false
     ) {
         if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
             random: context.random.next(), reply: connection.writer, user: connection.login.user,
-            connection: connection.id.rawValue, tracksAccess: !connection.isNoTouch)
+            connection: connection.id.rawValue, tracksAccess: !connection.isNoTouch, context: inTransaction ? .multi : .toplevel)
     }
 
     /// Executes the read-only transaction in `arguments`. It is atomic, because no entry is applied between its commands.
@@ -188,20 +188,14 @@ final class ReadServer: NodeComponent {
             }
             let replyStart: Int = connection.output.count
             context.statistics.reads += 1
-            run(command, innerArguments, for: connection, database: database, of: batch, machine)
-            if connection.tracking != nil { tracker.noteFinished(command, innerArguments, by: connection) }
-            if !machine.execution.events.isEmpty { proposeMisses(database: database) }
-            if clients.countIfError(connection, from: replyStart) { recorder.noteFailed(command.index) }
-            recorder.noteAnswered(command.index, innerArguments, connection, taken: batch.since)
+            run(command, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
+            noteExecuted(
+                command, innerArguments, for: connection, database: database, since: batch.since, from: replyStart, machine)
             recorder.noteExecutedInTransaction(command, innerArguments, connection, database: database)
         }
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
         recorder.noteTransactionEnded(connection, database: database)
-        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
-        connection.noteReply(bytes: connection.output.count - start)
-        clients.didReply(connection)
-        connection.readsInFlight -= 1
-        clients.didAnswer(connection)
+        endReply(connection, from: start, machine)
     }
 
     /// Completes the executed read in `arguments`, whose reply begins at `start` in the output.
@@ -211,12 +205,27 @@ final class ReadServer: NodeComponent {
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
         if command.runsScript && machine.takeAbandonedScript() { return proposeScript(command, connection, database: database) }
+        noteExecuted(command, arguments, for: connection, database: database, since: since, from: start, machine)
+        endReply(connection, from: start, machine)
+    }
+
+    /// The bookkeeping for one command, on its own or in a transaction.
+    @inline(__always)
+    private func noteExecuted(
+        _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, since: Instant,
+        from start: Int,
+        _ machine: StateMachine
+    ) {
         if connection.tracking != nil { tracker.noteFinished(command, arguments, by: connection) }
         if !machine.execution.events.isEmpty { proposeMisses(database: database) }
-        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
-        connection.noteReply(bytes: connection.output.count - start)
         if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
         recorder.noteAnswered(command.index, arguments, connection, taken: since)
+    }
+
+    @inline(__always)
+    private func endReply(_ connection: ClientConnection, from start: Int, _ machine: StateMachine) {
+        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        connection.noteReply(bytes: connection.output.count - start)
         clients.didReply(connection)
         connection.readsInFlight -= 1
         clients.didAnswer(connection)
