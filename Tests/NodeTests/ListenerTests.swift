@@ -76,6 +76,10 @@ import Testing
         let refusal = "-ERR SELECT is not allowed in cluster mode "
         #expect(client("SELECT 0", "SET a 1", "SELECT 1", "GET a") == "+OK +OK " + refusal + "1 ")
         #expect(client("MULTI", "SELECT 1", "EXEC").hasPrefix("+OK " + refusal + "-EXECABORT"))
+        #expect(client("MOVE a 1") == "-ERR MOVE is not allowed in cluster mode ")
+        #expect(client("SWAPDB 0 1") == "-ERR SWAPDB is not allowed in cluster mode ")
+        #expect(client("COPY a a REPLACE db 1") == "-ERR Copying to another database is not allowed in cluster mode ")
+        #expect(client("COPY a b DB 0", "COPY db 1") == ":1 :0 ")
         #expect(Session(cluster, follower, .ordinary)("SELECT 1", "GET a") == "+OK $-1 ")
     }
 

@@ -23,6 +23,11 @@ struct ClusterPort {
         }
     }
 
+    /// The commands that can reach a database other than 0.
+    private enum DatabaseCommand: String {
+        case select, move, swapdb, copy
+    }
+
     private static let retryInterval: Nanoseconds = .milliseconds(2)
 
     let context: NodeContext
@@ -36,12 +41,25 @@ struct ClusterPort {
 
     /// Whether the command must be routed through this type (`CommandTraits.needsAdmission`).
     static func handles(_ command: Command) -> Bool {
-        command.kind == .select || SubscriberQuery(rawValue: command.fullName) != nil
+        DatabaseCommand(rawValue: command.fullName) != nil || SubscriberQuery(rawValue: command.fullName) != nil
     }
 
     /// The error for a command that Redis Cluster does not allow; otherwise nil.
     func refusal(of command: Command, _ arguments: Arguments) -> String? {
-        command.kind == .select && (parseInteger(arguments[1]) ?? 0) != 0 ? "ERR SELECT is not allowed in cluster mode" : nil
+        // With ACL rules, every command passes through here. Don't compare the names of the others.
+        guard context.traits.needsAdmission(command.index), let kind = DatabaseCommand(rawValue: command.fullName) else {
+            return nil
+        }
+        func isOtherDatabase(_ index: Int) -> Bool { index < arguments.count && (parseInteger(arguments[index]) ?? 0) != 0 }
+        switch kind {
+        case .select: return isOtherDatabase(1) ? "ERR SELECT is not allowed in cluster mode" : nil
+        case .move, .swapdb: return "ERR \(kind.rawValue.uppercased()) is not allowed in cluster mode"
+        case .copy:
+            let leaves: Bool = (3..<arguments.count).contains {
+                arguments[$0].equalsIgnoringCase("db") && isOtherDatabase($0 + 1)
+            }
+            return leaves ? "ERR Copying to another database is not allowed in cluster mode" : nil
+        }
     }
 
     /// Nil if the command is dispatched as on any other port.
