@@ -29,7 +29,10 @@ import Testing
         return leader.node!.raft.commitIndex.rawValue - before
     }
 
-    @Test(arguments: ["PING", "ECHO a", "SELECT 1", "CLIENT SETNAME a", "CLIENT ID"])
+    @Test(arguments: [
+        "PING", "ECHO a", "SELECT 1", "CLIENT SETNAME a", "CLIENT ID", "COMMAND INFO get", "CLUSTER MYID", "MODULE LIST",
+        "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "ACL CAT", "CLIENT HELP", "LASTSAVE", "CONFIG GET slowlog-max-len",
+    ])
     func writesShareAnEntryAcrossALocalCommand(local: String) {
         let client = cluster.connect(follower)
         let reply = call([local], client)
@@ -59,6 +62,9 @@ import Testing
             ["INCR n"], ["GET n"], ["PING"], ["SELECT 0"], ["SELECT 1"], ["SELECT 99"], ["MULTI", "GET n", "STRLEN n", "EXEC"],
             ["MULTI", "INCR n", "GET n", "EXEC"], ["MULTI", "SELECT 2", "INCR n", "EXEC"], ["MULTI", "EXEC"],
             ["MULTI", "GET n", "DISCARD"], ["WATCH n", "MULTI", "GET n", "EXEC"], ["CLIENT REPLY SKIP", "PING"], ["NOPE"],
+            ["CONFIG SET maxmemory-samples 6", "CONFIG GET maxmemory-samples", "CONFIG SET maxmemory-samples 5"],
+            ["MULTI", "CONFIG SET slowlog-max-len 7", "EXEC", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-max-len 5"],
+            ["CONFIG SET slowlog-max-len 6", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-max-len 5"],
             ["EVAL \"return redis.call('GET', 'n')\" 0"], ["EVAL \"return redis.call('INCR', 'n')\" 0"],
             ["EVAL_RO \"return \(seed)\" 0"], ["BLPOP n 0.001"],
         ]

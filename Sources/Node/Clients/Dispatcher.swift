@@ -185,15 +185,18 @@ final class Dispatcher {
         let kind: LocalCommand? = context.traits.local(command)
         if isReplyQueueFull(connection) { return .mustWait }
         if kind == .multi { return transactions.begin(command, arguments, from: connection) }
-        if !connection.isIdle && (kind?.mayRunAhead != true || arguments.byteCount > Dispatcher.queuedCommandBytesMax) {
-            return .mustWait
+        if kind == .configGet && context.configuration.hasClusterParameter(matching: arguments) {
+            if !connection.isIdle { return .mustWait }
+            return admission.awaitCurrentState(command, arguments, from: connection, rest: rest) ?? runLocal(command, connection)
         }
-        if kind == .configGet, context.configuration.hasClusterParameter(matching: arguments),
-            let outcome = admission.awaitCurrentState(command, arguments, from: connection, rest: rest)
-        {
-            return outcome
-        }
-        return runLocal(command, connection)
+        return connection.isIdle || mayRunAhead(command, kind) ? runLocal(command, connection) : .mustWait
+    }
+
+    /// Whether the local command in `arguments` can run while earlier commands of its connection are in flight.
+    private func mayRunAhead(_ command: Command, _ kind: LocalCommand?) -> Bool {
+        if arguments.byteCount > Dispatcher.queuedCommandBytesMax { return false }
+        return kind?.mayRunAhead == true || command.kind == .help || command.containerKind == .cluster
+            || command.containerKind == .sentinel
     }
 
     /// Nil if the command may proceed.

@@ -127,9 +127,10 @@ enum LocalCommand: String, CaseIterable {
     /// commands, and they are not affected by what it changes.
     var mayRunAhead: Bool {
         switch self {
-        case .ping, .echo, .select, .asking, .readonly, .readwrite, .clusterKeySlot, .clientCaching, .clientID, .clientGetName,
-            .clientSetName, .clientSetInfo, .clientCapabilities, .clientGetRedirection, .clientNoEvict, .commandCount,
-            .commandGetKeys, .commandGetKeysAndFlags, .aclWhoAmI:
+        case .ping, .echo, .select, .asking, .readonly, .readwrite, .clientCaching, .clientID, .clientGetName,
+            .clientSetName, .clientSetInfo, .clientCapabilities, .clientGetRedirection, .clientNoEvict, .command, .commandCount,
+            .commandInfo, .commandDocs, .commandList, .commandGetKeys, .commandGetKeysAndFlags, .aclWhoAmI, .aclCategories,
+            .aclGeneratePassword, .moduleList, .lastsave, .lolwut, .configGet:
             true
         default: false
         }
