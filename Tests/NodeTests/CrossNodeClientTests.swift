@@ -31,6 +31,8 @@ import Testing
         #expect(cluster.take(patient, machine) == "+OK\r\n" && cluster.take(hurried, machine) == "+OK\r\n")
         cluster.run(milliseconds: 200)
         #expect(cluster.take(patient, machine) == "" && cluster.take(hurried, machine) == ":1\r\n")
+        #expect(cluster.ask("INFO clients", machine).contains("blocked_clients:1\r\n"))
+        #expect(cluster.ask("CLIENT LIST ID \(patient.rawValue)", machine).contains(" flags=b "))
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
         #expect(cluster.take(patient, machine) == ":2\r\n+PONG\r\n")

@@ -116,6 +116,8 @@ final class ClientConnection {
     var skippedProposal: UInt64 = 0
     /// Set while the reply to a node-local command is deferred. No further input is dispatched until then.
     var waiting: Waiting?
+    /// Whether it waits in a blocking command or in WAIT, possibly without a time limit.
+    var isInBlockingCommand: Bool { isBlocked || waiting == .replicas }
     /// The command whose reply is deferred, kept for the statistics: its index in the command table, its arguments, and when it
     /// was dispatched.
     var deferredCommand: (index: Int, commandArguments: [[UInt8]], taken: Instant)?

@@ -34,7 +34,7 @@ final class ClientDescriber {
         let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
         let marks: String =
             (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
-            + (connection.isBlocked ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
+            + (connection.isInBlockingCommand ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
             + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
         let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"

@@ -228,7 +228,7 @@ final class ClientTable: NodeComponent {
     func regulateReading(_ connection: ClientConnection) {
         let limit: Int = context.options.limits.clientWaitingBytesMax
         if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
-        let mayNeverEnd: Bool = connection.isBlocked || connection.waiting == .replicas
+        let mayNeverEnd: Bool = connection.isInBlockingCommand
         let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !mayNeverEnd || isDispatchSuspended
         let isPaused: Bool = endsByItself && connection.input.count > limit
         if isPaused != connection.isReadingPaused {

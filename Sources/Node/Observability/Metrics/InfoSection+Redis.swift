@@ -51,7 +51,8 @@ extension InfoSection {
                 source.node.clients.all.reduce(0) { max($0, $1.output.count) }
             },
             .gauge("blocked_clients", "Clients of this node waiting in a blocking command or CLIENT PAUSE.") { source in
-                source.node.blocked.count + source.node.pause.paused.count { source.node.clients[$0.rawValue] != nil }
+                source.node.clients.all.count(where: \.isInBlockingCommand)
+                    + source.node.pause.paused.count { source.node.clients[$0.rawValue] != nil }
             },
             .gauge("total_blocking_keys", "Keys that clients are blocked on, cluster-wide.") { $0.machine.blockingKeyCount },
             .gauge("tracking_clients", "Clients with client-side caching (CLIENT TRACKING) enabled.") {
