@@ -1,5 +1,5 @@
-/// A configuration file with one `name value` pair per line. It accepts the tool's declared options; the command line overrides
-/// it.
+/// A configuration file with one `name value` pair per line. It accepts the tool's declared options; the command line and the
+/// environment override it.
 package struct ConfigurationFile: Sendable {
     /// Why a file can't be read.
     package struct Unreadable: Error {
@@ -10,24 +10,28 @@ package struct ConfigurationFile: Sendable {
     /// The maximum file size. A reader may stop one byte past it.
     package static let bytesMax = 1 << 20
 
+    /// The number of errors that are listed. A file of another program may have thousands.
+    static let errorsMax: Int = 100
+
     let option: Option<String>
     /// Options that control how the file is used, and so can't appear in it.
     let commandLineOnly: [DeclarationDescription]
-    private let unknownOptionHint: String
+    private let hint: @Sendable (String) -> String?
     private let read: @Sendable (String) -> Result<[UInt8], Unreadable>
 
     /// - Parameters:
     ///   - option: names the file.
     ///   - beside: other options that are allowed only on the command line.
-    ///   - unknownOptionHint: appended to the error for an unknown option that resembles no known one.
+    ///   - hint: advice for an unknown option that users are likely to try, given its name in lower case.
     ///   - read: returns the content of the file at a path.
     package init(
-        namedBy option: Option<String>, beside: [any Declaration] = [], unknownOptionHint: String = "",
+        namedBy option: Option<String>, beside: [any Declaration] = [],
+        hint: @escaping @Sendable (String) -> String? = { _ in nil },
         read: @escaping @Sendable (String) -> Result<[UInt8], Unreadable>
     ) {
         self.option = option
         commandLineOnly = [option.description] + beside.map { $0.description }
-        self.unknownOptionHint = unknownOptionHint
+        self.hint = hint
         self.read = read
     }
 
@@ -35,81 +39,82 @@ package struct ConfigurationFile: Sendable {
         declarations.filter { declared in declared.isNamed && !commandLineOnly.contains { $0.name == declared.name } }
     }
 
-    /// Adds the file's settings for options not given on the command line. Errors never quote the file, which may hold passwords.
-    func complete(_ values: inout Values, of declarations: [DeclarationDescription]) throws(Interruption) {
-        guard let path = values[ifGiven: option] else { return }
+    /// Adds the file's settings for options that have no value yet, and returns the errors. They never quote a value, because the
+    /// file may hold passwords.
+    func complete(_ values: inout Values, of declarations: [DeclarationDescription]) -> [String] {
+        guard let path = values[ifGiven: option] else { return [] }
         let bytes: [UInt8]
-        do { bytes = try read(path).get() } catch { throw .file("can't read \(path): \(error.reason)") }
-        if bytes.count > Self.bytesMax {
-            throw .file("\(path): the configuration file exceeds the limit of \(Self.bytesMax) bytes")
+        do { bytes = try read(path).get() } catch { return ["can't read \(path): \(error.reason)"] }
+        if bytes.count > Self.bytesMax { return ["\(path): the configuration file exceeds the limit of \(Self.bytesMax) bytes"] }
+        if bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) {
+            return ["\(path): the file is encoded in UTF-16; save it as UTF-8"]
         }
-        let settings = settings(among: declarations)
+        let options: [DeclarationDescription] = settings(among: declarations)
+        var settings: [Setting] = []
+        var errors: [String] = []
         var lineOf: [String: Int] = [:]
-        let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-        let lines = bytes.dropFirst(bytes.starts(with: byteOrderMark) ? 3 : 0).split(
-            separator: 0x0A, omittingEmptySubsequences: false)
-        for (number, line) in zip(1..., lines) {
-            do throws(Unreadable) {
-                guard let (declared, words) = try setting(in: line, among: settings) else { continue }
-                if let first = lineOf.updateValue(number, forKey: declared.name) {
-                    throw Unreadable("'\(declared.name)' is already set on line \(first)")
+        let lines: [ArraySlice<UInt8>] = bytes.split(
+            separator: bytes.contains(0x0A) ? 0x0A : 0x0D, omittingEmptySubsequences: false)
+        for (number, text) in zip(1..., lines) {
+            // Files that were concatenated can have a byte order mark on any line.
+            let line: ArraySlice<UInt8> = Setting.trimmed(text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0))
+            if line.isEmpty || line.first == UInt8(ascii: "#") { continue }
+            if errors.count == Self.errorsMax { return errors + ["\(path):\(number): stopped after \(Self.errorsMax) errors"] }
+            do throws(Setting.Problem) {
+                let (declared, name, rest) = try option(in: line, among: options)
+                if let first = lineOf[declared.name], !declared.isRepeatable {
+                    throw Setting.Problem("'\(name)' is already set on line \(first)")
                 }
-                if values.words["--" + declared.name] == nil { values.words["--" + declared.name] = words }
-            } catch { throw .file("\(path):\(number): \(error.reason)") }
+                lineOf[declared.name] = number
+                settings.append(try Setting(declared, named: name, text: Self.value(rest, of: declared, named: name)))
+            } catch { errors.append("\(path):\(number): \(error.reason)") }
         }
-        if let missing = settings.first(where: { $0.isRequired && values.words["--" + $0.name] == nil }) {
-            throw .file("\(path): '\(missing.name)' is not set")
+        values.addFallbacks(settings, among: options)
+        let missing: [DeclarationDescription] = options.filter {
+            $0.isRequired && !values.satisfies($0) && lineOf[$0.name] == nil
         }
+        return errors + missing.map { "\(path): '\($0.name)' is not set" }
     }
 
-    /// Parses a line into an option and its value as `Values` stores it (nil for a flag that is off). Nil for comments and blank
-    /// lines.
-    private func setting(
-        in bytes: ArraySlice<UInt8>, among settings: [DeclarationDescription]
-    ) throws(Unreadable) -> (DeclarationDescription, [String]?)? {
-        let line = Self.trimmed(bytes)
-        if line.isEmpty || line.first == UInt8(ascii: "#") { return nil }
+    /// Splits a line into its option, the name that it uses for the option, and the rest.
+    private func option(
+        in line: ArraySlice<UInt8>, among options: [DeclarationDescription]
+    ) throws(Setting.Problem) -> (DeclarationDescription, String, ArraySlice<UInt8>) {
         guard String(validating: line, as: UTF8.self) != nil, !line.contains(where: { $0 < 0x20 && $0 != 0x09 }) else {
-            throw Unreadable("the line has control characters, or is not UTF-8")
+            throw Setting.Problem("the line has control characters, or is not UTF-8")
         }
-        let head = line.prefix { !Self.isBlank($0) && $0 != UInt8(ascii: "=") }
-        var rest = Self.trimmed(line.dropFirst(head.count))
-        if rest.first == UInt8(ascii: "=") { throw Unreadable("expected 'name value', without '='") }
-        let name = String(decoding: head.prefix(100), as: UTF8.self)
-        guard let declared = settings.first(where: { $0.name == name }) else {
-            let similar: String = suggestion(for: String(name.drop { $0 == "-" }), among: settings.map(\.name))
-            throw Unreadable("unknown option" + (similar.isEmpty ? unknownOptionHint : similar))
+        let head: ArraySlice<UInt8> = line.prefix { !Setting.isBlank($0) && $0 != UInt8(ascii: "=") }
+        let rest: ArraySlice<UInt8> = Setting.trimmed(line.dropFirst(head.count))
+        let name: String = String(decoding: head.prefix(100), as: UTF8.self).lowercased()
+        if let declared = options.first(where: { $0.names.contains(name) }) { return (declared, name, rest) }
+        if let advice = hint(name) { throw Setting.Problem("unknown option '\(name)': \(advice)") }
+        if !head.allSatisfy({ $0 < 0x80 }) {
+            throw Setting.Problem("unknown option: its name has a character that is not ASCII, such as a no-break space")
         }
-        if rest.isEmpty { throw Unreadable("'\(name)' needs a value") }
-        if rest.first == UInt8(ascii: "\"") {
-            guard rest.count > 1, rest.last == rest.first else {
-                throw Unreadable("expected a closing quote at the end of the line")
-            }
-            rest = rest.dropFirst().dropLast()
-        } else if rest.contains(where: Self.isBlank) || rest.first == UInt8(ascii: "#") {
-            // A trailing comment would otherwise become part of a path or password.
-            throw Unreadable("put a value with spaces in double quotes, and put comments on their own line")
-        }
-        let value = String(decoding: rest, as: UTF8.self)
-        if declared.kind == .flag {
-            guard ["on", "yes", "off", "no"].contains(value) else { throw Unreadable("'\(name)' expects 'on' or 'off'") }
-            return (declared, value == "on" || value == "yes" ? [] : nil)
-        }
-        if let expected = declared.validate(value) { throw Unreadable("'\(name)' expects \(expected)") }
-        return (declared, [value])
+        // A single word, or one that doesn't look like a name, may be a password in a file that was given by mistake.
+        let isName: Bool = !rest.isEmpty && name.count <= 40 && name.allSatisfy { $0.isLetter || "-_:".contains($0) }
+        let similar: String = suggestion(for: String(name.drop { $0 == "-" }), among: options.flatMap(\.names))
+        throw Setting.Problem("unknown option" + (isName && !name.isEmpty ? " '\(name)'" : "") + similar)
     }
 
-    private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
-
-    private static func trimmed(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        var bytes = bytes.drop(while: isBlank)
-        while let last = bytes.last, isBlank(last) { bytes.removeLast() }
-        return bytes
+    private static func value(
+        _ rest: ArraySlice<UInt8>, of declared: DeclarationDescription, named name: String
+    ) throws(Setting.Problem) -> String {
+        if rest.isEmpty { throw Setting.Problem("'\(name)' needs a value") }
+        if rest.first == UInt8(ascii: "=") { throw Setting.Problem("expected '\(name) value', without '='") }
+        if let quoted = try Setting.unquoted(rest, of: name) { return String(decoding: quoted, as: UTF8.self) }
+        let text: String = String(decoding: rest, as: UTF8.self)
+        // A trailing comment would otherwise become part of a path. An option that needs several words checks them itself.
+        if rest.first == UInt8(ascii: "#") || rest.contains(where: Setting.isBlank) && !declared.placeholder.contains(" ") {
+            throw Setting.Problem("'\(name)' takes one value: put a value with spaces in quotes, and comments on their own line")
+        }
+        return text
     }
 
     static let syntax =
         "Each line has an option name without its dashes, a space, and a value ('on' or 'off' for a flag). Put a value with spaces "
-        + "in double quotes. Lines that start with # are comments. The command line overrides the file."
+        + "in single or double quotes. Names and keywords may be in any case, and 'yes' and 'no' mean 'on' and 'off'. Lines that "
+        + "start with # are comments. The command line and the environment override the file."
 
     /// A file with every option and its default, all commented out.
     func template(tool: String, _ declarations: [DeclarationDescription]) -> String {

@@ -67,14 +67,23 @@ package struct DeclarationDescription: Sendable {
     var defaultText: String?
     var isRequired: Bool
     var choices: [String] = []
+    /// Another name of the option.
+    var alias: String?
+    /// The name of a flag that can be given instead of this option.
+    var alternative: String?
+    /// Whether the option may be given several times, and all its values count.
+    var isRepeatable: Bool = false
     /// Returns nil for a valid value, otherwise a description of what was expected.
     var validate: @Sendable (String) -> String?
 
     /// True for options and flags, false for positional arguments.
     var isNamed: Bool { kind == .option || kind == .flag }
 
+    /// The long names, without dashes.
+    var names: [String] { [name] + (alias.map { [$0] } ?? []) }
+
     /// Whether `word` is the declaration's long or short name.
-    func isCalled(_ word: String) -> Bool { isNamed && (word == "--" + name || word == short.map { "-\($0)" }) }
+    func isCalled(_ word: String) -> Bool { isNamed && (names.contains { word == "--" + $0 } || word == short.map { "-\($0)" }) }
 
     /// The form used in messages: "--port <port>", "<node>".
     var title: String {
@@ -97,19 +106,25 @@ package struct Option<Value: ArgumentValue>: Declaration {
     /// - Parameters:
     ///   - name: without the dashes.
     ///   - short: a one-letter alias.
+    ///   - alias: another long name.
     ///   - fallback: the value when the option is not given. Without one, read it with `values[ifGiven:]`.
     ///   - isRequired: whether it is an error to leave it out.
-    ///   - placeholder: the value's name in help; defaults to the option's name.
+    ///   - alternative: a flag that can be given instead, but not together with the option.
+    ///   - isRepeatable: whether all values count. Read them with `values[all:]`.
+    ///   - placeholder: the value's name in help; defaults to the option's name. If it has several words, so may a value in the
+    ///     configuration file, without quotes.
     ///   - help: one sentence.
     ///   - problem: validates a parsed value. Returns what was expected ("a port above 1023"), or nil if it is valid.
     package init(
-        _ name: String, short: Character? = nil, default fallback: Value? = nil, isRequired: Bool = false,
+        _ name: String, short: Character? = nil, alias: String? = nil, default fallback: Value? = nil, isRequired: Bool = false,
+        alternative: Flag? = nil, isRepeatable: Bool = false,
         placeholder: String? = nil, help: String, problem: (@Sendable (Value) -> String?)? = nil
     ) {
         self.fallback = fallback
         description = DeclarationDescription(
             kind: .option, name: name, short: short, placeholder: placeholder ?? name, help: help,
-            defaultText: fallback?.argumentText, isRequired: isRequired, choices: Value.choices,
+            defaultText: fallback?.argumentText, isRequired: isRequired, choices: Value.choices, alias: alias,
+            alternative: alternative?.description.name, isRepeatable: isRepeatable,
             validate: { word in
                 guard let value = Value(argument: word) else { return Value.expectation }
                 return problem?(value)
@@ -192,6 +207,10 @@ package struct UnusedOption: Sendable {
 package struct Values: Sendable {
     /// The unparsed values. The key is "--name" for an option or flag, and the plain name for a positional argument.
     var words: [String: [String]] = [:]
+    /// The flags that the environment has turned off, so that the configuration file doesn't turn them on.
+    var flagsTurnedOff: [String] = []
+    /// What was ignored although the user may have meant it. The program should log these.
+    package internal(set) var warnings: [String] = []
 
     /// The option's value, or its default. The option must have a default or be required.
     package subscript<Value>(option: Option<Value>) -> Value {
@@ -204,6 +223,11 @@ package struct Values: Sendable {
     /// The option's value if it was given (its default does not count).
     package subscript<Value>(ifGiven option: Option<Value>) -> Value? {
         words["--" + option.description.name]?.last.flatMap { Value(argument: $0) }
+    }
+
+    /// All values of a repeatable option, in order.
+    package subscript<Value>(all option: Option<Value>) -> [Value] {
+        (words["--" + option.description.name] ?? []).compactMap { Value(argument: $0) }
     }
 
     /// Whether the flag was given.

@@ -2,13 +2,26 @@
 package struct Installation: Sendable {
     let manualSections: [(title: String, text: String)]
     let configuration: ConfigurationFile?
+    let environment: EnvironmentVariables?
 
     /// - Parameters:
     ///   - manualSections: the closing sections of the man page, formatted like a command's discussion.
     ///   - configuration: the tool's configuration file, if it has one.
-    package init(manualSections: [(title: String, text: String)] = [], configuration: ConfigurationFile? = nil) {
+    ///   - environment: the variables that set options, if the tool reads them.
+    package init(
+        manualSections: [(title: String, text: String)] = [], configuration: ConfigurationFile? = nil,
+        environment: EnvironmentVariables? = nil
+    ) {
         self.manualSections = manualSections
         self.configuration = configuration
+        self.environment = environment
+    }
+
+    /// Adds the options from the environment and the configuration file, and reports the errors of both at once.
+    func complete(_ values: inout Values, of declarations: [DeclarationDescription]) throws(Interruption) {
+        var errors: [String] = environment?.complete(&values, of: declarations) ?? []
+        errors += configuration?.complete(&values, of: declarations) ?? []
+        if !errors.isEmpty { throw .file(errors.joined(separator: "\n")) }
     }
 
     /// The valid values of `--generate`.

@@ -7,6 +7,7 @@ enum ManualPage {
         lines += [".SH DESCRIPTION"] + paragraphs(tool.discussion)
         lines += [".SH OPTIONS"] + items(tool.declarations.map(Help.row) + Help.builtIn([tool]))
         if installation.configuration != nil { lines += [".SH CONFIGURATION FILE", escaped(ConfigurationFile.syntax)] }
+        if let environment = installation.environment { lines += [".SH ENVIRONMENT", escaped(environment.syntax)] }
         if !tool.subcommands.isEmpty { lines += [".SH COMMANDS"] + commands(below: [tool]) }
         for section in installation.manualSections { lines += [".SH \(section.title)"] + paragraphs(section.text) }
         return lines.joined(separator: "\n") + "\n"

@@ -6,6 +6,7 @@ enum MarkdownReference {
         if installation.configuration != nil {
             blocks += ["### \(tool.name) configuration file", escaped(ConfigurationFile.syntax)]
         }
+        if let environment = installation.environment { blocks += ["### \(tool.name) environment", escaped(environment.syntax)] }
         blocks += commands(below: [tool])
         return blocks.joined(separator: "\n\n") + "\n"
     }

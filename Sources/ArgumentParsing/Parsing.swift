@@ -59,10 +59,15 @@ struct Parsing<Action: Sendable> {
             throw values.words.isEmpty ? .message(Help.text(path)) : .usage("Missing expected subcommand")
         }
         try rejectUnusedOptions()
-        try path[0].installation?.configuration?.complete(&values, of: path[0].declarations)
+        try path[0].installation?.complete(&values, of: path[0].declarations)
         for command in path {
             for declared in command.declarations where declared.isRequired && !isGiven(declared) {
                 throw .usage("Missing expected \(declared.kind == .option ? "option" : "argument") '\(declared.title)'")
+            }
+            for declared in command.declarations where values.has(declared.name) {
+                if let other = declared.alternative, values.has(other) {
+                    throw .usage("Use '--\(declared.name)' or '--\(other)', not both")
+                }
             }
         }
         return .run(action, values)
@@ -83,7 +88,7 @@ struct Parsing<Action: Sendable> {
     }
 
     private func isGiven(_ declared: DeclarationDescription) -> Bool {
-        values.words[declared.kind == .option ? "--" + declared.name : declared.name] != nil
+        declared.kind == .option ? values.satisfies(declared) : values.words[declared.name] != nil
     }
 
     /// Handles `tool help sub command`: returns the help of the command that the remaining words name.

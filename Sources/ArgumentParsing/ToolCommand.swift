@@ -10,16 +10,17 @@ package enum Invocation<Action: Sendable>: Sendable {
 
 /// An invalid command line or configuration file.
 package struct UsageError: Error, Equatable, Sendable {
-    /// The error message: one line, without a full stop.
+    /// The error message: one line per error, without a full stop.
     package var message: String
-    /// The command's usage line; empty if the error is in the configuration file.
+    /// The command's usage line; empty if the error is in the configuration file or the environment.
     package var usage: String
     /// The command as it was called: "kvctl cluster up".
     package var command: String
 
     /// The complete error output.
     package var text: String {
-        "Error: \(message)\n" + (usage.isEmpty ? "" : "Usage: \(usage)\n") + "  See '\(command) --help' for more information.\n"
+        (usage.isEmpty ? message.split(separator: "\n").map { "Error: \($0)\n" }.joined() : "Error: \(message)\n")
+            + (usage.isEmpty ? "" : "Usage: \(usage)\n") + "  See '\(command) --help' for more information.\n"
     }
 }
 
@@ -112,6 +113,6 @@ package struct ToolCommand<Action: Sendable>: Sendable {
 enum Interruption: Error {
     case message(String)
     case usage(String)
-    /// The configuration file is invalid.
+    /// The configuration file or the environment is invalid.
     case file(String)
 }

@@ -1,11 +1,12 @@
 import ArgumentParsing
+import Posix
 import Glibc
 
-/// The configuration file and the last sections of the man page.
+/// The configuration file, the environment and the last sections of the man page.
 extension Options {
     static let configurationPath = Option<String>(
         "config", placeholder: "file",
-        help: "A configuration file with one 'name value' per line. Command-line options override it.")
+        help: "A configuration file with one 'name value' per line. The command line and the environment override it.")
     static let checkOnly = Flag("check", help: "Validate the options, files and addresses, then exit without changing anything.")
 
     static let installation = Installation(
@@ -18,13 +19,14 @@ extension Options {
             ("SEE ALSO", "kvctl(1), and the guides in share/doc/coracle of the installation."),
         ],
         configuration: ConfigurationFile(
-            namedBy: configurationPath, beside: [checkOnly],
-            unknownOptionHint: ". See 'kvd --help'; Redis parameters such as maxmemory are set with CONFIG SET, not in this file"
+            namedBy: configurationPath, beside: [checkOnly], hint: { _ in nil }
         ) { path in
             guard let file = fopen(path, "re") else { return .failure(.init(String(cString: strerror(errno)))) }
             defer { fclose(file) }
             var bytes = [UInt8](repeating: 0, count: ConfigurationFile.bytesMax + 1)
             let count = fread(&bytes, 1, bytes.count, file)
             return ferror(file) == 0 ? .success(Array(bytes[..<count])) : .failure(.init(String(cString: strerror(errno))))
-        })
+        },
+        environment: EnvironmentVariables(prefix: "KVD_", entries: processEnvironment()))
+
 }

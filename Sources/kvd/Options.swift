@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Commands
+import Glibc
 import Node
 import Posix
 import Server
@@ -95,11 +96,14 @@ struct Options: Sendable {
     var security: SecurityOptions
     var plainAddress: HostAndPort?
     var listeners: ListenerFlags
+    /// Doubts about the configuration that don't prevent a start.
+    var warnings: [String] = []
 }
 
 extension Options {
     private static let id = Option<UInt64>(
-        "id", isRequired: true, placeholder: "n", help: "This node's id: a positive number that is unique in the cluster.",
+        "id", isRequired: true, alternative: HostOrdinal.flag, placeholder: "n",
+        help: "This node's id: a positive number that is unique in the cluster.",
         problem: { $0 >= 1 && $0 <= UInt64(UInt32.max) ? nil : "a number from 1 to \(UInt32.max)" })
     private static let clusterID = Option<ClusterIDText>(
         "cluster-id", isRequired: true, placeholder: "hex",
@@ -114,7 +118,8 @@ extension Options {
         help: "The address for other nodes. With a host name, the node listens on all of its local addresses.")
     private static let peers = Option<PeerList>(
         "peers", placeholder: "list",
-        help: "The cluster's nodes and their peer addresses, as 1=host:port,2=host:port,3=host:port. This node may be omitted. "
+        help:
+            "The cluster's nodes and their peer addresses, as 1=host:port,2=host:port,3=host:port. This node may be listed or omitted. "
             + "Host names are resolved for each connection, and every address is tried. Without this option the node forms a "
             + "single-node cluster."
     )
@@ -183,12 +188,15 @@ extension Options {
         discussion: """
             To run three nodes on one machine, use 'kvctl cluster up'.
 
+            Every option can also come from the environment: KVD_PEER_LISTEN sets --peer-listen, and so on.
+
             SIGTERM or SIGINT shuts the node down gracefully; a second signal stops it immediately. SIGHUP reloads certificates \
             and the peer secret, and reopens the log file if standard error is redirected to one.
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat,
+            segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
             directIO, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
@@ -200,8 +208,20 @@ extension Options {
         var message: String
     }
 
+    /// Earlier releases took the quotes of `data '/x'` as part of the path. Such a node must not start again without its data.
+    private static func problem(withDataIn path: String) -> Problem? {
+        func hasData(_ path: String) -> Bool { access(path + "/identity", F_OK) == 0 }
+        guard hasData("'\(path)'"), !hasData(path) else { return nil }
+        return Problem(
+            message: "this node's data is in \"./'\(path)'\", because an earlier release took single quotes as part of the path; "
+                + "move that directory to \(path)")
+    }
+
     private static func checked(_ values: Values) -> Result<Options, Problem> {
-        let id = NodeID(UInt32(truncatingIfNeeded: values[Self.id]))
+        let id: NodeID
+        do { id = values[HostOrdinal.flag] ? try HostOrdinal.nodeID() : NodeID(UInt32(values[Self.id])) } catch {
+            return .failure(error)
+        }
         var addresses = values[ifGiven: peers]?.addresses ?? [:]
         if addresses.count > 9 {
             return .failure(Problem(message: "--peers lists \(addresses.count) nodes; a cluster has at most 9"))
@@ -227,6 +247,7 @@ extension Options {
         let digestSeconds = UInt64(values[digestCheckSeconds])
         node.digestCheckInterval = digestSeconds == 0 ? nil : .milliseconds(digestSeconds * 1000)
         node.limits.clientsMax = values[clientsMax]
+        if let problem = problem(withDataIn: values[data]) { return .failure(problem) }
         let security: SecurityOptions
         do { security = try SecurityFlags.options(values, cluster: node.clusterID, node: id) } catch { return .failure(error) }
         if let problem = AccessFlags.read(values, into: &node.access) { return .failure(problem) }
@@ -236,6 +257,7 @@ extension Options {
             logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode],
             usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
+        options.warnings = values.warnings
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses

@@ -6,6 +6,7 @@ import Storage
 extension Startup {
     /// Prints the findings and returns the exit code.
     func checkOnly() -> Int32 {
+        for warning in options.warnings { print("warning: \(warning)") }
         do {
             try checkAddresses()
             if let problem = try Credentials(options.security).problems.first { throw Options.Problem(message: problem) }

@@ -28,6 +28,7 @@ struct Startup {
     /// Runs the node and returns the exit code.
     mutating func run() -> Int32 {
         defer { unixSocketFile?.remove() }
+        for warning in options.warnings { logger.log(.warning, warning) }
         do {
             let server = try start()
             return code(of: server.runNode())

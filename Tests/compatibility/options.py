@@ -84,7 +84,7 @@ def is_accepted(binaries, name):
 
 def accepts_configuration(binaries, key, value):
     """kvd reads the file before it looks for required options. With one of those missing, a valid line must not change the error."""
-    arguments = ["--id", "1"] if key == "data" else ["--id", "1", "--cluster-id", SAMPLES[3]]
+    arguments = ["--id", "1", *(["--data", "1"] if key == "data" else ["--cluster-id", SAMPLES[3]])]
 
     def error(text):
         with tempfile.NamedTemporaryFile("w") as file:

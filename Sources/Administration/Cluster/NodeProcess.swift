@@ -169,9 +169,12 @@ extension ClusterDirectory {
         sigfillset(&all)
         posix_spawnattr_setsigdefault(&attributes, &all)
         var words = ([server] + arguments(of: node, in: cluster)).map { strdup($0) } + [nil]
-        defer { for word in words { free(word) } }
+        // KVD_ variables configure one node. Here they would give all nodes the same ports, or another cluster's settings.
+        var environment: [UnsafeMutablePointer<CChar>?] =
+            processEnvironment().filter { !$0.hasPrefix("KVD_") }.map { strdup($0) } + [nil]
+        defer { for word in words + environment { free(word) } }
         var id: pid_t = 0
-        let code = posix_spawn(&id, server, &actions, &attributes, &words, Glibc.environ)
+        let code = posix_spawn(&id, server, &actions, &attributes, &words, &environment)
         if code != 0 { throw .system("can't start node \(node.id) ('\(server)', output to '\(logPath(of: node))')", code) }
         guard let process = NodeProcess(id: id) else {
             throw Failure("node \(node.id) exited immediately; \(logTail(of: node))")
