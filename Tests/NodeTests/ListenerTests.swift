@@ -168,13 +168,21 @@ import Testing
         for command in [
             "GET a", "SET a 1", "PUBLISH +switch-master x", "MULTI", "EVAL return 0", "CLUSTER SLOTS", "CONFIG GET port",
             "MONITOR",
-            "SSUBSCRIBE a", "KV.SUBSCRIBE a", "CLIENT TRACKING ON", "SELECT 0",
+            "SSUBSCRIBE a", "KV.SUBSCRIBE a", "CLIENT UNBLOCK 1", "SELECT 0",
         ] {
             #expect(client(command).contains("on the Sentinel port"), "\(command)")
         }
         #expect(client("RESET", "PING", "SET a 1").hasPrefix("+RESET +PONG -ERR unknown command 'set'"))
         Session(cluster, leader, .ordinary)("ACL SETUSER other on")
         #expect(client("SET a 1").hasPrefix("-ERR unknown command 'set'"), "also after the users have changed")
+    }
+
+    @Test func theSentinelPortAcceptsALibrarysUsualHandshake() throws {
+        let (cluster, _, follower) = try start()
+        let client = Session(cluster, follower, .sentinel)
+        client("HELLO 3")
+        #expect(client("CLIENT TRACKING ON OPTIN", "CLIENT NO-TOUCH ON", "CLIENT REPLY ON") == "+OK +OK +OK ")
+        #expect(client("COMMAND LIST FILTERBY PATTERN ping").hasSuffix("1 ping "))
     }
 
     @Test func sentinelSubscribersGetOnlySentinelEvents() throws {

@@ -51,12 +51,10 @@ struct SentinelPort {
     }
 
     private func isServed(_ command: Command) -> Bool {
-        if command.containerKind == .sentinel { return true }
+        // Libraries set up a Sentinel connection like any other: rueidis even turns on CLIENT TRACKING.
+        if command.scope == .local && [.sentinel, .client, .command].contains(command.containerKind) { return true }
         switch context.traits.local(command) {
-        case .auth, .hello, .ping, .echo, .quit, .reset, .info, .role, .aclWhoAmI, .clientID, .clientGetName, .clientSetName,
-            .clientSetInfo, .clientInfo, .clientList, .clientNoEvict, .clientCapabilities, .command, .commandCount, .commandInfo,
-            .commandDocs:
-            return true
+        case .auth, .hello, .ping, .echo, .quit, .reset, .info, .role, .aclWhoAmI, .command: return true
         default: return false
         }
     }
