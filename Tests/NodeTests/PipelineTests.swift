@@ -42,6 +42,18 @@ import Testing
         #expect(used == 1)
     }
 
+    @Test(arguments: [
+        ("WAIT 1 0", ":1"), ("WAITAOF 1 1 0", "*2\r\n:1\r\n:1"), ("GET", "-ERR wrong number of arguments for 'get' command"),
+    ])
+    func writesShareAnEntryAcrossAQuorumWaitOrAnError(command: String, reply: String) {
+        let client = cluster.connect(follower)
+        let used = entries {
+            #expect(
+                call((1...50).flatMap { _ in ["INCR n", command] }, client) == (1...50).map { ":\($0)\r\n\(reply)\r\n" }.joined())
+        }
+        #expect(used == 1)
+    }
+
     @Test func readsShareAReadIndexAcrossLocalCommandsAndTransactions() {
         let client = cluster.connect(follower)
         _ = call(["SET a zero", "SELECT 1", "SET a one"], client)
@@ -62,6 +74,7 @@ import Testing
             ["INCR n"], ["GET n"], ["PING"], ["SELECT 0"], ["SELECT 1"], ["SELECT 99"], ["MULTI", "GET n", "STRLEN n", "EXEC"],
             ["MULTI", "INCR n", "GET n", "EXEC"], ["MULTI", "SELECT 2", "INCR n", "EXEC"], ["MULTI", "EXEC"],
             ["MULTI", "GET n", "DISCARD"], ["WATCH n", "MULTI", "GET n", "EXEC"], ["CLIENT REPLY SKIP", "PING"], ["NOPE"],
+            ["WATCH n", "INCR n", "EXEC now", "MULTI", "GET n", "EXEC"], ["CLIENT REPLY SKIP", "NOPE"],
             ["CONFIG SET maxmemory-samples 6", "CONFIG GET maxmemory-samples", "CONFIG SET maxmemory-samples 5"],
             ["MULTI", "CONFIG SET slowlog-max-len 7", "EXEC", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-max-len 5"],
             ["CONFIG SET slowlog-max-len 6", "CONFIG GET slowlog-max-len", "CONFIG SET slowlog-max-len 5"],

@@ -127,6 +127,11 @@ final class ClientTable: NodeComponent {
     func replyInOrder(_ connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
         let start: Int = connection.output.count
         write(connection.writer)
+        sendInOrder(connection, from: start)
+    }
+
+    /// The same for a reply that was just written, and begins at `start` in the output.
+    func sendInOrder(_ connection: ClientConnection, from start: Int) {
         if connection.isIdle { didReply(connection) } else { queueReply(connection, from: start) }
     }
 

@@ -195,6 +195,10 @@ final class Dispatcher {
     /// Whether the local command in `arguments` can run while earlier commands of its connection are in flight.
     private func mayRunAhead(_ command: Command, _ kind: LocalCommand?) -> Bool {
         if arguments.byteCount > Dispatcher.queuedCommandBytesMax { return false }
+        if kind == .wait || kind == .waitaof {
+            // Its reply follows those of the earlier writes, and an answered write is on a quorum.
+            return parseInteger(arguments[arguments.count - 2]) ?? 0 <= replica.raft.configuration.voters.count / 2
+        }
         return kind?.mayRunAhead == true || command.kind == .help || command.containerKind == .cluster
             || command.containerKind == .sentinel
     }
@@ -262,12 +266,11 @@ final class Dispatcher {
     private func dispatchMalformed(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch {
         if connection.login.needsAccessCheck, let outcome = admit(resolution, connection, rest: rest) { return outcome }
         if connection.isSlowReader { return .mustWaitForClientRead }
-        if connection.transaction != nil && isReplyQueueFull(connection) { return .mustWait }
+        if isReplyQueueFull(connection) { return .mustWait }
         if case .unknownCommand = resolution, httpFilter.closes(connection, forCommand: arguments[0]) { return .taken }
         if let transaction = connection.transaction {
             return transactions.take(resolution, arguments, in: transaction, of: connection) ?? .taken
         }
-        if !connection.isIdle { return .mustWait }
         connection.lastCommandAt = context.now.instant
         connection.beginReply()
         if case .wrongArgumentCount(let command) = resolution {
@@ -278,7 +281,7 @@ final class Dispatcher {
         let start: Int = connection.output.count
         replica.table.replyError(resolution, arguments, connection.writer)
         clients.countIfError(connection, from: start)
-        clients.didReply(connection)
+        clients.sendInOrder(connection, from: start)
         return .taken
     }
 

@@ -56,6 +56,8 @@ final class ReplicaWaits: NodeComponent {
     ///
     /// - Parameter timeout: nil for a call that must not block; 0 waits without a limit.
     func wait(_ connection: ClientConnection, replicas: Int, timeout: Nanoseconds?, reportsLocalDisk: Bool) {
+        // In a pipeline, the earlier writes are not committed yet. Only the quorum that will have them is known.
+        if timeout != nil && !connection.isIdle { return reply(quorumReplicas, reportsLocalDisk: reportsLocalDisk, connection) }
         let until: Instant = timeout.map { $0.rawValue == 0 ? .never : context.now.instant + $0 } ?? context.now.instant
         let wait = Wait(
             client: connection.id, index: replica.raft.commitIndex, replicas: replicas, until: until,
@@ -75,9 +77,11 @@ final class ReplicaWaits: NodeComponent {
             return peers.contains { $0.id == member && $0.confirmed >= index }
                 || raft.role == .leader && raft.peers.contains { $0.peer == member && $0.matchIndex >= index }
         }
-        // A committed entry is on a quorum.
-        return max(holders - 1, raft.configuration.voters.count / 2)
+        return max(holders - 1, quorumReplicas)
     }
+
+    /// A committed entry is on a quorum, so on at least this many replicas.
+    private var quorumReplicas: Int { replica.raft.configuration.voters.count / 2 }
 
     private func isOver(_ wait: Wait, _ connection: ClientConnection) -> Bool {
         // A client that has closed its sending side may be gone, and would hold its connection for the whole timeout.
@@ -86,11 +90,15 @@ final class ReplicaWaits: NodeComponent {
     }
 
     private func reply(_ wait: Wait, _ connection: ClientConnection) {
-        if wait.reportsLocalDisk {
+        reply(replicaCount(through: wait.index), reportsLocalDisk: wait.reportsLocalDisk, connection)
+    }
+
+    private func reply(_ replicas: Int, reportsLocalDisk: Bool, _ connection: ClientConnection) {
+        if reportsLocalDisk {
             connection.writer.array(2)
             connection.writer.integer(1)
         }
-        connection.writer.integer(replicaCount(through: wait.index))
+        connection.writer.integer(replicas)
     }
 
     @inline(__always)
