@@ -52,6 +52,17 @@ import Testing
         #expect(follower.closed.contains(other.rawValue))
     }
 
+    @Test func infoCountsSubscribersWatchersAndExpiringHashes() {
+        let machine = cluster.machines[(leader + 1) % 3]
+        cluster.send("SUBSCRIBE a b\r\n", cluster.connect(machine), machine)
+        cluster.send("HSET h f 1 g 1\r\nHEXPIRE h 100 FIELDS 2 f g\r\nWATCH h i\r\n", cluster.connect(machine), machine)
+        cluster.run(milliseconds: 20)
+        let info = cluster.ask("INFO", machine)
+        for field in ["pubsub_clients:1", "watching_clients:1", "total_watched_keys:2", ",subexpiry=1"] {
+            #expect(info.contains(field + "\r\n"))
+        }
+    }
+
     @Test func waitDoesNotBlockInATransaction() {
         #expect(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower) == "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
     }

@@ -83,6 +83,9 @@ import Testing
         blocked_clients:0
         total_blocking_keys:0
         tracking_clients:0
+        pubsub_clients:0
+        watching_clients:0
+        total_watched_keys:0
         clients_in_timeout_table:0
         total_blocking_keys_on_nokey:0
 
@@ -210,7 +213,7 @@ import Testing
         cluster_enabled:0
 
         # Keyspace
-        db0:keys=0,expires=0,avg_ttl=0
+        db0:keys=0,expires=0,avg_ttl=0,subexpiry=0
 
         # Coracle
         node_id:0

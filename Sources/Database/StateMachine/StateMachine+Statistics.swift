@@ -8,6 +8,12 @@ extension StateMachine {
     /// The number of keys with a TTL in a database.
     package func expiringKeyCount(_ database: Int) -> Int { execution.keyspaces[database].expiringCount }
 
+    /// The number of hashes with field TTLs in a database.
+    package func expiringHashCount(_ database: Int) -> Int { execution.keyspaces[database].fieldExpiries?.count ?? 0 }
+
+    /// The number of keys that clients watch, in the whole cluster.
+    package var watchedKeyCount: Int { execution.indexes.watches.keyCount }
+
     /// The average TTL, in milliseconds, of a database's keys that have one.
     package func averageTTL(_ database: Int) -> Int64 {
         execution.keyspaces[database].averageTTL(nowMilliseconds: time.milliseconds)

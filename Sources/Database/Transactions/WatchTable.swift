@@ -48,6 +48,7 @@ final class WatchTable {
     init(seed: UInt64) { self.seed = seed }
 
     var isEmpty: Bool { watchers.isEmpty }
+    var keyCount: Int { byKey.count }
 
     func watcher(_ client: ClientReference) -> Watcher? { watchers[client] }
 

@@ -211,6 +211,7 @@ struct PrometheusName {
                 gauge("keys", "database_keys", "Keys in the database."),
                 gauge("expires", "database_expiring_keys", "Keys with a TTL in the database."),
                 gauge("avg_ttl", "database_average_ttl_seconds", "Average remaining TTL of keys that have one.", digits: 3),
+                gauge("subexpiry", "database_expiring_hashes", "Hashes with field TTLs in the database."),
             ]),
         "cmdstat_": Columns(
             label: "command",

@@ -58,6 +58,11 @@ extension InfoSection {
             .gauge("tracking_clients", "Clients with client-side caching (CLIENT TRACKING) enabled.") {
                 $0.node.tracker.clientCount
             },
+            .gauge("pubsub_clients", "Clients of this node that have a subscription.") { $0.node.subscribers.all.count },
+            .gauge("watching_clients", "Clients of this node that watch keys.") {
+                $0.node.clients.all.count(where: \.isWatching)
+            },
+            .gauge("total_watched_keys", "Keys that clients watch, cluster-wide.") { $0.machine.watchedKeyCount },
             .gauge("clients_in_timeout_table", "Clients of this node that are blocked with a timeout.") {
                 $0.node.pause.sleeping.count + $0.machine.blockedWithTimeoutCount(at: $0.node.id)
             },
@@ -232,7 +237,10 @@ extension InfoSection {
     static let keyspace = InfoSection(
         name: "keyspace",
         metrics: [
-            .rows("db", "Per non-empty database: keys, keys with a TTL, and their average TTL in milliseconds.") {
+            .rows(
+                "db",
+                "Per non-empty database: keys, keys with a TTL, their average TTL in milliseconds, and hashes with field TTLs."
+            ) {
                 source in
                 (0..<16).compactMap { database -> Metric.Row? in
                     let keys = source.machine.keyCount(database)
@@ -243,6 +251,7 @@ extension InfoSection {
                             ("keys", .integer(Int64(keys))),
                             ("expires", .integer(Int64(source.machine.expiringKeyCount(database)))),
                             ("avg_ttl", .integer(source.machine.averageTTL(database))),
+                            ("subexpiry", .integer(Int64(source.machine.expiringHashCount(database)))),
                         ])
                 }
             }
