@@ -1,5 +1,6 @@
 import Base
 import Glibc
+import Posix
 
 /// A file that appears only once it is complete and durable. It is written under a temporary name, fsynced and renamed.
 package final class NewFile {
@@ -12,17 +13,21 @@ package final class NewFile {
 
     /// Creates the temporary file.
     ///
-    /// - Parameter replaces: whether an existing file may be overwritten.
-    package init(_ path: String, replaces: Bool) throws(Failure) {
+    /// - Parameters:
+    ///   - replaces: whether an existing file may be overwritten. The new file then gets its permissions.
+    ///   - isPrivate: whether only the owner may read the file.
+    package init(_ path: String, replaces: Bool, isPrivate: Bool = true) throws(Failure) {
         self.path = path
         self.replaces = replaces
         var status = stat()
+        var mode: mode_t = isPrivate ? Directories.privateFileMode : 0o644
         if stat(path, &status) == 0 {
             if status.st_mode & S_IFMT == S_IFDIR { throw Failure("'\(path)' is a directory, not a file") }
             if !replaces { throw NewFile.alreadyExists(path) }
+            mode = status.st_mode & 0o666
         }
         temporaryPath = path + ".\(getpid()).tmp"
-        descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
+        descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw .system("can't write '\(temporaryPath)'") }
     }
 

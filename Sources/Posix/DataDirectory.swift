@@ -70,7 +70,7 @@ package final class DataDirectory: RecoverySource {
 
     /// Takes the lock for as long as the process lives.
     private static func takeLock(_ directory: Int32, path: String) throws(PosixError) -> Int32 {
-        let file = openat(directory, DirectoryReader.lockName, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        let file = openat(directory, DirectoryReader.lockName, O_RDWR | O_CREAT | O_CLOEXEC, Directories.privateFileMode)
         if file < 0 { throw .directory(path: path, operation: "write to data directory", code: coracle_errno()) }
         if flock(file, LOCK_EX | LOCK_NB) != 0 {
             let code = coracle_errno()

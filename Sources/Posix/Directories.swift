@@ -9,7 +9,11 @@ package enum Directories {
         package var isFile: Bool
     }
 
-    /// Creates a directory and any missing ancestors. All their names are durable when it returns.
+    /// The modes of new directories and files that hold data: only their owner has access. Existing ones are never changed.
+    package static let privateMode: mode_t = 0o700
+    package static let privateFileMode: mode_t = 0o600
+
+    /// Creates a private directory and any missing ancestors, which are not private. All their names are durable when it returns.
     package static func make(_ path: String) throws(DiskFailure) { try make(path, sync: syncIfReadable) }
 
     /// - Parameter sync: syncs a directory.
@@ -21,7 +25,7 @@ package enum Directories {
             let slash = path[path.index(after: position)...].firstIndex(of: "/") ?? path.endIndex
             let prefix = String(path[..<slash])
             above.append(position == path.startIndex ? (prefix.hasPrefix("/") ? "/" : ".") : String(path[..<position]))
-            if mkdir(prefix, 0o755) != 0 {
+            if mkdir(prefix, path[slash...].allSatisfy { $0 == "/" } ? privateMode : 0o755) != 0 {
                 // mkdir can fail on a read-only ancestor even though the directory exists.
                 let code = coracle_errno()
                 var status = stat()

@@ -44,7 +44,7 @@ package final class FileSteps: Sendable {
     func openFile(_ name: FileName, _ flags: Int32, operation: String) throws(DiskFailure) -> Int32 {
         check(!name.text.isEmpty && !name.text.utf8.contains(0x2F) && name.text != "..", "a file name has no path components")
         while true {
-            let descriptor = openat(directory, name.text, flags | O_CLOEXEC, 0o644)
+            let descriptor = openat(directory, name.text, flags | O_CLOEXEC, Directories.privateFileMode)
             if descriptor >= 0 { return descriptor }
             if coracle_errno() != EINTR { throw failure(name, operation) }
         }
@@ -73,7 +73,7 @@ package final class FileSteps: Sendable {
         let flags = O_WRONLY | O_CREAT | O_TRUNC
         var descriptor: Int32 = -1
         if isDirect {
-            descriptor = openat(directory, name.text, flags | O_CLOEXEC | coracle_o_direct(), 0o644)
+            descriptor = openat(directory, name.text, flags | O_CLOEXEC | coracle_o_direct(), Directories.privateFileMode)
             isDirect = descriptor >= 0
         }
         if descriptor < 0 { descriptor = try openFile(name, flags, operation: "create") }
@@ -104,7 +104,7 @@ package final class FileSteps: Sendable {
     /// - Parameter anew: create or truncate the file; otherwise it must exist.
     func openToWrite(_ name: FileName, anew: Bool) throws(DiskFailure) -> (descriptor: Int32, isDirect: Bool) {
         let flags = anew ? O_WRONLY | O_CREAT | O_TRUNC : O_WRONLY
-        let descriptor = openat(directory, name.text, flags | O_CLOEXEC | coracle_o_direct(), 0o644)
+        let descriptor = openat(directory, name.text, flags | O_CLOEXEC | coracle_o_direct(), Directories.privateFileMode)
         if descriptor >= 0 { return (descriptor, true) }
         return (try openFile(name, flags, operation: "create"), false)
     }

@@ -3,6 +3,7 @@ import Client
 import Database
 import Glibc
 import Node
+import Posix
 import Restoring
 import Storage
 
@@ -86,7 +87,7 @@ final class RestoreTarget {
     private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int
     {
         let place = ClusterDirectory(path).directory(of: node)
-        if mkdir(place, 0o755) != 0 { throw .system("can't create the directory '\(place)'") }
+        if mkdir(place, Directories.privateMode) != 0 { throw .system("can't create the directory '\(place)'") }
         directories.append(place)
         identities.append((node, contents.identity))
         guard let name = contents.stateFile else { return 0 }

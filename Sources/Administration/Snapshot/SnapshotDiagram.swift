@@ -17,7 +17,7 @@ enum SnapshotDiagram {
             Console.output(svg)
             return 0
         }
-        let file = try NewFile(output, replaces: values[Tool.replace])
+        let file = try NewFile(output, replaces: values[Tool.replace], isPrivate: false)
         try file.write(Array(svg.utf8))
         try file.finish()
         Console.output("wrote the diagram of snapshot \(snapshot.manifest.id) to \(output)\n")

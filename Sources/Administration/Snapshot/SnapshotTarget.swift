@@ -17,7 +17,7 @@ final class SnapshotTarget {
     /// Creates the directory, or uses an existing empty one.
     init(_ path: String) throws(Failure) {
         self.path = path
-        isNew = mkdir(path, 0o755) == 0
+        isNew = mkdir(path, Directories.privateMode) == 0
         if !isNew && errno != EEXIST { throw .system("can't create the directory '\(path)'") }
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw .system("can't open the directory '\(path)'") }
