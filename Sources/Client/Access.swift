@@ -9,10 +9,14 @@ package struct Access: Sendable {
     var tls: (any TLSContext)?
     /// The name to verify in server certificates, instead of the host name.
     var serverName: String?
-    var login: (user: String, password: String)?
+    /// The passwords are the readings of one password file (`SecretLine`), in the order in which they are tried.
+    var login: (user: String, passwords: [String])?
 
     private static let chosen = Mutex(Access())
     static var current: Access { chosen.withLock { $0 } }
+
+    /// Keeps only the password that a server has accepted, so that later connections cause no failed logins.
+    static func keep(password: String) { chosen.withLock { $0.login?.passwords = [password] } }
 
     /// An option with an environment variable as its fallback.
     private struct Setting {
@@ -60,17 +64,23 @@ package struct Access: Sendable {
         do throws(SecurityError) { return try files.load(trustsSystem: true) } catch { throw Failure(error.description) }
     }
 
-    private static func login(_ values: Values) throws(Failure) -> (user: String, password: String)? {
+    private static func login(_ values: Values) throws(Failure) -> (user: String, passwords: [String])? {
         var (text, path) = (values[ifGiven: password.option], values[ifGiven: passwordFile.option])
         if text == nil && path == nil { (text, path) = (password.inherited, passwordFile.inherited) }
+        let name: String = user.value(values) ?? "default"
         if let path {
             if text != nil { throw .usage("give either a password or a password file, not both") }
-            do throws(SecurityError) { text = String(validating: try secretLines(of: path)[0], as: UTF8.self) } catch {
+            let line: SecretLine
+            do throws(SecurityError) { line = SecretLine(try secretLines(of: path)[0]) } catch {
                 throw Failure(error.description)
             }
-            if text == nil { throw Failure("the password in \(path) is not UTF-8") }
+            // The exact bytes go first: they are the password of a cluster that an earlier release created from this file.
+            let readings: [[UInt8]] = line.raw == line.visible ? [line.raw] : [line.raw, line.visible]
+            let passwords: [String] = readings.compactMap { String(validating: $0, as: UTF8.self) }
+            if passwords.isEmpty { throw Failure("the password in \(path) is not UTF-8") }
+            return (name, passwords)
         }
-        if let text { return (user.value(values) ?? "default", text) }
+        if let text { return (name, [text]) }
         if user.value(values) == nil { return nil }
         throw .usage("--user requires a password: use --password-file, KVCTL_PASSWORD or --password")
     }

@@ -45,9 +45,16 @@ package final class Connection {
                 try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
             } catch { throw Failure("TLS with \(address) failed: \(error)") }
         }
-        guard let (user, password) = access.login else { return }
-        let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
-        if reply.isError { throw Failure("can't log in to \(address) as '\(user)': \(reply.text ?? "error")") }
+        guard let (user, passwords) = access.login else { return }
+        for (number, password) in zip(1..., passwords) {
+            let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
+            if !reply.isError {
+                Access.keep(password: password)
+                return
+            }
+            if number < passwords.count && reply.text?.hasPrefix("WRONGPASS") == true { continue }
+            throw Failure("can't log in to \(address) as '\(user)': \(reply.text ?? "error")")
+        }
     }
 
     /// Sends a command and waits for its reply until `deadline`.

@@ -48,6 +48,7 @@ package final class Node {
         components = NodeComponents(context, recovered, marker: applyMarker)
         swap(&context.effects, &effects)
         defer { swap(&context.effects, &effects) }
+        context.startParameters()
         start(recovered)
         try components.parts.recover(from: source)
         endTurn()

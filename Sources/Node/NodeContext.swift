@@ -37,5 +37,13 @@ final class NodeContext {
         configuration.start(clientsMax: options.limits.clientsMax)
     }
 
+    /// Sets the parameters that the node was started with. Call it once the effects go to the driver.
+    func startParameters() {
+        for (name, value) in options.parameters {
+            if let warning = configuration.start(name, value) { log(.warning, warning) }
+        }
+        effects.settings = configuration.driver
+    }
+
     func log(_ level: LogLine.Level, _ message: String) { effects.log.append(LogLine(level, message)) }
 }

@@ -35,8 +35,8 @@ package struct NodeEffects {
     package var dial: [NodeID] = []
     /// Stop or resume reading from a client (its unanswered commands or output are at the limit).
     package var reading: [(connection: ConnectionID, enabled: Bool)] = []
-    /// A new client limit (CONFIG SET maxclients). It never exceeds the limit that the node was started with.
-    package var clientsMax: Int?
+    /// New settings for the driver, at start-up and after CONFIG SET.
+    package var settings: DriverSettings?
     /// Responses to HTTP requests.
     package var answers: [(request: HTTPRequestID, response: HTTPResponse)] = []
     /// ACL file reads and writes, for ACL LOAD and ACL SAVE.
@@ -63,9 +63,19 @@ package struct NodeEffects {
         answers.clear()
         log.clear()
         usersFiles.clear()
-        clientsMax = nil
+        settings = nil
         exit = nil
     }
+}
+
+/// The parameters of CONFIG SET that the driver puts into effect.
+package struct DriverSettings: Equatable, Sendable {
+    /// `maxclients`. It never exceeds the limit that the node was started with.
+    package var clientsMax: Int = 10_000
+    /// `tcp-keepalive`, for new client connections; nil if it was never set.
+    package var keepaliveSeconds: Int32?
+    /// `loglevel`; nil if it was never set.
+    package var logLevel: LogLine.Level?
 }
 
 /// A line for the operator. Levels as in swift-log.
@@ -79,5 +89,15 @@ package struct LogLine: Sendable {
     package init(_ level: Level, _ message: String) {
         self.level = level
         self.message = message
+    }
+
+    /// The message as a JSON string, in ASCII. A long one is cut short to fit `bytesMax`.
+    package func quotedMessage(bytesMax: Int) -> String {
+        var scalars: Substring.UnicodeScalarView = message[...].unicodeScalars.prefix(bytesMax)
+        while true {
+            let quoted: String = DashboardData.quoted(String(scalars))
+            if quoted.utf8.count <= bytesMax || scalars.isEmpty { return quoted }
+            scalars = scalars.prefix(scalars.count * 3 / 4)
+        }
     }
 }

@@ -14,6 +14,8 @@ package struct NodeOptions: Sendable {
     package var log: LogOptions
     package var limits = NodeLimits()
     package var access = AccessOptions()
+    /// The first values of node parameters (`NodeParameter`), and the values of read-only ones such as `dir`. They must be valid.
+    package var parameters: [(name: String, value: String)] = []
     package var stateFiles = StateFileOptions()
     package var server = ServerInformation()
     /// This build's release. Only tests override it.

@@ -16,18 +16,36 @@ enum ParameterTable {
         Parameter(name: name, kind: kind, value: value, isReplicated: replicated, alias: alias)
     }
 
+    /// A parameter that takes effect on one node (`ServerConfiguration.set`). It is also an option of `kvd`.
+    private static func node(
+        _ name: String, _ kind: Kind, _ value: String, alias: String? = nil, _ placeholder: String, _ help: String
+    ) -> Parameter {
+        Parameter(name: name, kind: kind, value: value, isReplicated: false, alias: alias, option: (placeholder, help))
+    }
+
     static let outputLimits = "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"
     private static let anyCount = Kind.integer(0...Int64(Int32.max))
 
     private static var limits: [Parameter] {
         [
-            parameter("maxclients", .integer(1...100_000), "10000"),
-            parameter("timeout", anyCount, "0"),
-            parameter("tcp-keepalive", anyCount, "300"),
+            node(
+                "maxclients", .integer(1...100_000), "10000", "n",
+                "Maximum number of client connections, on all listeners together."),
+            node("timeout", anyCount, "0", "seconds", "Close a client connection that has been idle this long. 0 means never."),
+            node(
+                "tcp-keepalive", anyCount, "300", "seconds",
+                "Idle time before TCP keepalive probes on a new client connection, at most 32767. 0 turns them off."),
             parameter("tcp-backlog", .immutable, "511"),
-            parameter("proto-max-bulk-len", .memory(1 << 20...512 << 20), String(512 << 20)),
-            parameter("client-query-buffer-limit", .memory(1 << 20...Int64.max), String(1 << 30)),
-            parameter("client-output-buffer-limit", .outputLimits, outputLimits),
+            node(
+                "proto-max-bulk-len", .memory(1 << 20...512 << 20), String(512 << 20), "size",
+                "Maximum size of one argument of a command."),
+            node(
+                "client-query-buffer-limit", .memory(1 << 20...Int64.max), String(1 << 30), "size",
+                "Maximum size of a client's unparsed input."),
+            node(
+                "client-output-buffer-limit", .outputLimits, outputLimits, "class hard soft seconds",
+                "Disconnect a subscriber whose unsent output exceeds the hard limit, or the soft limit for that many seconds. "
+                    + "Only the class 'pubsub' has an effect. Repeatable."),
         ]
     }
 
@@ -116,10 +134,14 @@ enum ParameterTable {
             parameter("databases", .immutable, "16"),
             parameter("hz", .integer(1...500), "10"),
             parameter("dynamic-hz", .boolean, "yes"),
-            parameter("slowlog-log-slower-than", .integer(-1...Int64.max), "10000"),
-            parameter("slowlog-max-len", .integer(0...Int64.max), "128"),
-            parameter("latency-monitor-threshold", .integer(0...Int64.max), "0"),
-            parameter("latency-tracking", .boolean, "yes"),
+            node(
+                "slowlog-log-slower-than", .integer(-1...Int64.max), "10000", "microseconds",
+                "Record commands that take at least this long in SLOWLOG. -1 turns the slow log off."),
+            node("slowlog-max-len", .integer(0...Int64.max), "128", "n", "Number of entries that SLOWLOG keeps."),
+            node(
+                "latency-monitor-threshold", .integer(0...Int64.max), "0", "ms",
+                "Record delays of at least this length for LATENCY. 0 turns the monitor off."),
+            node("latency-tracking", .boolean, "yes", "yes|no", "Keep a latency histogram for each command."),
             parameter("notify-keyspace-events", .events, "", replicated: true),
             parameter("pubsub-history-messages", .integer(0...1_000_000), "1000", replicated: true),
             parameter("pubsub-history-bytes", .memory(0...64 << 20), String(1 << 20), replicated: true),
@@ -129,13 +151,18 @@ enum ParameterTable {
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),
             parameter("script-max-bytes", .memory(1 << 20...4 << 30), String(256 << 20), replicated: true),
-            parameter("lua-time-limit", anyCount, "5000", alias: "busy-reply-threshold"),
+            node(
+                "lua-time-limit", anyCount, "5000", alias: "busy-reply-threshold", "ms",
+                "Answer other clients with BUSY once a script has run this long. "
+                    + "0 means never. Also called busy-reply-threshold."),
             parameter("proto-inline-max-len", .immutable, "65536"),
             parameter("replica-read-only", .choice(["no"]), "no", alias: "slave-read-only"),
             parameter("repl-timeout", anyCount, "60"),
             parameter("replicaof", .immutable, "", alias: "slaveof"),
             parameter("min-replicas-to-write", anyCount, "0", alias: "min-slaves-to-write"),
-            parameter("tracking-table-max-keys", .integer(0...Int64.max), "1000000"),
+            node(
+                "tracking-table-max-keys", .integer(0...Int64.max), "1000000", "n",
+                "Number of keys tracked for client-side caching. 0 means no limit on their number."),
             parameter("close-on-oom", .boolean, "no"),
             parameter("cluster-enabled", .immutable, "no"),
             parameter("enable-debug-command", .immutable, "yes"),
@@ -147,16 +174,20 @@ enum ParameterTable {
         [
             parameter("port", .immutable, "0"),
             parameter("bind", .immutable, ""),
+            parameter("unixsocket", .immutable, ""),
+            parameter("unixsocketperm", .immutable, "0"),
             parameter("daemonize", .immutable, "no"),
             parameter("supervised", .immutable, "no"),
-            parameter("loglevel", .choice(["debug", "verbose", "notice", "warning"]), "notice"),
+            node(
+                "loglevel", .choice(["debug", "verbose", "info", "notice", "warning", "error"]), "verbose", "level",
+                "The lowest level that is logged."),
             parameter("logfile", .immutable, ""),
             parameter("pidfile", .immutable, ""),
             parameter("io-threads", .immutable, "1"),
             parameter("maxmemory-clients", .memory(0...0), "0"),
             parameter("requirepass", .password, "", replicated: true),
             parameter("aclfile", .immutable, ""),
-            parameter("acllog-max-len", .integer(0...10_000), "128"),
+            node("acllog-max-len", .integer(0...10_000), "128", "n", "Number of entries that ACL LOG keeps."),
             parameter("acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels", replicated: true),
         ]
     }

@@ -30,6 +30,13 @@ struct ServerConfiguration {
         let isReplicated: Bool
         /// Another name for the same value (Redis's old `ziplist` names).
         let alias: String?
+        /// The texts for `kvd --help`, if the parameter takes effect on one node.
+        var option: (placeholder: String, help: String)?
+
+        var scope: NodeParameter.Scope {
+            if case .immutable = kind { return .readOnly }
+            return isReplicated ? .cluster : option == nil ? .noEffect : .node
+        }
 
         /// The parameter's name in KV.SET-PARAMETER.
         var nameInLog: String { if case .password = kind { AccessParameters.passwordHash.description } else { name } }
@@ -38,7 +45,8 @@ struct ServerConfiguration {
     /// Ordered by name.
     private(set) var parameters: [Parameter]
     private(set) var requestLimits = RequestLimits()
-    private(set) var clientsMax = 10_000
+    private(set) var driver: DriverSettings = DriverSettings()
+    var clientsMax: Int { driver.clientsMax }
     /// The number of keys tracked for client-side caching; 0 for no limit.
     private(set) var trackedKeysMax = 1_000_000
     /// Seconds after which an idle client is closed; 0 for never.
@@ -58,6 +66,9 @@ struct ServerConfiguration {
     /// Whether command latencies are measured.
     private(set) var tracksLatency = true
 
+    /// The positions of the parameters that `warning(about:at:)` has reported.
+    private var reported: [Int] = []
+
     private static let initial = ParameterTable.all.ordered { $0.name < $1.name }
 
     init() {
@@ -73,11 +84,43 @@ struct ServerConfiguration {
 
     /// Sets the client limit that the node was started with.
     mutating func start(clientsMax: Int) {
-        self.clientsMax = clientsMax
+        driver.clientsMax = clientsMax
         guard let position = position("maxclients") else { unreachable("there is a limit on clients") }
         parameters[position].value = String(clientsMax)
         // The process has reserved file descriptors for only this many clients.
         parameters[position].kind = .integer(1...Int64(clientsMax))
+    }
+
+    /// Sets a value that the node was started with, which may be that of an immutable parameter.
+    ///
+    /// - Returns: a warning if the value has no effect.
+    mutating func start(_ name: String, _ text: String) -> String? {
+        guard let position = position(name),
+            let value = parameters[position].scope == .readOnly ? text : normalized(text, at: position)
+        else { unreachable("the driver has validated the start-up parameters") }
+        defer { set(value, at: position) }
+        return warning(about: value, at: position)
+    }
+
+    /// The text to store for a value; nil if it is invalid.
+    func normalized(_ text: String, at position: Int) -> String? {
+        var value: String = ""
+        return Array(text.utf8).withView { rejectionReason(to: $0, at: position, normalized: &value) } == nil ? value : nil
+    }
+
+    /// Tells the operator that changing a parameter to `value` has no effect. Nil if it has, or if that was said before: some
+    /// clients set a parameter on every connection.
+    mutating func warning(about value: String, at position: Int) -> String? {
+        let parameter: Parameter = parameters[position]
+        var subject: String? = parameter.scope == .noEffect && value != parameter.value ? "'\(parameter.name)'" : nil
+        if case .outputLimits = parameter.kind,
+            OutputLimits.ignoredPart(of: value) != OutputLimits.ignoredPart(of: parameter.value)
+        {
+            subject = "'\(parameter.name)' for classes other than 'pubsub'"
+        }
+        guard let subject, !reported.contains(position) else { return nil }
+        reported.append(position)
+        return "the parameter \(subject) is accepted for compatibility with Redis, but has no effect"
     }
 
     /// Validates a value for the parameter at `position`. Returns the error, or nil and the text to store in `normalized`.
@@ -122,7 +165,9 @@ struct ServerConfiguration {
         switch parameters[position].name {
         case "proto-max-bulk-len": requestLimits.bulkBytesMax = Int(value) ?? requestLimits.bulkBytesMax
         case "client-query-buffer-limit": requestLimits.queryBufferMax = Int(value) ?? requestLimits.queryBufferMax
-        case "maxclients": clientsMax = Int(value) ?? clientsMax
+        case "maxclients": driver.clientsMax = Int(value) ?? clientsMax
+        case "tcp-keepalive": driver.keepaliveSeconds = Int32(value)
+        case "loglevel": driver.logLevel = LogLine.Level(parameter: value)
         case "tracking-table-max-keys": trackedKeysMax = Int(value) ?? trackedKeysMax
         case "timeout": timeoutSeconds = Int(value) ?? timeoutSeconds
         case "slowlog-log-slower-than":
@@ -136,7 +181,7 @@ struct ServerConfiguration {
             latencyThreshold = milliseconds == 0 ? nil : .milliseconds(UInt64(min(milliseconds, Int64.max / 1_000_000)))
         case "client-output-buffer-limit": subscriberLimits = OutputLimits(of: "pubsub", in: value)
         case "latency-tracking": tracksLatency = value == "yes"
-        default: break
+        default: check(parameters[position].scope != .node, "every node parameter takes effect")
         }
     }
 }

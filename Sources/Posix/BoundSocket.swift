@@ -11,14 +11,21 @@ package enum StreamSocket {
         return descriptor
     }
 
-    /// Sets TCP_NODELAY, because output is already batched per turn, and keepalive, to detect dead hosts. The first probe follows
-    /// 300 s of silence, as with Redis's `tcp-keepalive`; three are sent, 100 s apart.
+    /// Sets TCP_NODELAY, because output is already batched per turn, and keepalive, to detect dead hosts.
     private static func prepare(_ descriptor: Int32) {
-        let tcp = coracle_ipproto_tcp()
-        setOption(descriptor, tcp, TCP_NODELAY, 1)
-        setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
-        setOption(descriptor, tcp, TCP_KEEPIDLE, 300)
-        setOption(descriptor, tcp, TCP_KEEPINTVL, 100)
+        setOption(descriptor, coracle_ipproto_tcp(), TCP_NODELAY, 1)
+        setKeepalive(descriptor, seconds: 300)
+    }
+
+    /// As with Redis's `tcp-keepalive`, the first probe follows `seconds` of silence, and three are sent within the same time
+    /// again. 0 turns the probes off.
+    package static func setKeepalive(_ descriptor: Int32, seconds: Int32) {
+        setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, seconds > 0 ? 1 : 0)
+        if seconds <= 0 { return }
+        // Linux refuses longer times.
+        let (tcp, idle): (Int32, Int32) = (coracle_ipproto_tcp(), min(seconds, 32767))
+        setOption(descriptor, tcp, TCP_KEEPIDLE, idle)
+        setOption(descriptor, tcp, TCP_KEEPINTVL, max(1, idle / 3))
         setOption(descriptor, tcp, TCP_KEEPCNT, 3)
     }
 

@@ -9,19 +9,30 @@ import Posix
 /// Logging never blocks the server. If the descriptor is a full pipe, lines are dropped, and their count is logged once it
 /// drains.
 package final class Logger {
+    package enum Format {
+        case text
+        /// One object per line, with the fields `time`, `level`, `node` and `message`.
+        case json(NodeID)
+    }
+
+    /// A write to a pipe is atomic up to this size.
+    private static let lineBytesMax: Int = 4096
+
     /// Lines below this level are not written.
     package var level: LogLine.Level
     private let descriptor: Int32
     private let node: String
+    private let style: Format
     private let hasColours: Bool
     /// The number of lines dropped since the last successful write.
     private var dropped = 0
     /// The path of the log file; nil if the descriptor is not a file. Read at start-up, because it changes when the file is
     /// renamed.
-    private let filePath: String?
+    package let filePath: String?
 
     /// Creates a logger whose lines name `node` ("node 1"). Colours are used only on a terminal, and not when `NO_COLOR` is set.
-    package init(level: LogLine.Level = .info, node: String, descriptor: Int32 = STDERR_FILENO) {
+    package init(level: LogLine.Level = .info, node: String, format: Format = .text, descriptor: Int32 = STDERR_FILENO) {
+        style = format
         self.level = level
         self.node = node
         self.descriptor = descriptor
@@ -82,20 +93,22 @@ package final class Logger {
     }
 
     private func write(_ text: String) {
-        var line = text
-        line.withUTF8 { bytes in
-            // A failed write is ignored: there is nowhere to report it.
-            _ = Glibc.write(descriptor, bytes.baseAddress, min(bytes.count, 4096))
-        }
+        let line: [UInt8] = text.utf8.prefix(Logger.lineBytesMax - 1) + [0x0A]
+        // A failed write is ignored: there is nowhere to report it.
+        _ = Glibc.write(descriptor, line, line.count)
     }
 
     private func format(_ level: LogLine.Level, _ message: String) -> String {
         let time = timestamp(SystemClock.wall())
         let name = Logger.name(of: level)
+        if case .json(let id) = style {
+            let head: String = #"{"time":"\#(time)","level":"\#(name)","node":\#(id),"message":"#
+            return head + LogLine(level, message).quotedMessage(bytesMax: Logger.lineBytesMax - head.utf8.count - 2) + "}"
+        }
         let padded = name + String(repeating: " ", count: 7 - name.utf8.count)
         // Control characters are replaced, so that a client can't inject log lines.
         let flat = String(message.unicodeScalars.map { $0.value < 0x20 || $0.value == 0x7F ? " " : Character($0) })
-        if !hasColours { return "\(time) \(padded) \(node): \(flat)\n" }
+        if !hasColours { return "\(time) \(padded) \(node): \(flat)" }
         let colour =
             switch level {
             case .debug: "\u{1B}[2m"
@@ -104,7 +117,7 @@ package final class Logger {
             case .warning: "\u{1B}[33m"
             case .error: "\u{1B}[31m"
             }
-        return "\u{1B}[2m\(time)\u{1B}[0m \(colour)\(padded)\u{1B}[0m \(node): \(flat)\n"
+        return "\u{1B}[2m\(time)\u{1B}[0m \(colour)\(padded)\u{1B}[0m \(node): \(flat)"
     }
 
     /// The level's name, as `--log-level` takes it.
@@ -116,11 +129,6 @@ package final class Logger {
         case .warning: "warning"
         case .error: "error"
         }
-    }
-
-    /// The level of that name, or nil.
-    package static func level(named name: String) -> LogLine.Level? {
-        [LogLine.Level.debug, .info, .notice, .warning, .error].first { Logger.name(of: $0) == name }
     }
 }
 

@@ -96,6 +96,8 @@ package protocol NetworkBackend: AnyObject {
     func unacknowledgedBytes(_ socket: SocketID) -> Int?
     /// Pauses or resumes reading from a connection. Bytes that were already received are still reported.
     func setReading(_ socket: SocketID, enabled: Bool)
+    /// Sets the idle time before TCP keepalive probes; 0 turns them off.
+    func setKeepalive(_ socket: SocketID, seconds: Int32)
     /// Closes immediately; bytes that the kernel has not sent may be lost. No `ended` follows.
     func close(_ socket: SocketID)
     /// Shuts down the sending side, then discards input until the remote end closes or `deadline` passes. Sent bytes thus arrive

@@ -30,9 +30,15 @@ extension Server {
         for node in effects.dial { dial(node) }
         for (request, response) in effects.answers { answer(request, response) }
         for (connection, enabled) in effects.reading { setReading(connection, enabled) }
-        if let limit = effects.clientsMax { clientsMax = min(limit, options.clientsMax) }
+        if let settings = effects.settings { apply(settings) }
         if let code = effects.exit { end = .finished(code: code) }
         effects.removeAll()
+    }
+
+    func apply(_ settings: DriverSettings) {
+        clientsMax = min(settings.clientsMax, options.clientsMax)
+        keepaliveSeconds = settings.keepaliveSeconds
+        if let level = settings.logLevel { logger.level = level }
     }
 
     // MARK: Output

@@ -51,6 +51,7 @@ extension Server {
                 options.node.map { ConnectionID(number: lastClient, on: $0) } ?? ConnectionID(lastClient)
             setOwner(of: socket, .client(connection, isClosing: false))
             clients[connection.rawValue] = socket
+            if let keepaliveSeconds, listener != .unix { backend.setKeepalive(socket, seconds: keepaliveSeconds) }
             // The client's end of a Unix socket has no name.
             let remote: SocketAddress = listener == .unix ? local : address
             deliver(.clientOpened(connection, address: remote.text, local: local.text, listener: listener))

@@ -28,6 +28,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     let options: ServerOptions
     /// The current client limit, which CONFIG SET can lower.
     var clientsMax: Int
+    /// `tcp-keepalive`; nil while client connections keep the default that they inherit from their listener.
+    var keepaliveSeconds: Int32?
     let backend: Backend
     /// `backend`, if it is a `SecureBackend`.
     let secure: (any SecureNetwork)?
@@ -105,6 +107,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         nextProcessUpdate = now.instant
         nextDiskSpaceUpdate = now.instant
         memoryLimits = MemoryLimits(override: options.memoryLimitBytes)
+        // The first turn accepts clients before it executes any effects.
+        if let settings = effects.settings { apply(settings) }
         handler.beginBusyKeepalives = { [unowned self] in beginBusyKeepalives($0) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }

@@ -105,6 +105,10 @@ extension SocketBackend {
         return ioctl(slots[index].descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : nil
     }
 
+    package func setKeepalive(_ socket: SocketID, seconds: Int32) {
+        if let index = index(of: socket) { StreamSocket.setKeepalive(slots[index].descriptor, seconds: seconds) }
+    }
+
     package func setReading(_ socket: SocketID, enabled: Bool) {
         guard let index = index(of: socket), slots[index].role == .open, slots[index].isReading != enabled else { return }
         slots[index].isReading = enabled

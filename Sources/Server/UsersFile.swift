@@ -16,12 +16,18 @@ package enum UsersFile {
 
     static func execute(_ job: UsersFileJob) -> UsersFileJob.Outcome {
         do {
-            guard let text = job.text else { return .read(try read(job.path)) }
+            guard let text = job.text else { return .read(try readUsers(job.path)) }
             try replace(job.path, with: text)
             return .written
         } catch {
             return .failed(error.description)
         }
+    }
+
+    /// The text of an ACL file, without the byte order mark that some editors add.
+    package static func readUsers(_ path: String) throws(Failure) -> [UInt8] {
+        let bytes: [UInt8] = try read(path)
+        return Array(bytes.dropFirst(bytes.starts(with: SecretLine.byteOrderMark) ? SecretLine.byteOrderMark.count : 0))
     }
 
     /// All bytes of a regular file.

@@ -24,15 +24,15 @@ enum AccessFlags {
             + "parameter, which is 'yes' unless an earlier release created the cluster.")
 
     /// Reads the files that the options name.
-    static func read(_ values: Values, into access: inout AccessOptions) -> Options.Problem? {
+    static func read(_ values: Values, into access: inout AccessOptions, warnings: inout [String]) -> Options.Problem? {
         access.protectedMode = values[ifGiven: protectedMode].map { $0 == .yes }
         access.protectsNewCluster = true
         access.secret = (0..<4).flatMap { _ in withUnsafeBytes(of: SystemClock.entropy()) { Array($0) } }
         do {
             switch (values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
             case (nil, nil): break
-            case (let path?, nil): access.begin(withPassword: try password(in: path), commands: .standard)
-            case (nil, let path?): try access.begin(withUsers: UsersFile.read(path), path: path, commands: .standard)
+            case (let path?, nil): access.begin(withPassword: try password(in: path, warnings: &warnings), commands: .standard)
+            case (nil, let path?): try access.begin(withUsers: UsersFile.readUsers(path), path: path, commands: .standard)
             default:
                 return Options.Problem(
                     message: "use --requirepass-file or --aclfile, not both: the ACL file sets the password of 'default'")
@@ -43,11 +43,19 @@ enum AccessFlags {
         }
     }
 
-    private static func password(in path: String) throws(UsersFile.Failure) -> [UInt8] {
-        let lines = try UsersFile.read(path).split { $0 == 0x0A || $0 == 0x0D }
+    /// A cluster that took invisible bytes as part of its password keeps them, because the file applies only to a new cluster.
+    private static func password(in path: String, warnings: inout [String]) throws(UsersFile.Failure) -> [UInt8] {
+        let lines: [[UInt8]] = SecretLine.split(try UsersFile.read(path)[...])
         guard lines.count == 1, lines[0].count <= 16384 else {
-            throw UsersFile.Failure("use", path, "the password must be one line of 1 to 16384 bytes")
+            throw UsersFile.Failure("use", path, "the password must be one line of 1 to 16384 bytes, in UTF-8")
         }
-        return Array(lines[0])
+        let line: SecretLine = SecretLine(lines[0])
+        if line.isUTF16 { warnings.append("\(path) is encoded in UTF-16, so clients can't type its password; save it as UTF-8") }
+        if let part = line.invisiblePart {
+            warnings.append(
+                "the password in \(path) has \(part), which a new cluster ignores; if an earlier release created this cluster, it is "
+                    + "part of the password until you set a new one with CONFIG SET requirepass")
+        }
+        return line.visible
     }
 }

@@ -19,7 +19,7 @@ extension Options {
             ("SEE ALSO", "kvctl(1), and the guides in share/doc/coracle of the installation."),
         ],
         configuration: ConfigurationFile(
-            namedBy: configurationPath, beside: [checkOnly], hint: { _ in nil }
+            namedBy: configurationPath, beside: [checkOnly], hint: RedisOptionHints.hint
         ) { path in
             guard let file = fopen(path, "re") else { return .failure(.init(String(cString: strerror(errno)))) }
             defer { fclose(file) }

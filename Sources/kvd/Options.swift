@@ -19,12 +19,28 @@ enum Switch: String, CaseIterable, ArgumentValue {
 struct LevelName: ArgumentValue {
     let level: LogLine.Level
     init?(argument: String) {
-        guard let level = Logger.level(named: argument) else { return nil }
+        guard let level = LogLine.Level(parameter: argument) else { return nil }
         self.level = level
     }
     static var expectation: String { "one of 'debug', 'info', 'notice', 'warning', 'error'" }
     static var choices: [String] { ["debug", "info", "notice", "warning", "error"] }
     var argumentText: String { Logger.name(of: level) }
+}
+
+enum LogFormat: String, CaseIterable, ArgumentValue {
+    case text, json
+}
+
+/// A number of bytes, with an optional unit as in redis.conf.
+struct ByteSize: ArgumentValue {
+    let bytes: Int
+    init(mebibytes: Int) { bytes = mebibytes << 20 }
+    init?(argument: String) {
+        guard let bytes = parseMemorySize(argument) else { return nil }
+        self.bytes = Int(bytes)
+    }
+    static var expectation: String { "a whole number of bytes, or of kb, mb or gb, such as 64mb" }
+    var argumentText: String { bytes % (1 << 20) == 0 ? "\(bytes >> 20)mb" : "\(bytes)" }
 }
 
 /// HOST:PORT.
@@ -90,6 +106,7 @@ struct Options: Sendable {
     var peerAddress: HostAndPort
     var webAddress: HostAndPort?
     var logLevel: LogLine.Level
+    var logFormat: LogFormat = .text
     var network: NetworkMode
     var diskMode: DiskMode
     var usesDirectIO: Bool
@@ -129,35 +146,39 @@ extension Options {
             "The address for HTTP: a status page, /metrics for Prometheus, /health and /ready. All are read-only and need no "
             + "password. Off by default.")
     private static let logLevel = Option<LevelName>(
-        "log-level", default: LevelName(argument: "info"), placeholder: "level",
-        help: "The lowest level that is logged: debug, info, notice, warning or error.")
+        "log-level", alias: "loglevel", default: LevelName(argument: "info"), placeholder: "level",
+        help: "The lowest level that is logged: debug, info (Redis's 'verbose'), notice, warning or error. Also called loglevel.")
+    private static let logFormat = Option<LogFormat>(
+        "log-format", default: .text, placeholder: "format",
+        help: "With 'json', each log line is an object with the fields time, level, node and message.")
     private static let electionTimeout = Option<TimeRange>(
         "election-timeout-ms", default: TimeRange(argument: "250..500"), placeholder: "min..max",
         help: "Raft election timeout. A follower starts an election after a random time in this range without a leader.")
     private static let heartbeat = Option<UInt64>(
         "heartbeat-ms", default: 50, placeholder: "ms", help: "Raft heartbeat interval.",
         problem: { $0 >= 1 && $0 <= 10_000 ? nil : "a number from 1 to 10000" })
-    private static let segmentBytes = Option<Int>(
-        "segment-bytes", default: 64 << 20, placeholder: "n", help: "Size of a write-ahead log segment, a multiple of 4096.",
+    private static let segmentBytes = Option<ByteSize>(
+        "segment-bytes", default: ByteSize(mebibytes: 64), placeholder: "size",
+        help: "Size of a write-ahead log segment, a multiple of 4096.",
         problem: { value in
-            value >= 1 << 16 && value <= 1 << 32 && value % LogOptions.blockBytes == 0
-                ? nil : "a multiple of 4096 from 65536 to 4294967296"
+            value.bytes >= 1 << 16 && value.bytes <= 1 << 32 && value.bytes % LogOptions.blockBytes == 0
+                ? nil : "a multiple of 4096 from 64kb to 4gb"
         })
-    private static let stateFileLogBytes = Option<Int>(
-        "state-file-log-bytes", default: 64 << 20, placeholder: "n",
+    private static let stateFileLogBytes = Option<ByteSize>(
+        "state-file-log-bytes", default: ByteSize(mebibytes: 64), placeholder: "size",
         help: "Write a state file (a Raft snapshot) and compact the log after the log has grown by this many bytes, or by the "
             + "size of the last state file if that is larger.",
-        problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
+        problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let digestCheckSeconds = Option<Int>(
         "digest-check-seconds", default: 600, placeholder: "seconds",
         help: "Interval at which the leader checks the replicas for divergence by comparing digests. 0 turns the check off.",
         problem: { $0 >= 0 && $0 <= 604_800 ? nil : "a number from 0 to 604800" })
-    private static let stateRate = Option<Int>(
-        "state-rate", default: 8 << 20, placeholder: "bytes",
+    private static let stateRate = Option<ByteSize>(
+        "state-rate", default: ByteSize(mebibytes: 8), placeholder: "size",
         help:
             "Bytes per second at which state files and snapshots are written while clients are active. The node writes faster "
             + "if a file would take more than a minute, or if memory is short.",
-        problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
+        problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let network = Option<NetworkMode>(
         "network", default: .auto, placeholder: "mode",
         help: "The network backend. 'auto' uses io_uring if the kernel (6.1 or newer) allows it, and epoll otherwise.")
@@ -169,8 +190,8 @@ extension Options {
         "direct-io", default: .on, placeholder: "on|off",
         help: "Write the log with O_DIRECT, if the file system supports it.")
     private static let clientsMax = Option<Int>(
-        "max-clients", default: 10_000, placeholder: "n",
-        help: "Maximum number of client connections, on all listeners together.",
+        "max-clients", alias: "maxclients", default: 10_000, placeholder: "n",
+        help: "Maximum number of client connections, on all listeners together. Also called maxclients.",
         problem: { $0 >= 1 && $0 <= 1_000_000 ? nil : "a number from 1 to 1000000" })
 
     private static let memoryLimit = Option<String>(
@@ -195,12 +216,13 @@ extension Options {
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, logLevel, logFormat, electionTimeout,
+            heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
             directIO, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
-        ] + ListenerFlags.all + SecurityFlags.all,
+        ] + ListenerFlags.all + SecurityFlags.all + ParameterFlags.all,
         action: { Options.checked($0) })
 
     /// An invalid combination of options.
@@ -240,24 +262,27 @@ extension Options {
         node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
         node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)
         node.raft.heartbeatInterval = .milliseconds(values[heartbeat])
-        node.log.segmentBytes = values[segmentBytes]
-        node.stateFiles.logBytesMin = values[stateFileLogBytes]
-        node.stateFiles.tailBytes = min(node.stateFiles.tailBytes, values[stateFileLogBytes] / 2)
-        node.stateFiles.busyBytesPerSecond = values[stateRate]
+        node.log.segmentBytes = values[segmentBytes].bytes
+        node.stateFiles.logBytesMin = values[stateFileLogBytes].bytes
+        node.stateFiles.tailBytes = min(node.stateFiles.tailBytes, values[stateFileLogBytes].bytes / 2)
+        node.stateFiles.busyBytesPerSecond = values[stateRate].bytes
         let digestSeconds = UInt64(values[digestCheckSeconds])
         node.digestCheckInterval = digestSeconds == 0 ? nil : .milliseconds(digestSeconds * 1000)
         node.limits.clientsMax = values[clientsMax]
         if let problem = problem(withDataIn: values[data]) { return .failure(problem) }
         let security: SecurityOptions
         do { security = try SecurityFlags.options(values, cluster: node.clusterID, node: id) } catch { return .failure(error) }
-        if let problem = AccessFlags.read(values, into: &node.access) { return .failure(problem) }
+        node.parameters = ParameterFlags.given(values)
+        var warnings: [String] = values.warnings
+        if let problem = AccessFlags.read(values, into: &node.access, warnings: &warnings) { return .failure(problem) }
         var options = Options(
             node: node, dataPath: values[data], clientAddress: values[listen].value, peerAddress: values[peerListen].value,
             webAddress: values[ifGiven: http]?.value,
             logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode],
             usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
-        options.warnings = values.warnings
+        options.warnings = warnings
+        options.logFormat = values[logFormat]
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses

@@ -9,7 +9,9 @@ extension Startup {
         for warning in options.warnings { print("warning: \(warning)") }
         do {
             try checkAddresses()
-            if let problem = try Credentials(options.security).problems.first { throw Options.Problem(message: problem) }
+            let credentials: Credentials = try Credentials(options.security)
+            for warning in credentials.warnings { print("warning: \(warning)") }
+            if let problem = credentials.problems.first { throw Options.Problem(message: problem) }
             let node = options.node
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
             let cluster: String =

@@ -22,7 +22,9 @@ struct Startup {
 
     init(_ options: Options) {
         self.options = options
-        logger = Logger(level: options.logLevel, node: "node \(options.node.id)")
+        logger = Logger(
+            level: options.logLevel, node: "node \(options.node.id)",
+            format: options.logFormat == .json ? .json(options.node.id) : .text)
     }
 
     /// Runs the node and returns the exit code.
@@ -60,6 +62,7 @@ struct Startup {
         let identity = try directory.identity(clusterID: options.node.clusterID, nodeID: options.node.id)
         let (given, first) = try noteMembers(directory)
         let probe = try DiskProbe.run(directory, wantsDirect: options.usesDirectIO)
+        describeParameters()
         describe(clients[0])
         describeListeners(cluster: cluster.first, sentinel: sentinel.first)
 

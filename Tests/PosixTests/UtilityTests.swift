@@ -98,7 +98,22 @@ import Testing
         let line = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
         #expect(line.hasSuffix("Z warning node 7: two lines [31m\n"))
         #expect(line.utf8.filter { $0 == 0x0A }.count == 1)
-        #expect(Logger.level(named: "debug") == .debug && Logger.level(named: "loud") == nil)
+        #expect(LogLine.Level(parameter: "debug") == .debug && LogLine.Level(parameter: "loud") == nil)
+    }
+
+    @Test(arguments: ["x", "\"\n", "😀"])
+    func aLongLogLineIsCutShortAndStaysComplete(_ piece: String) throws {
+        var ends: [Int32] = [0, 0]
+        #expect(pipe(&ends) == 0)
+        defer { for end in ends { close(end) } }
+        for (format, ending) in [(Logger.Format.text, "\n"), (.json(NodeID(7)), "\"}\n")] {
+            Logger(node: "node 7", format: format, descriptor: ends[1]).log(.error, String(repeating: piece, count: 5000))
+            var bytes: [UInt8] = Array(repeating: 0, count: 8192)
+            let count: Int = read(ends[0], &bytes, 8192)
+            let line: ArraySlice<UInt8> = bytes.prefix(max(0, count))
+            #expect((2000...4096).contains(line.count) && line.count { $0 == 0x0A } == 1)
+            #expect(line.suffix(ending.utf8.count).elementsEqual(ending.utf8))
+        }
     }
 
     @Test func aRotatedLogFileIsReopened() throws {

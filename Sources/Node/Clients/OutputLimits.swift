@@ -33,6 +33,9 @@ struct OutputLimits {
         return nil
     }
 
+    /// The limits of all classes but `pubsub`, in a text that `rejectionReason` has normalized.
+    static func ignoredPart(of text: String) -> [Substring] { text.split(separator: " ").dropLast(4) }
+
     /// Reads the limits of one class from a text that `rejectionReason` has normalized.
     init(of name: String, in text: String) {
         let fields = text.split(separator: " ").map(String.init)

@@ -39,13 +39,16 @@ struct ConfigurationCommands: LocalCommandFamily {
 
     /// All parameters, with the values of the replicated ones taken from the state machine.
     private var currentParameters: [ServerConfiguration.Parameter] {
-        context.configuration.parameters.map { parameter in
+        let clusterPort: ClientAddress? = connection.listener == .cluster ? context.options.server.listeners.cluster : nil
+        return context.configuration.parameters.map { parameter in
             var current = parameter
             switch parameter.name {
             case "requirepass": current.value = node.users.known.standard.needsPassword ? CommandTraits.redacted : ""
             case "protected-mode": current.value = node.users.isProtected ? "yes" : "no"
             case "cluster-enabled" where connection.listener == .cluster: current.value = "yes"
             case "databases" where connection.listener == .cluster: current.value = "1"
+            case "port": current.value = String(clusterPort?.port ?? context.options.server.clientPort)
+            case "bind": current.value = clusterPort?.host ?? context.options.server.clientAddress
             case "aclfile": current.value = context.options.access.filePath ?? ""
             default: if parameter.isReplicated, let value = machine.parameter(parameter.name) { current.value = value }
             }
@@ -81,8 +84,13 @@ struct ConfigurationCommands: LocalCommandFamily {
             }
             changes.append((position, normalized))
         }
-        for change in changes { context.configuration.set(change.value, at: change.position) }
-        context.effects.clientsMax = context.configuration.clientsMax
+        for change in changes {
+            if let warning = context.configuration.warning(about: change.value, at: change.position) {
+                context.log(.warning, warning)
+            }
+            context.configuration.set(change.value, at: change.position)
+        }
+        context.effects.settings = context.configuration.driver
         for client in node.clients.all { client.parser.limits = context.configuration.requestLimits }
         let replicated = changes.filter {
             let parameter = context.configuration.parameters[$0.position]

@@ -10,7 +10,7 @@ package func secretLines(of path: String) throws(SecurityError) -> [[UInt8]] {
     let count = Int(fread(&bytes, 1, bytesMax + 1, file))
     if ferror(file) != 0 { throw SecurityError("can't read \(path): \(errorText(coracle_errno()))") }
     if count > bytesMax { throw SecurityError("\(path) is longer than \(bytesMax) bytes") }
-    let lines = bytes[..<count].split { $0 == 0x0A || $0 == 0x0D }
+    let lines: [[UInt8]] = SecretLine.split(bytes[..<count])
     if lines.isEmpty { throw SecurityError("\(path) is empty") }
-    return lines.map { Array($0) }
+    return lines
 }

@@ -8,10 +8,13 @@ import Posix
 package struct Credentials {
     var clients: (any TLSContext)?
     var peers: (any TLSContext)?
+    /// The node proves its membership with the first, and accepts all.
     var secrets: [[UInt8]] = []
     /// Reasons why clients or peers will reject a certificate. The node still starts, because its clock may be corrected later; a
     /// reload is refused.
     package var problems: [String] = []
+    /// Doubts about the files that prevent neither a start nor a reload.
+    package var warnings: [String] = []
 
     /// A recorded handshake allows offline guessing, so secrets must be long.
     private static let secretBytesMin = 32
@@ -44,6 +47,21 @@ package struct Credentials {
                     "\(path) must have 1 to \(Credentials.secretsMax) lines of at least \(Credentials.secretBytesMin) characters; "
                         + "generate one with 'head -c 32 /dev/urandom | base64'")
             }
+            acceptOtherReadings(of: path)
+        }
+    }
+
+    /// The node keeps using its first line exactly as it is, because nodes of earlier releases accept nothing else. It also accepts
+    /// each secret as another editor would have saved it, so a byte order mark can be removed one node at a time.
+    private mutating func acceptOtherReadings(of path: String) {
+        for line in secrets.map(SecretLine.init) {
+            if let part = line.invisiblePart ?? (line.isUTF16 ? "the encoding UTF-16" : nil) {
+                warnings.append(
+                    "a secret in \(path) has \(part), which counts as part of the secret; keep the file identical on all nodes, or "
+                        + "rotate to a clean secret (see the encryption guide)")
+            }
+            if line.visible.count < Credentials.secretBytesMin { continue }
+            secrets += [line.visible, SecretLine.byteOrderMark + line.visible].filter { $0 != line.raw }
         }
     }
 

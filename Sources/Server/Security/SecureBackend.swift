@@ -60,7 +60,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             .notice,
             "TLS for clients: \(options.clientTLS), for HTTP: \(options.webTLS), between nodes: \(options.peerTLS); "
                 + "peer secret: \(options.peerSecret)\(expiryText)")
-        for problem in credentials.problems { logger.log(.warning, problem) }
+        for problem in credentials.problems + credentials.warnings { logger.log(.warning, problem) }
     }
 
     private var expiryText: String { credentials.expiry.map { "; the certificate is valid until \(timestamp($0))" } ?? "" }
@@ -71,6 +71,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             let fresh = try Credentials(options)
             if let problem = fresh.problems.first { throw SecurityError(problem) }
             credentials = fresh
+            for warning in fresh.warnings { logger.log(.warning, warning) }
             statistics.certificateExpiry = fresh.expiry
             logger.log(.notice, "SIGHUP: reloaded certificates and secrets\(expiryText)")
         } catch { logger.log(.error, "SIGHUP: reload failed, keeping the old certificates and secrets: \(error)") }
@@ -175,6 +176,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     package func setReading(_ socket: SocketID, enabled: Bool) {
         if stream(of: socket)?.isEndReported != true { lower.setReading(socket, enabled: enabled) }
     }
+
+    package func setKeepalive(_ socket: SocketID, seconds: Int32) { lower.setKeepalive(socket, seconds: seconds) }
 
     package func close(_ socket: SocketID) {
         if endStream(socket) { lower.close(socket) }
