@@ -72,6 +72,7 @@ import Testing
         let execution = clients.machine.execution
         execution.storeLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
+        execution.setImportState(execution.importState)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

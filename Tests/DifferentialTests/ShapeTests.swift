@@ -22,7 +22,8 @@ import Testing
         func names(_ options: SequenceOptions) -> Set<String> {
             Set((0..<30).flatMap { CommandSequence(options, number: $0).steps.map(\.name) })
         }
-        let newer = Set(CommandTable.standard.commands.filter { $0.definition.version == .fifth }.map(\.name))
+        let redisCommands = CommandTable.standard.commands.filter { $0.definition.group != .coracle }
+        let newer = Set(redisCommands.filter { $0.definition.version == .fifth }.map(\.name))
         var options = SequenceOptions()
         #expect(names(options).isDisjoint(with: newer))
         options.newerPeer = peer

@@ -2,7 +2,7 @@ import Database
 
 // Coracle's own cluster administration commands. The node answers those that have no body.
 enum ClusterCommands {
-    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, parametersDefinitions)
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, parametersDefinitions, ImportCommands.definitions)
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -50,7 +50,7 @@ extension HashCommands {
             case .remove: if hash.removeExpiry(ofField: field) { event = "hpersist" }
             case .at(let time):
                 // As in Redis, the command is never refused for lack of memory.
-                if time > execution.nowMilliseconds && hash.expiryTime(ofField: field) == nil {
+                if time > execution.expiryCutoff && hash.expiryTime(ofField: field) == nil {
                     execution.charge(bytes: expiryBytes(of: field))
                 }
                 event = expire(field, in: hash, at: time, execution)
@@ -120,11 +120,11 @@ extension HashCommands {
 
     /// Sets a field's expiry time, or deletes the field if that time has passed. Returns the name of the keyspace event.
     private static func expire(_ field: ByteView, in hash: HashValue, at time: Int64, _ execution: Execution) -> StaticString {
-        if time <= execution.nowMilliseconds {
+        if time <= execution.expiryCutoff {
             _ = hash.remove(field, seed: execution.seed)
             return "hdel"
         }
-        hash.setExpiry(time, ofField: field, seed: execution.seed, now: execution.nowMilliseconds)
+        hash.setExpiry(time, ofField: field, seed: execution.seed, now: execution.expiryCutoff)
         return "hexpire"
     }
 

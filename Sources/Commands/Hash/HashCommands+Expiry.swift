@@ -111,7 +111,7 @@ extension HashCommands {
         let error: StaticString = "ERR Parameter `numFields` should be greater than 0"
         guard let fields = fields(execution, at: condition == nil ? 3 : 4, error) else { return }
         guard case .value(let hash) = found else { return replyAbsent(fields.count, execution) }
-        let (seed, now) = (execution.seed, execution.nowMilliseconds)
+        let (seed, now) = (execution.seed, execution.expiryCutoff)
         execution.reply.array(fields.count)
         var (isSet, isDeleted) = (false, false)
         for index in fields {

@@ -131,7 +131,7 @@ enum DumpCommands {
     private static func put(
         _ value: RDBValue, at key: ByteView, expiryTime: Int64?, _ options: RestoreOptions, _ execution: Execution
     ) {
-        if let expiryTime, expiryTime <= execution.nowMilliseconds {
+        if let expiryTime, expiryTime <= execution.expiryCutoff {
             execution.delete(key)
             return execution.reply.ok()
         }

@@ -119,7 +119,7 @@ enum ExpiryCommands {
         guard let entry = execution.lookupWrite(key), allows(conditions, entry.expiryTime, expiryTime) else {
             return execution.reply.integer(0)
         }
-        if expiryTime <= execution.nowMilliseconds {
+        if expiryTime <= execution.expiryCutoff {
             execution.delete(key)
         } else {
             execution.setExpiry(key, expiryTime)

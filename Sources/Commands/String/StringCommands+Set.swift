@@ -218,7 +218,7 @@ extension StringCommands {
         }
         execution.replyString(entry)
         if let expiryTime {
-            if expiryTime <= execution.nowMilliseconds {
+            if expiryTime <= execution.expiryCutoff {
                 execution.delete(key)
             } else {
                 execution.setExpiry(key, expiryTime)

@@ -19,7 +19,7 @@ extension Execution {
         }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         keyspace.prepareForInPlaceChange(entry, hash)
-        hash.setReaderTime(at: now.milliseconds)
+        hash.setReaderTime(at: expiryCutoff)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)

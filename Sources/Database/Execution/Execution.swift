@@ -156,21 +156,21 @@ import RESP
     package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
     @usableFromInline func isStillAlive(_ entry: StoredKey) -> Bool {
-        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds { return false }
+        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds, !configuration.isExpirySuspended { return false }
         if !entry.hasFieldExpiries { return true }
         // From here on the hash hides its expired fields.
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        hash.setReaderTime(at: now.milliseconds)
+        hash.setReaderTime(at: expiryCutoff)
         return hash.count > 0
     }
 
     /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
     /// removed.
     package func unexpiredKeyCount() -> Int {
-        var due = keyspace.heap.countDue(by: now.milliseconds)
-        keyspace.forEachHash(dueBy: now.milliseconds) { key in
+        var due = keyspace.heap.countDue(by: expiryCutoff)
+        keyspace.forEachHash(dueBy: expiryCutoff) { key in
             guard let entry = keyspace.find(key) else { return }
-            if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds { return }
+            if let expiryTime = entry.expiryTime, expiryTime <= expiryCutoff { return }
             if !isAlive(entry) { due += 1 }
         }
         check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")

@@ -9,6 +9,8 @@
     private(set) var memory: MemoryParameters = MemoryParameters()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
+    /// Whether a live import keeps user keys and hash fields from expiring (`ImportState`).
+    private(set) var isExpirySuspended: Bool = false
     /// The patterns of channels whose messages bypass the log.
     private(set) var volatilePatterns: [[UInt8]] = []
     /// The master names under which Sentinel clients find the cluster.
@@ -37,6 +39,7 @@
     }
 
     package mutating func setActiveExpiry(_ isOn: Bool) { removesExpiredKeys = isOn }
+    mutating func setExpirySuspended(_ isSuspended: Bool) { isExpirySuspended = isSuspended }
     mutating func setVolatilePatterns(_ patterns: [[UInt8]]) { volatilePatterns = patterns }
     mutating func setSentinelNames(_ names: [String]) { sentinelNames = names }
 }

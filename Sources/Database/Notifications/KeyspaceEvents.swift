@@ -64,7 +64,7 @@ extension Execution {
     /// Queues the events for a key that has expired, or whose hash fields have all expired.
     func notifyExpiry(of entry: StoredKey, _ key: ByteView, in keyspace: Keyspace) {
         if notified.isEmpty { return }
-        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds {
+        if let expiryTime = entry.expiryTime, expiryTime <= expiryCutoff {
             return notify(.expired, "expired", key, in: keyspace)
         }
         notify(.hash, "hexpired", key, in: keyspace)

@@ -25,11 +25,12 @@ extension StateMachine {
         execution.lazyFreeQueue.free(budget: &budget)
     }
 
-    /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 excludes user keys, but system keys still expire.
+    /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 and a live import exclude user keys, but system keys still
+    /// expire.
     private var earliest: (expiryTime: Int64, keyspace: Keyspace)? {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
-        for keyspace in execution.keyspaces[(execution.configuration.removesExpiredKeys ? 0 : Execution.databases)...]
-        where keyspace.count > 0 {
+        let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.configuration.isExpirySuspended
+        for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)...] where keyspace.count > 0 {
             guard let expiryTime = keyspace.nextExpiryTime else { continue }
             if let known = earliest, known.expiryTime <= expiryTime { continue }
             earliest = (expiryTime, keyspace)

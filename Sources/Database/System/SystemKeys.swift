@@ -32,6 +32,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case user = 14
     /// A KV.ONCE reply, keyed by user and id. Since cluster version 4.
     case userOnceReply = 17
+    /// The state of a live import. Since cluster version 5.
+    case importState = 20
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

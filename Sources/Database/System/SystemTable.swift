@@ -66,6 +66,7 @@ enum SystemTables {
         ScriptSystemTable.self,
         SentinelNameSystemTable.self,
         UserSystemTable.self,
+        ImportSystemTable.self,
     ]
 
     /// The table of a kind.

@@ -61,7 +61,7 @@ extension Execution {
     private func visibleFields(_ entry: StoredKey) -> Int {
         guard entry.hasFieldExpiries else { return entry.elementCount }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        hash.setReaderTime(at: now.milliseconds)
+        hash.setReaderTime(at: expiryCutoff)
         return hash.count
     }
 

@@ -1,0 +1,190 @@
+import Base
+import Database
+import RESP
+
+/// KV.IMPORT, the server's part of `kvctl import --follow` (docs/internals/live-import.md). Every subcommand may be resent.
+/// None has the flag `write`, which would allow it to every user with `+@write`.
+enum ImportCommands {
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "kv.import", arity: -2, [], group: .coracle, since: "0.4.0", complexity: "Depends on the subcommand.",
+            summary: "Manages a live import from Redis (kvctl import --follow).", version: .fifth,
+            subcommands: [
+                CommandDefinition(
+                    "apply", "importer:i batch:i position commands",
+                    arity: 6, [.mayReplicate, .denyOOM, .admin, .noScript], group: .coracle, since: "0.4.0",
+                    complexity: "The sum of its commands",
+                    summary: "Executes a numbered batch of writes once, and stores the importer's position with it.",
+                    version: .fifth, body: .write(apply, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "begin", "importer:i generation:i",
+                    arity: 4, [.mayReplicate, .admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    summary: "Starts an import or takes one over, suspends expiry, and returns the stored position.",
+                    version: .fifth, body: .write(begin, reply: .storedData, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "end", "[importer:i batch:i]",
+                    arity: -2, [.mayReplicate, .admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    summary: "Ends the import and resumes expiry.",
+                    version: .fifth, body: .write(end, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help, version: .fifth),
+                CommandDefinition(
+                    "status", arity: 2, [.admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    summary: "Returns the state of the import, and its position or error.",
+                    version: .fifth, body: .read(status, reply: .replicated, work: .argumentsAndReply)),
+            ])
+    ]
+
+    /// The part of a failed command's name, first argument and error that is reported.
+    private static let reportedBytesMax: Int = 256
+
+    private static func status(_ execution: Execution) {
+        let (state, reply): (ImportState, ReplyWriter) = (execution.importState, execution.reply)
+        reply.map(3)
+        reply.bulk("state")
+        switch state.phase {
+        case .inactive: reply.bulk("inactive")
+        case .active: reply.bulk("active")
+        case .failed: reply.bulk("failed")
+        }
+        reply.bulk("generation")
+        reply.integer(state.generation)
+        if state.phase == .failed { reply.bulk("error") } else { reply.bulk("position") }
+        state.note.withView { reply.bulk($0) }
+    }
+
+    /// Arguments 2 and 3. Returns nil after replying with an error.
+    private static func numbers(_ execution: Execution) -> (importer: Int64, number: Int64)? {
+        if let importer = parseInteger(execution.arguments[2]), let number = parseInteger(execution.arguments[3]), importer > 0 {
+            return (importer, number)
+        }
+        execution.notInteger()
+        return nil
+    }
+
+    private static func begin(_ execution: Execution) {
+        guard let (importer, generation) = numbers(execution) else { return }
+        var state: ImportState = execution.importState
+        if importer != state.importer {
+            if generation != state.generation { return execution.reply.error(ImportState.supersededError) }
+            // An import replaces all data, so it must not start by accident on a cluster that is in use.
+            if state.phase == .inactive && execution.databases.contains(where: { $0.count > 0 }) {
+                return execution.reply.error("ERR the cluster has keys, and a live import needs an empty cluster")
+            }
+            if state.phase != .active { state.note = [] }
+            (state.phase, state.generation, state.importer, state.batch) = (.active, generation &+ 1, importer, 0)
+            execution.setImportState(state)
+        } else if refuses(state, importer, execution) {
+            return
+        }
+        state.note.withView { execution.reply.bulk($0) }
+    }
+
+    /// Returns true after replying with an error, unless the import is active and belongs to `importer`.
+    private static func refuses(_ state: ImportState, _ importer: Int64, _ execution: Execution) -> Bool {
+        if state.phase == .inactive {
+            execution.reply.error(ImportState.inactiveError)
+        } else if state.importer != importer {
+            execution.reply.error(ImportState.supersededError)
+        } else if state.phase == .failed {
+            state.note.withView { execution.reply.error($0) }
+        } else {
+            return false
+        }
+        return true
+    }
+
+    private static func outOfOrder(_ batch: Int64, _ state: ImportState, _ execution: Execution) {
+        execution.reply.error(text: "ERR batch \(batch) is out of order: the last one was \(state.batch); nothing was executed")
+    }
+
+    private static func end(_ execution: Execution) {
+        var state: ImportState = execution.importState
+        if execution.arguments.count == 4 {
+            guard let (importer, batch) = numbers(execution) else { return }
+            if state.phase == .inactive && state.importer == importer && state.batch == batch { return execution.reply.ok() }
+            if refuses(state, importer, execution) { return }
+            if batch != state.batch &+ 1 { return outOfOrder(batch, state, execution) }
+            state.batch = batch
+        } else if execution.arguments.count != 2 {
+            return execution.syntaxError()
+        } else if state.phase == .inactive {
+            return execution.reply.error(ImportState.inactiveError)
+        }
+        if state.phase == .failed { state.note = [] }
+        state.phase = .inactive
+        execution.setImportState(state)
+        execution.reply.ok()
+    }
+
+    private static func apply(_ execution: Execution) {
+        guard let (importer, batch) = numbers(execution) else { return }
+        var state: ImportState = execution.importState
+        if refuses(state, importer, execution) { return }
+        if batch <= state.batch { return execution.reply.ok() }
+        if batch - 1 != state.batch { return outOfOrder(batch, state, execution) }
+        if execution.arguments[4].count > ImportState.noteBytesMax {
+            return execution.reply.error(text: "ERR a position has at most \(ImportState.noteBytesMax) bytes")
+        }
+        let database: Int = execution.database
+        execution.select(0)
+        let error: [UInt8]? = execute(execution.arguments[5], execution)
+        execution.select(database)
+        // After a failure the batch is partly applied, so no position describes the data.
+        (state.phase, state.batch, state.note) = (error == nil ? .active : .failed, batch, error ?? execution.arguments[4].array)
+        execution.setImportState(state)
+        if let error { error.withView { execution.reply.error($0) } } else { execution.reply.ok() }
+    }
+
+    /// Executes RESP-encoded commands up to the first one that fails, and returns its error.
+    private static func execute(_ commands: ByteView, _ execution: Execution) -> [UInt8]? {
+        var (parser, rest): (RequestParser, ByteView) = (RequestParser(), commands)
+        let (arguments, output): (Arguments, ByteBuffer) = (Arguments(), ByteBuffer())
+        // Every node needs the replies, to stop at the same command.
+        let reply: ReplyWriter = ReplyWriter(output)
+        while !rest.isEmpty {
+            guard rest[0] == UInt8(ascii: "*"), case .command(let consumed) = parser.next(in: rest, arguments: arguments) else {
+                return ByteView(ImportState.failurePrefix).array + ByteView("a malformed command").array
+            }
+            rest = rest.dropFirst(consumed)
+            output.truncate(to: 0)
+            execute(arguments, reply, execution)
+            if !output.isEmpty && output.view[0] == UInt8(ascii: "-") {
+                return failure(of: arguments, output.view.slice(1, output.count - 3))
+            }
+        }
+        return nil
+    }
+
+    private static func execute(_ arguments: Arguments, _ reply: ReplyWriter, _ execution: Execution) {
+        guard case .command(let command) = execution.table.resolve(arguments) else {
+            return reply.error("ERR Coracle does not have this command, or not with this number of arguments")
+        }
+        if command.kind == .select {
+            guard let number = parseInteger(arguments[1]), number >= 0, number < Int64(Execution.databases) else {
+                return reply.error("ERR DB index is out of range")
+            }
+            return execution.select(Int(number))
+        }
+        let isWrite: Bool = command.flags.contains(.write) && !command.flags.contains(.admin) && command.kind != .once
+        guard isWrite && !command.runsScript || command.kind == .publish || command.kind == .shardPublish else {
+            return reply.error("ERR an import can contain only writes of data and functions, and PUBLISH")
+        }
+        if execution.checksPermissions, execution.refuses(command, arguments, .toplevel, reply) { return }
+        execution.call(command, arguments.views, reply: reply)
+        check(!execution.isSuspended, "only a script is suspended")
+    }
+
+    private static func failure(of arguments: Arguments, _ error: ByteView) -> [UInt8] {
+        let text: ByteBuffer = ByteBuffer()
+        text.append(ImportState.failurePrefix)
+        for index in 0..<min(2, arguments.count) {
+            if index > 0 { text.append(" ") }
+            text.append(quoted: arguments[index].slice(0, min(arguments[index].count, reportedBytesMax)))
+        }
+        text.append(": ")
+        text.append(error.slice(0, min(error.count, reportedBytesMax)))
+        return text.view.array
+    }
+}
