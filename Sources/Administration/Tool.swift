@@ -44,7 +44,7 @@ package enum Tool {
             case .replaceMember: try MemberCommands.replace(values)
             case .transferLeader: try TransferCommand.run(values)
             case .bench: try BenchCommand.run(values)
-            case .importFile: try ImportCommand.run(TransferRequest(values), skipsUnsupported: values[Tool.skipUnsupported])
+            case .importFile: try ImportOptions.run(values)
             case .exportFile: try ExportCommand.run(TransferRequest(values), version: "kvctl \(Version.coracle)")
             case .inspectLog: try LogCommand.run(values)
             case .recover: try RecoverCommand.run(values)
@@ -316,16 +316,7 @@ package enum Tool {
                     noFill,
                     seed,
                 ], action: .bench),
-            ToolCommand(
-                "import", on: .server, abstract: "Imports a Redis RDB file, to migrate from Redis or Valkey.",
-                discussion: """
-                    Reads RDB files from Redis up to 8.12 and Valkey up to 9, including function libraries. The whole file is \
-                    validated before the first key is sent. Module values are not supported: they are counted and skipped, and \
-                    the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
-
-                        redis-cli --rdb dump.rdb && kvctl import dump.rdb
-                    """,
-                declares: [rdbFile, replace, skipUnsupported, database], action: .importFile),
+            ImportOptions.command,
             ToolCommand(
                 "export", on: .server,
                 abstract: "Exports keys and functions to an RDB file for Redis 7.0 or later.",

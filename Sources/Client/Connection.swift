@@ -35,11 +35,11 @@ package final class Connection {
     private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
     /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.
-    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000)) throws(Failure) {
+    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000), access: Access? = nil) throws(Failure) {
         self.address = address
         let deadline = monotonicNow() + timeout
         stream = try connect(to: address, deadline: deadline)
-        let access = Access.current
+        let access = access ?? Access.current
         if let context = access.tls {
             do throws(SecurityError) {
                 try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
@@ -96,6 +96,20 @@ package final class Connection {
                 try read(need - input.count, deadline)
             }
         }
+    }
+
+    /// The socket, to wait for several connections at once.
+    package var descriptor: Int32 { stream.descriptor }
+
+    /// Appends the bytes that have arrived to `buffer`, for input that does not consist of replies. Returns false if there are none.
+    package func receiveRaw(into buffer: ByteBuffer) throws(Failure) -> Bool {
+        do throws(Failure) { if input.isEmpty { try read(1 << 20, monotonicNow()) } } catch {
+            if error.isTimeout { return false }
+            throw error
+        }
+        buffer.append(input.view)
+        input.consume(input.count)
+        return true
     }
 
     private func read(_ count: Int, _ deadline: Instant) throws(Failure) {

@@ -9,11 +9,16 @@ package final class MappedFile {
     private let address: UnsafeMutableRawPointer?
 
     /// Opens a file.
-    package init(_ path: String) throws(Failure) {
-        self.path = path
+    package convenience init(_ path: String) throws(Failure) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .system("can't open '\(path)'") }
         defer { close(descriptor) }
+        try self.init(path, descriptor: descriptor)
+    }
+
+    /// Maps an open file, which the caller may close afterwards.
+    init(_ path: String, descriptor: Int32) throws(Failure) {
+        self.path = path
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .system("can't read '\(path)'") }
         guard status.st_mode & S_IFMT == S_IFREG else { throw Failure("'\(path)' is not a file") }

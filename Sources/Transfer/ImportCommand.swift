@@ -16,7 +16,8 @@ package enum ImportCommand {
 
     /// Imports a file, prints a report and returns the exit code.
     package static func run(_ request: TransferRequest, skipsUnsupported: Bool) throws(Failure) -> Int32 {
-        let file = try MappedFile(request.path)
+        let file: MappedFile =
+            request.path == "-" ? try SpoolFile.standardInput(showsProgress: !request.isJSON) : try MappedFile(request.path)
         let started = monotonicNow()
         var report = try scan(file, request.database)
         var run = ImportRun(
@@ -84,6 +85,30 @@ package enum ImportCommand {
     /// left this marker of 40 hexadecimal digits in the file.
     private static func isTransferMark(_ rest: ByteView) -> Bool {
         rest.isEmpty || rest.count == 40 && rest.array.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    }
+
+    /// Writes the RESTORE command for a key.
+    static func writeRestore(_ key: RDBFileReader.Key, replaces: Bool, to writer: CommandWriter) {
+        let attributes: RDBFileReader.Attributes = key.attributes
+        let payload = ByteBuffer(capacity: key.value.count + 16)
+        payload.append(byte: key.type.byte)
+        payload.append(key.value)
+        DumpPayload.appendFooter(to: payload, version: key.type.version)
+        let hasUse = attributes.idleSeconds != nil || attributes.frequency != nil
+        writer.begin(5 + (replaces ? 1 : 0) + (hasUse ? 2 : 0))
+        writer.argument("RESTORE")
+        writer.argument(key.name)
+        writer.argument(text: "\(attributes.expiryTime.map { max(1, $0) } ?? 0)")
+        writer.argument(payload.view)
+        writer.argument("ABSTTL")
+        if replaces { writer.argument("REPLACE") }
+        if let idle = attributes.idleSeconds {
+            writer.argument("IDLETIME")
+            writer.argument(text: "\(min(idle, 1 << 40))")
+        } else if let frequency = attributes.frequency {
+            writer.argument("FREQ")
+            writer.argument(text: "\(frequency)")
+        }
     }
 
     /// The report's name for an unsupported key; nil if the key can be imported.
@@ -246,26 +271,7 @@ struct ImportRun {
             database = key.database
         }
         if key.decompressedBytes > ImportCommand.restoreBytesMax && RDBRebuild.canRebuild(key.type) { return try rebuild(key) }
-        let payload = ByteBuffer(capacity: key.value.count + 16)
-        payload.append(byte: key.type.byte)
-        payload.append(key.value)
-        DumpPayload.appendFooter(to: payload, version: key.type.version)
-        let writer = pipeline.writer
-        let hasUse = attributes.idleSeconds != nil || attributes.frequency != nil
-        writer.begin(5 + (replaces ? 1 : 0) + (hasUse ? 2 : 0))
-        writer.argument("RESTORE")
-        writer.argument(key.name)
-        writer.argument(text: "\(attributes.expiryTime ?? 0)")
-        writer.argument(payload.view)
-        writer.argument("ABSTTL")
-        if replaces { writer.argument("REPLACE") }
-        if let idle = attributes.idleSeconds {
-            writer.argument("IDLETIME")
-            writer.argument(text: "\(min(idle, 1 << 40))")
-        } else if let frequency = attributes.frequency {
-            writer.argument("FREQ")
-            writer.argument(text: "\(frequency)")
-        }
+        ImportCommand.writeRestore(key, replaces: replaces, to: pipeline.writer)
         try pipeline.written(.key(key.name.array, key.type, key.isValueInFile ? key.value : nil))
     }
 

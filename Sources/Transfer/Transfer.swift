@@ -3,6 +3,8 @@
 // It imports and exports RDB files over a connection, and compares two states. The RDB format itself is in `Database`. It never
 // parses a command line.
 //
+// `LiveImport/` follows a running Redis.
+//
 // Start with `ImportCommand` and `ExportCommand`. `KeyspaceDifference` is independent of them.
 
 import Client

@@ -97,7 +97,8 @@ struct ReplicationCommands: LocalCommandFamily {
             switch local {
             case .failover: "KV.TRANSFER-LEADER (or 'kvctl transfer-leader') transfers leadership"
             case .sync, .psync, .replconf: "'kvctl export' writes the data into an RDB file, 'kvctl snapshot take' a backup"
-            default: "use 'kvctl member' to add or remove nodes"
+            default:
+                "to migrate from Redis, use 'kvctl import --follow' (docs/guides/migrating.md); to add a node, 'kvctl member'"
             }
         replyError("ERR \(local.rawValue.uppercased()) is not supported: nodes replicate by Raft; \(advice)")
     }

@@ -1,0 +1,68 @@
+import ArgumentParsing
+import Client
+import Transfer
+
+/// The command line of `kvctl import`.
+enum ImportOptions {
+    private static let file: Argument<String> = Argument(
+        "file", isRequired: false, help: "Path of the Redis RDB file, or - for standard input.")
+    private static let follow: Option<ServerList> = Option(
+        "follow", placeholder: "host:port",
+        help: "Copy a running Redis and keep applying its writes. List its replicas too, or any nodes of a Redis Cluster.")
+    private static let compare: Flag = Flag("compare", help: "With --follow: compare all keys once, then keep following.")
+    private static let cutOver: Flag = Flag(
+        "cut-over", help: "With --follow: compare all keys, make Redis refuse writes, apply the last ones and end the import.")
+    private static let skipComparison: Flag = Flag(
+        "skip-comparison", help: "With --cut-over: compare only the number of keys, for example after --compare.")
+
+    static let command: ToolCommand<Tool.Action> = ToolCommand(
+        "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
+        discussion: """
+            Reads RDB files from Redis up to 8.12 and Valkey up to 9, including function libraries. The whole file is \
+            validated before the first key is sent. Module values are not supported: they are counted and skipped, and \
+            the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
+
+                redis-cli --rdb - | kvctl import -
+
+            With --follow, kvctl acts as a replica of Redis 7.0 or newer, or of every master of a Redis Cluster. The Coracle \
+            cluster must be empty at first, and its keys don't expire until the cut-over. If kvctl stops, run it again to \
+            resume. A second kvctl takes over from the first.
+
+                kvctl import --follow 10.0.0.9:6379
+                kvctl import --follow 10.0.0.9:6379 --cut-over
+            """,
+        declares: [file, Tool.replace, Tool.skipUnsupported, Tool.database, follow, compare, cutOver, skipComparison]
+            + Access.redisOptions, action: .importFile)
+
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        if values[skipComparison] && (!values[cutOver] || values[compare]) {
+            throw .usage("--skip-comparison requires --cut-over, and contradicts --compare")
+        }
+        if let sources = values[ifGiven: follow] { return try follow(sources, values) }
+        if values[compare] || values[cutOver] { throw .usage("--compare and --cut-over require --follow") }
+        guard let path = values[ifGiven: file] else {
+            throw .usage("give an RDB file, - for standard input, or --follow HOST:PORT")
+        }
+        let request: TransferRequest = TransferRequest(
+            path: path, database: values[ifGiven: Tool.database], replaces: values[Tool.replace], isJSON: values[Tool.json]
+        ) { () throws(Failure) in try Servers.connect(values) }
+        return try ImportCommand.run(request, skipsUnsupported: values[Tool.skipUnsupported])
+    }
+
+    private static func follow(_ sources: ServerList, _ values: Values) throws(Failure) -> Int32 {
+        if values[ifGiven: file] != nil || values[Tool.replace] || values[ifGiven: Tool.database] != nil {
+            throw .usage("--follow copies everything into an empty cluster, so it takes no file, --replace or --database")
+        }
+        let access: Access = try Access.redis(values)
+        let connection: Connection = try Servers.connect(values)
+        // Without the permission to discover the other nodes, the given ones have to do.
+        let discovered: [Address] = (try? ClusterFile.chosen(values))?.nodes.map(\.client) ?? []
+        let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []
+        let request: LiveImportRequest = LiveImportRequest(
+            sources: sources.addresses, sourceAccess: access, connection: connection,
+            servers: given + discovered.filter { !given.contains($0) }, skipsUnsupported: values[Tool.skipUnsupported])
+        return try request.run(
+            compares: values[compare] || values[cutOver] && !values[skipComparison], cutsOver: values[cutOver],
+            isJSON: values[Tool.json])
+    }
+}

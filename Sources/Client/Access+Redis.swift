@@ -1,0 +1,41 @@
+import ArgumentParsing
+import Posix
+
+/// The TLS and login settings for a Redis server, which are separate from those for the Coracle cluster.
+extension Access {
+    private static let redisUser: Option<String> = Option("redis-user", placeholder: "name", help: "User name for Redis.")
+    private static let redisPasswordFile: Option<String> = Option(
+        "redis-password-file", placeholder: "file", help: "File whose first line is the password for Redis.")
+    private static let redisTLS: Flag = Flag(
+        "redis-tls", help: "Connect to Redis with TLS; every other --redis-tls option implies it.")
+    private static let redisAuthorities: Option<String> = Option(
+        "redis-tls-ca-file", placeholder: "file", help: "CA certificates to trust for Redis instead of the system's.")
+    private static let redisCertificate: Option<String> = Option(
+        "redis-tls-cert-file", placeholder: "file", help: "Client certificate for Redis.")
+    private static let redisKey: Option<String> = Option(
+        "redis-tls-key-file", placeholder: "file", help: "Private key of that certificate.")
+    private static let redisName: Option<String> = Option(
+        "redis-tls-server-name", placeholder: "name", help: "Name to verify in Redis's certificate, instead of the host name.")
+
+    package static let redisOptions: [any Declaration] = [
+        redisUser, redisPasswordFile, redisTLS, redisAuthorities, redisCertificate, redisKey, redisName,
+    ]
+
+    package static func redis(_ values: Values) throws(Failure) -> Access {
+        var access: Access = Access(serverName: values[ifGiven: redisName])
+        let files: TLSFiles = TLSFiles(
+            certificate: values[ifGiven: redisCertificate], key: values[ifGiven: redisKey],
+            authorities: values[ifGiven: redisAuthorities])
+        do throws(SecurityError) {
+            if values[redisTLS] || files.certificate != nil || files.authorities != nil || access.serverName != nil {
+                access.tls = try files.load(trustsSystem: true)
+            }
+            if let path = values[ifGiven: redisPasswordFile] {
+                access.login = (
+                    values[ifGiven: redisUser] ?? "default", String(decoding: try secretLines(of: path)[0], as: UTF8.self)
+                )
+            }
+        } catch { throw Failure(error.description) }
+        return access
+    }
+}

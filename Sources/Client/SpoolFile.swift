@@ -1,0 +1,56 @@
+import Base
+import Glibc
+
+/// A temporary file in TMPDIR for input that must be complete before it is used. It has no name, so it disappears with the process.
+package final class SpoolFile {
+    package private(set) var byteCount: Int = 0
+    private let descriptor: Int32
+    private let directory: String
+
+    package init() throws(Failure) {
+        // Unlike /tmp, /var/tmp is on a disk, not in RAM.
+        let chosen: String? = getenv("TMPDIR").flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
+        directory = chosen ?? (access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp")
+        var path: [CChar] = Array((directory + "/kvctl-XXXXXX").utf8CString)
+        descriptor = mkstemp(&path)
+        guard descriptor >= 0 else { throw .system("can't create a temporary file in '\(directory)' (TMPDIR)") }
+        unlink(path)
+    }
+
+    deinit { close(descriptor) }
+
+    package func write(_ view: ByteView) throws(Failure) {
+        var offset: Int = 0
+        while offset < view.count {
+            let written: Int = Glibc.write(descriptor, view.start + offset, view.count - offset)
+            if written < 0 && errno == EINTR { continue }
+            guard written > 0 else { throw .system("can't write a temporary file in '\(directory)' (TMPDIR)") }
+            offset += written
+        }
+        byteCount += view.count
+    }
+
+    /// The content so far.
+    ///
+    /// - Parameter name: stands for the path in messages.
+    package func mapped(as name: String) throws(Failure) -> MappedFile { try MappedFile(name, descriptor: descriptor) }
+
+    /// Reads standard input to its end.
+    package static func standardInput(showsProgress: Bool) throws(Failure) -> MappedFile {
+        if isatty(STDIN_FILENO) == 1 { throw .usage("standard input is a terminal; pipe an RDB file into 'kvctl import -'") }
+        let (file, buffer): (SpoolFile, ByteBuffer) = (try SpoolFile(), ByteBuffer())
+        var bar: ProgressBar = ProgressBar("reading", isWanted: showsProgress)
+        defer { bar.clear() }
+        while true {
+            let space: UnsafeMutableRawBufferPointer = buffer.reserve(1 << 20)
+            let count: Int = read(STDIN_FILENO, space.baseAddress, space.count)
+            if count == 0 { return try file.mapped(as: "standard input") }
+            if count < 0 && errno == EINTR { continue }
+            if count < 0 { throw .system("can't read standard input") }
+            buffer.commit(count)
+            try file.write(buffer.view)
+            buffer.truncate(to: 0)
+            bar.show(status: byteSize(Int64(file.byteCount)))
+        }
+    }
+}

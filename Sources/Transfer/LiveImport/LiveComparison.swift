@@ -1,0 +1,161 @@
+import Base
+import Client
+import Database
+import RESP
+
+/// Compares every key of the source with the cluster, while the source keeps taking writes.
+///
+/// It reads keys from a master together with the master's offset, applies the stream exactly up to that offset, and then reads the
+/// same keys from the cluster. So even a key that changes all the time is compared exactly.
+struct LiveComparison {
+    /// The comparison stops after this many differences.
+    private static let differencesMax: Int = 10
+    /// The page size adapts so that the values of a page have about this size.
+    private static let pageBytes: Int = 4 << 20
+    private static let pageKeysMax: Int = 1000
+    private static let info: [[UInt8]] = words("INFO", "replication")
+
+    private let live: LiveImport
+    private var differences: [String] = []
+    private var compared: Int = 0
+    private var total: Int = 0
+
+    private init(_ live: LiveImport) { self.live = live }
+
+    /// Throws if there is a difference.
+    static func run(_ live: LiveImport) throws(Failure) {
+        var comparison: LiveComparison
+        repeat {
+            comparison = LiveComparison(live)
+            try live.catchUp()
+        } while try !comparison.compareAll()
+        try require(noneOf: comparison.differences)
+        live.progress.note(
+            "compared \(counted(comparison.compared, "key")) and the function libraries: no differences", event: "compared",
+            [("keys", "\(comparison.compared)")])
+    }
+
+    /// Compares the number of keys in each database, in constant time. The cluster must be at `marks`.
+    ///
+    /// - Returns: the number of keys.
+    static func compareKeyCounts(_ live: LiveImport, at marks: [(SourceLink, SourceInfo)]) throws(Failure) -> Int {
+        let databases: Range<Int> = 0..<ImportCommand.databases
+        let replies: [Reply] = try live.target.ask(databases.flatMap { [words("SELECT", "\($0)"), words("DBSIZE")] })
+        let counts: [Int] = databases.map { database in marks.reduce(0) { $0 + $1.1.keys(in: database) } }
+        try require(
+            noneOf: databases.filter { replies[2 * $0 + 1] != .integer(Int64(counts[$0])) }.map {
+                "database \($0): \(counted(counts[$0], "key")) in the source, \(JSON.value(replies[2 * $0 + 1])) here"
+            })
+        return counts.reduce(0, +)
+    }
+
+    private static func require(noneOf differences: [String]) throws(Failure) {
+        if differences.isEmpty { return }
+        throw Failure(
+            "the cluster differs from the source:\n" + differences.map { "  \($0)\n" }.joined()
+                + "Check that nothing else writes to the cluster, and that it doesn't evict keys. To start over, run KV.IMPORT END "
+                + "and FLUSHALL on the cluster.")
+    }
+
+    private static func words(_ words: String...) -> [[UInt8]] { words.map { Array($0.utf8) } }
+
+    /// Returns false if a master changed or was loaded again, which invalidates the scan.
+    private mutating func compareAll() throws(Failure) -> Bool {
+        guard let marks = live.marks(), try live.advance(to: marks) else { return false }
+        total = try LiveComparison.compareKeyCounts(live, at: marks)
+        let fullSyncs: Int = live.fullSyncs
+        live.showsStatus = false
+        defer { live.showsStatus = true }
+        for (link, info) in marks {
+            guard try compareFunctions(link) else { return false }
+            for database in 0..<ImportCommand.databases where info.keys(in: database) > 0 {
+                var (scan, count): (KeyScan, Int) = (KeyScan(database: database), 10)
+                while !scan.isDone && differences.count < LiveComparison.differencesMax {
+                    if try !comparePage(&scan, &count, link) { try live.catchUp() }
+                    if live.fullSyncs != fullSyncs || link.position?.id != info.id { return false }
+                    live.progress.status(
+                        "comparing", "\(grouped(Double(compared))) of about \(counted(total, "key"))",
+                        [("keys", "\(compared)"), ("total", "\(total)")])
+                }
+            }
+        }
+        return true
+    }
+
+    /// Returns false if a connection broke. Then the page has to be repeated.
+    private mutating func comparePage(_ scan: inout KeyScan, _ count: inout Int, _ link: SourceLink) throws(Failure) -> Bool {
+        var next: KeyScan = scan
+        guard let page = ask(link, scan.commands(count: count)) else { return false }
+        let keys: [[UInt8]] = try next.take(page)
+        guard let (theirs, ours) = try read(keys.flatMap(reads), in: scan.database, link, isAtomic: false) else { return false }
+        var found: [String] = []
+        for (index, key) in keys.enumerated() where differences.count + found.count < LiveComparison.differencesMax {
+            if LiveComparison.difference(theirs, ours, at: 2 * index) == nil { continue }
+            // The key may have changed before the offset was read. Only a transaction rules that out, and in Redis Cluster it
+            // can't hold a whole page.
+            guard let (theirs, ours) = try read(reads(key), in: scan.database, link, isAtomic: true) else { return false }
+            guard let difference = LiveComparison.difference(theirs, ours, at: 0) else { continue }
+            found.append("database \(scan.database), key \(ReplyText.quoted(Array(key.prefix(100)))): \(difference)")
+        }
+        let bytes: Int = theirs.reduce(1) { sum, reply in if case .bulk(let value) = reply { sum + value.count } else { sum } }
+        count = max(1, min(2 * count, LiveComparison.pageKeysMax, count * LiveComparison.pageBytes / bytes))
+        differences += found
+        compared += keys.count
+        scan = next
+        return true
+    }
+
+    private mutating func compareFunctions(_ link: SourceLink) throws(Failure) -> Bool {
+        let list: [[UInt8]] = LiveComparison.words("FUNCTION", "LIST", "WITHCODE")
+        guard let (theirs, ours) = try read([list], in: 0, link, isAtomic: true) else { return false }
+        // The code is the last field of a library.
+        let codes: [[Reply]] = [theirs[0], ours[0]].map { $0.elements?.compactMap { $0.elements?.last } ?? [$0] }
+        if !codes[0].allSatisfy(codes[1].contains) || link.shard.providesFunctions && codes[0].count != codes[1].count {
+            differences.append("the function libraries of \(link.address) are not the same as here")
+        }
+        return true
+    }
+
+    private func reads(_ key: [UInt8]) -> [[[UInt8]]] { [[Array("DUMP".utf8), key], [Array("PEXPIRETIME".utf8), key]] }
+
+    private func ask(_ link: SourceLink, _ commands: [[[UInt8]]]) -> [Reply]? {
+        do throws(Failure) { return try link.ask(commands) } catch {
+            live.progress.problem(error.message)
+            return nil
+        }
+    }
+
+    /// Runs commands on the master, and then on the cluster at the same offset. Nil if a connection broke or the master changed.
+    private func read(_ commands: [[[UInt8]]], in database: Int, _ link: SourceLink, isAtomic: Bool) throws(Failure)
+        -> (theirs: [Reply], ours: [Reply])?
+    {
+        let select: [[UInt8]] = LiveComparison.words("SELECT", "\(database)")
+        var sent: [[[UInt8]]] = commands + [LiveComparison.info]
+        if isAtomic { sent = [LiveComparison.words("MULTI")] + sent + [LiveComparison.words("EXEC")] }
+        guard let replies = ask(link, [select] + sent) else { return nil }
+        if let error = replies.first(where: \.isError)?.text {
+            if ["MOVED ", "CLUSTERDOWN ", "LOADING ", "BUSY "].contains(where: error.hasPrefix) { return nil }
+            throw Failure("can't compare with \(link.address): \(error)")
+        }
+        let theirs: [Reply] = isAtomic ? replies.last?.elements ?? [] : Array(replies.dropFirst())
+        guard theirs.count == commands.count + 1 else { throw Failure("\(link.address) sent an unexpected reply to EXEC") }
+        guard try live.advance(to: [(link, try SourceInfo(theirs.last, from: link.address))]) else { return nil }
+        let ours: [Reply] = try live.target.ask([select] + commands)
+        if let error = ours.first(where: \.isError)?.text { throw Failure("can't read from the cluster to compare: \(error)") }
+        return (theirs.dropLast(), Array(ours.dropFirst()))
+    }
+
+    /// Describes how the replies to DUMP and PEXPIRETIME at `index` differ; nil if they don't.
+    private static func difference(_ theirs: [Reply], _ ours: [Reply], at index: Int) -> String? {
+        // The key was deleted or has expired since the scan. If it stays here, the key counts differ.
+        guard case .bulk(let source) = theirs[index] else { return nil }
+        guard case .bulk(let copy) = ours[index] else { return "it is missing here" }
+        if theirs[index + 1] != ours[index + 1] {
+            return "its expiry time is \(JSON.value(theirs[index + 1])) in the source, \(JSON.value(ours[index + 1])) here"
+        }
+        if source.dropLast(DumpPayload.footerBytes) == copy.dropLast(DumpPayload.footerBytes) { return nil }
+        let digests: [ContentDigest?] = [source, copy].map { $0.withView { ContentDigest(payload: $0) } }
+        if digests.contains(nil) { return "its value can't be decoded" }
+        return digests[0] == digests[1] ? nil : "the values differ"
+    }
+}

@@ -1,0 +1,186 @@
+import Base
+import Client
+import Glibc
+import RESP
+
+/// Keeps a cluster up to date as a replica of every master of a Redis (docs/internals/live-import.md).
+final class LiveImport {
+    private static let layoutInterval: Nanoseconds = .milliseconds(5000)
+
+    let links: [SourceLink]
+    let target: ImportTarget
+    let progress: LiveImportProgress
+    let sourceAccess: Access
+    let batch: ImportBatch = ImportBatch()
+    /// Counts the loaded RDB files.
+    private(set) var fullSyncs: Int = 0
+    /// Whether `step` shows the status. The comparison shows its own.
+    var showsStatus: Bool = true
+
+    private let source: RedisSource
+    private let skipsUnsupported: Bool
+    private let stop: StopSignals
+    /// The position in the last batch.
+    private var sentPosition: String = ""
+    private var nextHeartbeat: Instant = Instant(nanoseconds: 0)
+    private var nextLayoutCheck: Instant = monotonicNow() + LiveImport.layoutInterval
+
+    init(_ request: LiveImportRequest, progress: LiveImportProgress) throws(Failure) {
+        let stop: StopSignals = StopSignals()
+        let source: RedisSource = RedisSource(request.sources, access: request.sourceAccess, stop: stop)
+        let masters: [RedisSource.Master] = try source.masters()
+        // Don't begin an import, which suspends expiry, if the source won't accept a replica.
+        for master in masters {
+            let reply: Reply = try source.connect(to: master.address).connection
+                .ask(["REPLCONF", "capa", "psync2"], deadline: RedisSource.deadline)
+            if reply.isError { throw Failure("\(master.address) does not accept a replica: \(reply.text ?? "error")") }
+        }
+        sourceAccess = request.sourceAccess
+        target = ImportTarget(request.connection, others: request.servers, progress: progress, stop: stop)
+        let stored: [String: SourcePosition]? = try target.begin()
+        links = masters.map { SourceLink($0, stored: stored, source, progress) }
+        (self.source, self.progress, self.stop, skipsUnsupported) = (source, progress, stop, request.skipsUnsupported)
+        // The master's backlog may soon lose the stored position, so don't discover the masters again first.
+        for link in links { connect(link, to: link.address) }
+    }
+
+    /// Waits briefly for input, and applies a bounded part of it. Afterwards the cluster has committed every link's position.
+    func step() throws(Failure) {
+        try stop.check()
+        try reconnect()
+        if !links.contains(where: \.hasWork) {
+            var sockets: [pollfd] = links.compactMap(\.descriptor).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            poll(&sockets, nfds_t(sockets.count), 100)
+        }
+        try keepAlive()
+        for link in links {
+            if let received = link.received {
+                try RDBLoad(self, link).run(received, skipsUnsupported: skipsUnsupported)
+                fullSyncs += 1
+            }
+            for _ in 0..<32 where link.hasWork {
+                try link.apply(into: batch)
+                if batch.isFull { try send() }
+            }
+        }
+        // The heartbeat lets an idle importer notice that it was replaced.
+        if !batch.commands.isEmpty || position != sentPosition || monotonicNow() >= nextHeartbeat { try send() }
+        try target.drain()
+        for link in links { link.noteCommitted() }
+        if showsStatus { showStatus() }
+    }
+
+    /// Sends the batch.
+    func send() throws(Failure) {
+        sentPosition = position
+        nextHeartbeat = monotonicNow() + .milliseconds(1000)
+        try target.send(batch, position: sentPosition)
+    }
+
+    /// Keeps the masters from dropping this replica during long work.
+    func keepAlive() throws(Failure) {
+        try stop.check()
+        for link in links { try link.exchange() }
+    }
+
+    private var position: String { SourcePosition.encode(links.compactMap { link in link.position.map { (link.name, $0) } }) }
+
+    /// Follows until the cluster has everything that the masters had a moment ago.
+    func catchUp() throws(Failure) {
+        while true {
+            repeat { try step() } while !links.allSatisfy(\.isFollowing)
+            if let marks = marks(), try advance(to: marks) { return }
+        }
+    }
+
+    /// The current offset of every master; nil if one doesn't answer.
+    func marks() -> [(SourceLink, SourceInfo)]? {
+        var marks: [(SourceLink, SourceInfo)] = []
+        for link in links {
+            do throws(Failure) { marks.append((link, try link.info())) } catch {
+                progress.problem(error.message)
+                return nil
+            }
+        }
+        return marks
+    }
+
+    /// Applies each stream exactly up to the offset that its master has just reported. Until the next step, the cluster then has
+    /// the data that the master had at that moment.
+    ///
+    /// - Returns: false if a link broke or a master changed.
+    func advance(to marks: [(SourceLink, SourceInfo)]) throws(Failure) -> Bool {
+        let resets: [Int] = marks.map { $0.0.resets }
+        for (link, info) in marks { link.limit = info.offset }
+        defer { for link in links { link.limit = .max } }
+        while true {
+            var hasArrived: Bool = true
+            for (index, (link, info)) in marks.enumerated() {
+                guard link.isFollowing, link.resets == resets[index], info.isMaster, let position = link.position,
+                    position.id == info.id, position.offset <= info.offset
+                else { return false }
+                if position.offset < info.offset { hasArrived = false }
+            }
+            if hasArrived { return true }
+            if monotonicNow() >= target.deadline { return false }
+            try step()
+        }
+    }
+
+    // MARK: failover of the source
+
+    private func connect(_ link: SourceLink, to address: Address) {
+        do throws(Failure) { try link.connect(to: address) } catch { progress.problem(error.message) }
+    }
+
+    private func reconnect() throws(Failure) {
+        let now: Instant = monotonicNow()
+        let broken: [SourceLink] = links.filter { !$0.isConnected && !$0.hasWork && now >= $0.retryTime }
+        // Slots can move, and a master that hangs can be replaced, without a sign in the streams.
+        if !broken.isEmpty || links[0].shard.slots != nil && now >= nextLayoutCheck {
+            for link in broken { link.reset() }
+            _ = try checkMasters(reconnecting: broken)
+        }
+    }
+
+    /// Discovers the masters again, and connects the links whose master has changed.
+    ///
+    /// - Returns: whether the discovery succeeded.
+    func checkMasters(reconnecting broken: [SourceLink] = []) throws(Failure) -> Bool {
+        defer { nextLayoutCheck = monotonicNow() + LiveImport.layoutInterval }
+        let masters: [RedisSource.Master]
+        do throws(Failure) { masters = try source.masters() } catch {
+            try stop.check()
+            progress.problem(error.message)
+            return false
+        }
+        guard masters.map(\.shard) == links.map(\.shard) else { throw .slotsMoved }
+        for (link, master) in zip(links, masters) where link.address != master.address || broken.contains(where: { $0 === link })
+        {
+            connect(link, to: master.address)
+        }
+        return true
+    }
+
+    // MARK: status
+
+    private func showStatus() {
+        if links.allSatisfy(\.isFollowing) {
+            lazy var lag: Int64? = marks()?.reduce(0) { $0 + max(0, $1.1.offset - ($1.0.position?.offset ?? 0)) }
+            return progress.status(
+                "following", "lag \(lag.map(byteSize) ?? "unknown")", [("lagBytes", lag.map { "\($0)" } ?? "null")])
+        }
+        let files: [SourceLink.FullSync] = links.compactMap(\.fullSync)
+        if files.isEmpty { return progress.status("connecting", "waiting for the source", []) }
+        let received: Int = files.reduce(0) { $0 + $1.file.byteCount }
+        let total: Int? = files.reduce(0) { sum, file in sum.flatMap { sum in file.byteCount.map { sum &+ $0 } } }
+        progress.status(
+            "receiving", byteSize(Int64(received)) + (total.map { " of \(byteSize(Int64($0)))" } ?? ""),
+            [("bytes", "\(received)")])
+    }
+}
+
+extension Failure {
+    static let slotsMoved: Failure = Failure(
+        "the hash slots of the Redis Cluster have moved. Wait until resharding has finished, then run the command again")
+}

@@ -1,0 +1,47 @@
+import Base
+import Client
+import Glibc
+
+/// The output of a live import: a line for each event, and a status. The status is redrawn on a terminal, and otherwise printed
+/// every few seconds. With `--json`, every line is an object.
+final class LiveImportProgress {
+    typealias Fields = [(String, String)]
+
+    private let isJSON: Bool
+    private let hasBar: Bool
+    private var bar: ProgressBar
+    private var nextStatus: Instant = Instant(nanoseconds: 0)
+    /// The problems that were reported recently, so that a retry loop doesn't repeat them.
+    private var problems: [(text: String, until: Instant)] = []
+
+    init(isJSON: Bool) {
+        self.isJSON = isJSON
+        hasBar = !isJSON && isatty(STDERR_FILENO) == 1
+        bar = ProgressBar("import:", isWanted: hasBar)
+    }
+
+    func clear() { bar.clear() }
+
+    func note(_ message: String, event: String = "note", _ fields: Fields = []) {
+        bar.clear()
+        let object: Fields = [("event", JSON.string(event)), ("message", JSON.string(message))] + fields
+        Console.output((isJSON ? JSON.object(object) : printable(message)) + "\n")
+    }
+
+    /// Reports an error that the import will retry.
+    func problem(_ message: String) {
+        let now: Instant = monotonicNow()
+        problems.removeAll { $0.until <= now }
+        if problems.contains(where: { $0.text == message }) { return }
+        problems.append((message, now + .milliseconds(10_000)))
+        note("\(message); retrying", event: "retry")
+    }
+
+    func status(_ state: String, _ detail: @autoclosure () -> String, _ fields: @autoclosure () -> Fields) {
+        let now: Instant = monotonicNow()
+        if now < nextStatus { return }
+        nextStatus = now + .milliseconds(hasBar ? 100 : isJSON ? 1000 : 5000)
+        if hasBar { return bar.show(status: "\(state), \(detail())") }
+        note("\(state), \(detail())", event: "status", [("state", JSON.string(state))] + fields())
+    }
+}

@@ -1,0 +1,143 @@
+import Base
+import Client
+import Database
+import RESP
+
+/// Replaces the keys of one shard with the RDB file of a full sync. The shard has no position meanwhile, so a load that is
+/// interrupted starts again.
+struct RDBLoad {
+    private let live: LiveImport
+    private let link: SourceLink
+
+    init(_ live: LiveImport, _ link: SourceLink) { (self.live, self.link) = (live, link) }
+
+    func run(_ sync: SourceLink.FullSync, skipsUnsupported: Bool) throws(Failure) {
+        let started: Instant = monotonicNow()
+        let file: MappedFile = try sync.file.mapped(as: "the RDB file of \(link.address)")
+        let report: ImportReport = try ImportCommand.scan(file, nil)
+        for part in report.unsupported {
+            let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
+            if !skipsUnsupported { throw Failure("\(text). Remove it, or pass --skip-unsupported if it is not a key") }
+            live.progress.note(text)
+        }
+        link.position = nil
+        try removeOldData()
+        link.mayHaveKeys = true
+        try load(file, keys: report.keys)
+        var position: SourcePosition = sync.position
+        position.database = max(0, report.facts.first { $0.name == "repl-stream-db" }.flatMap { Int($0.value) } ?? 0)
+        link.follow(from: position)
+        try live.send()
+        try live.target.drain()
+        let seconds: Double = Double((monotonicNow() - started).rawValue) / 1e9
+        live.progress.note(
+            "\(link.address): loaded \(counted(report.keys, "key")) in \(fixed(seconds, 1)) s", event: "loaded",
+            [("keys", "\(report.keys)"), ("seconds", fixed(seconds, 3))])
+    }
+
+    private func sendIfFull() throws(Failure) {
+        if !live.batch.isFull { return }
+        try live.send()
+        try live.keepAlive()
+    }
+
+    private func removeOldData() throws(Failure) {
+        if link.shard.providesFunctions { live.batch.writer(in: 0).command(["FUNCTION", "FLUSH"]) }
+        if link.shard.slots == nil { return live.batch.writer(in: 0).command(["FLUSHALL"]) }
+        if !link.mayHaveKeys { return }
+        // The scan must see the keys that are still in the batch.
+        try live.send()
+        for database in 0..<ImportCommand.databases {
+            var scan: KeyScan = KeyScan(database: database)
+            while !scan.isDone {
+                for key in try scan.take(try live.target.ask(scan.commands(count: 5000))) where key.withView(link.shard.owns) {
+                    live.batch.writer(in: database).command([Array("UNLINK".utf8), key])
+                    try sendIfFull()
+                }
+                try live.keepAlive()
+                live.progress.status("clearing", "removing the old keys of \(link.address)", [])
+            }
+        }
+    }
+
+    private func load(_ file: MappedFile, keys total: Int) throws(Failure) {
+        var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view, comparesChecksum: false)
+        }
+        var keys: Int = 0
+        defer { withExtendedLifetime(file) {} }
+        while true {
+            switch try reading({ () throws(RDBFileError) in try reader.next() }) {
+            case .end: return
+            case .function(let source?) where link.shard.providesFunctions:
+                live.batch.writer(in: 0).command([Array("FUNCTION".utf8), Array("LOAD".utf8), source.array])
+            case .key(let key):
+                try write(key)
+                keys += 1
+            default: break
+            }
+            if live.batch.isFull {
+                live.progress.status(
+                    "loading", "\(grouped(Double(keys))) of \(counted(total, "key"))",
+                    [("keys", "\(keys)"), ("total", "\(total)")])
+            }
+            try sendIfFull()
+        }
+    }
+
+    private func reading<Result>(_ body: () throws(RDBFileError) -> Result) throws(Failure) -> Result {
+        do throws(RDBFileError) { return try body() } catch { throw Failure("the RDB file of \(link.address): \(error.text)") }
+    }
+
+    /// Keys whose expiry time has passed are loaded too. The source will delete them.
+    private func write(_ key: RDBFileReader.Key) throws(Failure) {
+        if let kind = ImportCommand.unsupported(key) { throw failure(key, "a live import can't skip \(kind)") }
+        if !link.shard.owns(key.name) { throw failure(key, "it is outside the master's slots, so slots are being moved") }
+        if key.decompressedBytes <= ImportCommand.restoreBytesMax {
+            return ImportCommand.writeRestore(key, replaces: false, to: live.batch.writer(in: key.database))
+        }
+        let reader: RDBReader = RDBReader(key.value, expandedBytesMax: .max)
+        let value: RDBValue
+        do throws(RDBError) { value = try RDBDecoder(reader, seed: 1).value(key.type) } catch { throw failure(key, error.text) }
+        let command: ByteBuffer = ByteBuffer()
+        var problem: Failure?
+        // The reader owns the bytes of a decompressed string.
+        withExtendedLifetime(reader) {
+            RDBRebuild.write(value, key: key.name, to: CommandWriter(command)) {
+                defer { command.truncate(to: 0) }
+                if problem != nil { return }
+                live.batch.writer(in: key.database).buffer.append(command.view)
+                do throws(Failure) { try sendIfFull() } catch { problem = error }
+            }
+        }
+        if let problem { throw problem }
+        guard let time = key.attributes.expiryTime else { return }
+        live.batch.writer(in: key.database).command([Array("PEXPIREAT".utf8), key.name.array, Array("\(max(1, time))".utf8)])
+    }
+
+    private func failure(_ key: RDBFileReader.Key, _ reason: String) -> Failure {
+        Failure("can't import \(ReplyText.quoted(Array(key.name.array.prefix(100)))) of \(link.address): \(reason)")
+    }
+}
+
+/// A SCAN of one database.
+struct KeyScan {
+    let database: Int
+    private var cursor: String = "0"
+    private(set) var isDone: Bool = false
+
+    init(database: Int) { self.database = database }
+
+    /// The commands for the next page.
+    func commands(count: Int) -> [[[UInt8]]] {
+        [["SELECT", "\(database)"], ["SCAN", cursor, "COUNT", "\(count)"]].map { $0.map { Array($0.utf8) } }
+    }
+
+    /// Takes their replies, and returns the page's keys.
+    mutating func take(_ replies: [Reply]) throws(Failure) -> [[UInt8]] {
+        guard !replies[0].isError, let page = replies[1].elements, page.count == 2, let next = page[0].text,
+            let keys = page[1].elements
+        else { throw Failure("can't scan database \(database): \(replies.first(where: \.isError)?.text ?? "unexpected reply")") }
+        (cursor, isDone) = (next, next == "0")
+        return keys.compactMap { if case .bulk(let key) = $0 { key } else { nil } }
+    }
+}

@@ -1,0 +1,125 @@
+import Base
+import Client
+import Database
+import RESP
+
+/// The keys that one master holds.
+struct SourceShard: Equatable {
+    /// Whether it owns each hash slot; nil outside Redis Cluster.
+    var slots: [Bool]?
+
+    /// Identifies the shard in the stored position. It survives a failover, and changes when slots move.
+    var name: String {
+        slots.map { $0.map { UInt8($0 ? 1 : 0) }.withView { String(hash($0, seed: 0), radix: 16) } } ?? "all"
+    }
+
+    /// Each master of a Redis Cluster has its own function libraries, so only those of one master are imported.
+    var providesFunctions: Bool { slots?[0] ?? true }
+
+    func owns(_ key: ByteView) -> Bool { slots?[KeySlot.of(key)] ?? true }
+}
+
+/// A reply to INFO from Redis.
+struct SourceInfo {
+    private var fields: [Substring: Substring] = [:]
+
+    init(_ reply: Reply?, from address: Address) throws(Failure) {
+        guard let text = reply?.text, reply?.isError == false else {
+            throw Failure("\(address) refused INFO: \(reply?.text ?? "error")")
+        }
+        for line in text.utf8.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
+            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { continue }
+            fields[Substring(line[..<colon])] = Substring(line[line.index(after: colon)...])
+        }
+    }
+
+    subscript(name: Substring) -> String { fields[name].map(String.init) ?? "" }
+    var isMaster: Bool { self["role"] == "master" }
+    var id: String { self["master_replid"] }
+    var offset: Int64 { Int64(self["master_repl_offset"]) ?? 0 }
+
+    /// The number of keys in a database, including expired ones that Redis has not removed yet.
+    func keys(in database: Int) -> Int { Int(self["db\(database)"].dropFirst("keys=".count).prefix { $0 != "," }) ?? 0 }
+}
+
+/// Finds the current masters of the Redis that is being imported.
+final class RedisSource {
+    struct Master {
+        let shard: SourceShard
+        let address: Address
+    }
+
+    /// The addresses from the command line, then the other known nodes of a Redis Cluster.
+    private var addresses: [Address]
+    private let access: Access
+    private let stop: StopSignals
+
+    init(_ addresses: [Address], access: Access, stop: StopSignals) {
+        (self.addresses, self.access, self.stop) = (addresses, access, stop)
+    }
+
+    static var deadline: Instant { monotonicNow() + .milliseconds(10_000) }
+
+    func connect(to address: Address) throws(Failure) -> (connection: Connection, info: SourceInfo) {
+        let connection: Connection = try Connection(to: address, access: access)
+        connection.stop = stop
+        let info: SourceInfo = try SourceInfo(try connection.ask(["INFO"], deadline: RedisSource.deadline), from: address)
+        if !info["coracle_version"].isEmpty { throw Failure("\(address) is a Coracle node; --follow takes the address of Redis") }
+        // Earlier versions replicate scripts and relative TTLs, whose effects depend on where and when they run.
+        guard let major = Int(info["redis_version"].prefix { $0 != "." }), major >= 7 else {
+            throw Failure("\(address) has version '\(info["redis_version"])', and a live import needs Redis 7.0 or newer")
+        }
+        return (connection, info)
+    }
+
+    /// The masters, in the order of their first slots.
+    func masters() throws(Failure) -> [Master] {
+        var (found, problems): ([Address], [String]) = ([], [])
+        for address in addresses {
+            do throws(Failure) {
+                let (connection, info) = try connect(to: address)
+                if info["cluster_enabled"] == "1" { return try clusterMasters(connection) }
+                if !info.isMaster { throw Failure("\(address) is a replica of \(info["master_host"]):\(info["master_port"])") }
+                found.append(address)
+            } catch { problems.append(error.message) }
+        }
+        if found.count == 1 { return [Master(shard: SourceShard(), address: found[0])] }
+        if found.isEmpty { throw Failure("found no Redis master: \(problems.joined(separator: "; "))") }
+        throw Failure("\(found[0]) and \(found[1]) are both masters; --follow takes one master and its replicas")
+    }
+
+    private func clusterMasters(_ connection: Connection) throws(Failure) -> [Master] {
+        let reply: Reply = try connection.ask(["CLUSTER", "SLOTS"], deadline: RedisSource.deadline)
+        guard let ranges = reply.elements else {
+            throw Failure("\(connection.address) refused CLUSTER SLOTS: \(reply.text ?? "error")")
+        }
+        var owners: [Address?] = Array(repeating: nil, count: KeySlot.count)
+        for range in ranges {
+            let parts: [Reply] = range.elements ?? []
+            let nodes: [Address?] = parts.dropFirst(2).map { RedisSource.address($0, seenFrom: connection.address) }
+            guard parts.count >= 3, case .integer(let first) = parts[0], case .integer(let last) = parts[1],
+                let master = nodes[0],
+                first >= 0, first <= last, last < KeySlot.count
+            else { throw Failure("\(connection.address) sent a malformed reply to CLUSTER SLOTS") }
+            for slot in first...last { owners[Int(slot)] = master }
+            for case let node? in nodes where !addresses.contains(node) { addresses.append(node) }
+        }
+        if owners.contains(nil) { throw Failure("\(connection.address) reports hash slots that have no master") }
+        // Ask this node first next time, instead of waiting for one that is down.
+        addresses = [connection.address] + addresses.filter { $0 != connection.address }
+        var masters: [Master] = []
+        for case let owner? in owners where !masters.contains(where: { $0.address == owner }) {
+            masters.append(Master(shard: SourceShard(slots: owners.map { $0 == owner }), address: owner))
+        }
+        return masters
+    }
+
+    /// A node of CLUSTER SLOTS. Without a host, it is on the host that was asked.
+    private static func address(_ node: Reply, seenFrom asked: Address) -> Address? {
+        guard let parts = node.elements, parts.count >= 2, case .integer(let number) = parts[1],
+            let port = UInt16(exactly: number)
+        else { return nil }
+        let host: String = parts[0].text ?? ""
+        return Address(host: host.isEmpty ? asked.host : host, port: port)
+    }
+}

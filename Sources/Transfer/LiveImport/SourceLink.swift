@@ -1,0 +1,207 @@
+import Base
+import Client
+import RESP
+
+/// The replica's connection to the master of one shard.
+final class SourceLink {
+    /// The RDB file of a full sync.
+    struct FullSync {
+        let file: SpoolFile
+        /// The position that the file stands for.
+        let position: SourcePosition
+        var byteCount: Int?
+    }
+
+    /// Beyond this much unapplied input, the rest waits in the master's output buffer.
+    private static let bufferedBytesMax: Int = 256 << 20
+    /// Redis's default `repl-timeout`. An idle master sends PING every 10 s.
+    private static let silenceMax: Nanoseconds = .milliseconds(60_000)
+    private static let acknowledgementInterval: Nanoseconds = .milliseconds(250)
+
+    let shard: SourceShard
+    let name: String
+    private(set) var address: Address
+    /// The position after the commands that were put into batches; nil if the shard needs a full sync.
+    var position: SourcePosition?
+    /// Whether the cluster may hold keys of this shard.
+    var mayHaveKeys: Bool
+    /// `apply` stops at this offset.
+    var limit: Int64 = .max
+    /// Counts the connections that were given up.
+    private(set) var resets: Int = 0
+    /// The earliest time for the next connection attempt.
+    private(set) var retryTime: Instant = Instant(nanoseconds: 0)
+    private(set) var fullSync: FullSync?
+
+    private let source: RedisSource
+    private let progress: LiveImportProgress
+    private var stream: Connection?
+    /// A second connection, for ordinary commands.
+    private var control: Connection?
+    private let input: ByteBuffer = ByteBuffer()
+    private var parser: ReplicationParser = ReplicationParser()
+    private var translator: StreamTranslator?
+    /// Whether the input ends in the middle of a command.
+    private var needsInput: Bool = true
+    private var lastInput: Instant = Instant(nanoseconds: 0)
+    private var committedOffset: Int64 = 0
+    private var nextAcknowledgement: Instant = Instant(nanoseconds: 0)
+
+    init(_ master: RedisSource.Master, stored: [String: SourcePosition]?, _ source: RedisSource, _ progress: LiveImportProgress) {
+        (shard, name, address) = (master.shard, master.shard.name, master.address)
+        (position, mayHaveKeys) = (stored?[name], stored != nil)
+        (self.source, self.progress) = (source, progress)
+    }
+
+    var isConnected: Bool { stream != nil }
+    var isFollowing: Bool { translator != nil }
+    /// The complete RDB file that waits to be loaded.
+    var received: FullSync? { parser.isAtCommands ? fullSync : nil }
+    /// Whether there is work that needs no further input.
+    var hasWork: Bool { received != nil || isFollowing && !needsInput && (position?.offset ?? 0) < limit }
+    /// The socket to wait for; nil while no input is wanted.
+    var descriptor: Int32? { wantsInput ? stream?.descriptor : nil }
+    private var wantsInput: Bool { input.count < SourceLink.bufferedBytesMax || isFollowing && needsInput }
+
+    // MARK: the connection
+
+    func connect(to address: Address) throws(Failure) {
+        reset()
+        self.address = address
+        let (connection, info) = try source.connect(to: address)
+        if !info.isMaster { throw Failure("\(address) is no longer a master") }
+        let capabilities: Reply = try connection.ask(
+            ["REPLCONF", "capa", "eof", "capa", "psync2"], deadline: RedisSource.deadline)
+        if capabilities.isError { throw Failure("\(address) refused REPLCONF: \(capabilities.text ?? "error")") }
+        if !info["valkey_version"].isEmpty {
+            // Otherwise Valkey 9 uses an RDB version that can't store field TTLs. Valkey 7 answers with an error.
+            _ = try connection.ask(["REPLCONF", "version", "9.1.0"], deadline: RedisSource.deadline)
+        }
+        try connection.send(
+            ["PSYNC"] + (position.map { [$0.id, "\($0.offset + 1)"] } ?? ["?", "-1"]), deadline: RedisSource.deadline)
+        (stream, lastInput) = (connection, monotonicNow())
+    }
+
+    /// Drops the connection and everything that was received after `position`.
+    func reset() {
+        (stream, control, fullSync, translator) = (nil, nil, nil, nil)
+        (parser, needsInput, committedOffset) = (ReplicationParser(), true, 0)
+        input.removeAll()
+        resets += 1
+        retryTime = monotonicNow() + .milliseconds(250)
+    }
+
+    /// Keeps the input, because it may reach further back than the master's backlog.
+    private func lost(_ reason: String) {
+        stream = nil
+        progress.problem(reason)
+    }
+
+    /// Reads what has arrived and acknowledges, without waiting. It changes no data, so it may be called during a load.
+    func exchange() throws(Failure) {
+        for _ in 0..<16 {
+            guard let stream, wantsInput else {
+                lastInput = monotonicNow()
+                break
+            }
+            do throws(Failure) { if try !stream.receiveRaw(into: input) { break } } catch { lost(error.message) }
+            (lastInput, needsInput) = (monotonicNow(), false)
+            try synchronize()
+        }
+        if stream != nil && monotonicNow() > lastInput + SourceLink.silenceMax { lost("\(address) has sent nothing for 60 s") }
+        acknowledge()
+    }
+
+    /// Notes that the cluster has committed all batches.
+    func noteCommitted() {
+        guard isFollowing, let offset = position?.offset, offset != committedOffset else { return }
+        (committedOffset, nextAcknowledgement) = (offset, monotonicNow())
+        acknowledge()
+    }
+
+    /// Reports only committed offsets, because WAIT on the master counts this replica. After a diskless sync, the master sends
+    /// no commands before the first acknowledgement.
+    private func acknowledge() {
+        guard let stream, parser.isAtCommands, monotonicNow() >= nextAcknowledgement else { return }
+        nextAcknowledgement = monotonicNow() + SourceLink.acknowledgementInterval
+        do throws(Failure) { try stream.send(["REPLCONF", "ACK", "\(committedOffset)"], deadline: RedisSource.deadline) } catch {
+            lost(error.message)
+        }
+    }
+
+    /// Sends commands on the second connection and returns their replies.
+    func ask(_ commands: [[[UInt8]]]) throws(Failure) -> [Reply] {
+        let connection: Connection
+        if let open = control.take() { connection = open } else { connection = try source.connect(to: address).connection }
+        let output: ByteBuffer = ByteBuffer()
+        for command in commands { CommandWriter(output).command(command) }
+        try connection.send(output, deadline: RedisSource.deadline)
+        var replies: [Reply] = []
+        for _ in commands { replies.append(try connection.reply(deadline: RedisSource.deadline)) }
+        control = connection
+        return replies
+    }
+
+    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }
+
+    func info() throws(Failure) -> SourceInfo { try SourceInfo(try ask(["INFO", "replication", "keyspace"]), from: address) }
+
+    // MARK: the stream
+
+    private func next() throws(Failure) -> (event: ReplicationParser.Event, consumed: Int) {
+        do throws(Failure) { return try parser.next(in: input.view) } catch { throw Failure("\(address): \(error.message)") }
+    }
+
+    /// Handles the input that precedes the commands.
+    private func synchronize() throws(Failure) {
+        while !parser.isAtCommands {
+            let (event, consumed) = try next()
+            switch event {
+            case .incomplete: return
+            case .keepalive, .fileEnds: break
+            case .refused(let error):
+                let message: String = "\(address) refused PSYNC: \(error)"
+                if error.hasPrefix("NOPERM") || error.hasPrefix("ERR unknown command") { throw Failure(message) }
+                input.removeAll()
+                return lost(message)
+            case .fullSync(let id, let offset):
+                fullSync = FullSync(file: try SpoolFile(), position: SourcePosition(id: id, offset: offset, database: 0))
+                let reason: String = position == nil ? "" : ", because its backlog doesn't contain the stored position"
+                progress.note("\(address): full sync\(reason)", event: "fullSync")
+            case .partialSync(let id):
+                guard var resumed = position else { throw Failure("\(address) answered a request for a full sync with CONTINUE") }
+                resumed.id = id ?? resumed.id
+                follow(from: resumed)
+                progress.note("\(address): resumed at offset \(resumed.offset)", event: "resumed")
+            case .fileBegins(let byteCount): fullSync?.byteCount = byteCount
+            case .fileBytes(let bytes): try fullSync?.file.write(bytes)
+            case .command: unreachable("commands come after the sync")
+            }
+            input.consume(consumed)
+        }
+    }
+
+    /// Starts to apply commands, after a partial sync or after the RDB file was loaded.
+    func follow(from start: SourcePosition) {
+        (position, translator, fullSync) = (start, StreamTranslator(at: start, of: shard), nil)
+    }
+
+    /// Moves received commands into `batch` until it is full.
+    func apply(into batch: ImportBatch) throws(Failure) {
+        guard var translator = translator.take() else { return }
+        while !batch.isFull && translator.position.offset < limit {
+            let (event, consumed) = try next()
+            guard case .command = event else {
+                needsInput = true
+                break
+            }
+            guard try translator.take(parser.arguments, byteCount: consumed, into: batch) else {
+                progress.note("\(address) was flushed; replacing the keys of its slots")
+                position = nil
+                return reset()
+            }
+            input.consume(consumed)
+        }
+        (self.translator, position) = (translator, translator.position)
+    }
+}

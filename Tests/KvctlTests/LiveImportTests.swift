@@ -1,0 +1,160 @@
+import Base
+import Client
+import RESP
+import Testing
+
+@testable import Transfer
+
+/// Runs a master's output through the parser and the translator.
+private struct Replica {
+    static let id: String = String(repeating: "a", count: 40)
+
+    var file: [UInt8] = []
+    var events: [String] = []
+    var translator: StreamTranslator?
+    var needsFullSync: Bool = false
+    let batch: ImportBatch = ImportBatch()
+    private let shard: SourceShard
+    private var parser: ReplicationParser = ReplicationParser()
+    private let input: ByteBuffer = ByteBuffer()
+
+    /// A replica that has asked to resume at offset 100 in database 2.
+    init(shard: SourceShard = SourceShard()) { self.shard = shard }
+
+    mutating func receive(_ text: String) throws(Failure) { try receive(Array(text.utf8)) }
+
+    mutating func receive(_ bytes: [UInt8]) throws(Failure) {
+        input.append(bytes)
+        while !needsFullSync {
+            let (event, consumed) = try parser.next(in: input.view)
+            switch event {
+            case .incomplete: return
+            case .keepalive: break
+            case .refused(let error): events.append(error)
+            case .fullSync(let id, let offset):
+                translator = StreamTranslator(at: SourcePosition(id: id, offset: offset, database: 0), of: shard)
+            case .partialSync(let id):
+                translator = StreamTranslator(at: SourcePosition(id: id ?? Replica.id, offset: 100, database: 2), of: shard)
+            case .fileBegins(let count): events.append("file \(count ?? -1)")
+            case .fileBytes(let bytes): file += bytes.array
+            case .fileEnds: events.append("end")
+            case .command: needsFullSync = try translator?.take(parser.arguments, byteCount: consumed, into: batch) == false
+            }
+            input.consume(consumed)
+        }
+    }
+
+    var commands: String { batch.commands.view.text }
+}
+
+private func encoded(_ commands: String...) -> String {
+    let buffer: ByteBuffer = ByteBuffer()
+    for command in commands { CommandWriter(buffer).command(command.split(separator: " ").map(String.init)) }
+    return buffer.view.text
+}
+
+@Suite struct LiveImportTests {
+    private static let mark: String = String(repeating: "0123456789", count: 4)
+    /// It ends with a part of the mark.
+    private static let file: String = "REDIS\r\n*1\r\n" + mark.dropLast() + "x0123"
+    private static let stream: String = encoded("SELECT 1", "PING", "MULTI", "INCR n", "EXEC", "REPLCONF GETACK *")
+    private static let syncs: [String] = [
+        "\n\n+FULLRESYNC \(Replica.id) 7\r\n\n$\(file.utf8.count)\r\n\(file)\(stream)",
+        "+FULLRESYNC \(Replica.id) 7\r\n$EOF:\(mark)\r\n\(file)\(mark)\(stream)",
+    ]
+
+    @Test(arguments: syncs) func aFullSyncParsesHoweverItIsSplit(sync: String) throws {
+        let bytes: [UInt8] = Array(sync.utf8)
+        for size in 1...bytes.count {
+            var replica: Replica = Replica()
+            for start in stride(from: 0, to: bytes.count, by: size) { try replica.receive(Array(bytes[start...].prefix(size))) }
+            #expect(replica.file == Array(Self.file.utf8) && replica.events.last == "end")
+            #expect(replica.commands == encoded("SELECT 1", "INCR n"))
+            #expect(
+                replica.translator?.position
+                    == SourcePosition(id: Replica.id, offset: 7 + Int64(Self.stream.utf8.count), database: 1))
+        }
+    }
+
+    @Test func aPartialSyncAdoptsTheNewIDAndKeepsTheDatabase() throws {
+        var replica: Replica = Replica()
+        let id: String = String(repeating: "b", count: 40)
+        try replica.receive("+CONTINUE \(id)\r\n" + encoded("DEL a"))
+        #expect(replica.translator?.position == SourcePosition(id: id, offset: 120, database: 2))
+        #expect(replica.commands == encoded("SELECT 2", "DEL a"))
+    }
+
+    @Test func aTransactionChangesNothingUntilItIsComplete() throws {
+        var replica: Replica = Replica()
+        try replica.receive("+CONTINUE\r\n" + encoded("DEL a", "MULTI", "DEL b", "SELECT 5", "DEL c"))
+        #expect(replica.translator?.position == SourcePosition(id: Replica.id, offset: 120, database: 2))
+        #expect(replica.commands == encoded("SELECT 2", "DEL a"))
+        replica.batch.removeAll()
+        try replica.receive(encoded("EXEC", "DEL d", "SELECT 2", "DEL e"))
+        #expect(replica.commands == encoded("SELECT 2", "DEL b", "SELECT 5", "DEL c", "DEL d", "SELECT 2", "DEL e"))
+    }
+
+    @Test(arguments: [
+        ("XADD s NOMKSTREAM MAXLEN = 5 LIMIT 9 1-1 f v", "XADD s NOMKSTREAM MAXLEN = 5 1-1 f v"),
+        ("XTRIM s MINID = 5-0 LIMIT 9", "XTRIM s MINID = 5-0"), ("XADD limit 1-1 limit 9", "XADD limit 1-1 limit 9"),
+        ("JSON.SET a $ 1", "JSON.SET a $ 1"), ("FLUSHALL", "FLUSHALL"),
+    ])
+    func commandsPassUnchangedExceptForTheLimitOfATrim(command: String, expected: String) throws {
+        var replica: Replica = Replica()
+        try replica.receive("+CONTINUE\r\n" + encoded(command))
+        #expect(replica.commands == encoded("SELECT 2", expected))
+    }
+
+    @Test func aShardNeverFlushesTheWholeCluster() throws {
+        var replica: Replica = Replica(shard: SourceShard(slots: (0..<16_384).map { $0 > 100 }))
+        try replica.receive("+CONTINUE\r\n" + encoded("FUNCTION FLUSH", "MULTI", "DEL a", "flushall ASYNC", "EXEC"))
+        #expect(replica.needsFullSync && replica.commands.isEmpty)
+    }
+
+    @Test(arguments: [
+        "+OK\r\n", "+FULLRESYNC abc 1\r\n", "+FULLRESYNC \(Replica.id) -1\r\n", "+FULLRESYNC \(Replica.id) 1\r\n$-1\r\n",
+        "+CONTINUE x\r\n", String(repeating: "x", count: 1024), "+CONTINUE\r\nPING\r\n", "+CONTINUE\r\n*0\r\n",
+        "+CONTINUE\r\n*1\r\n:1\r\n", "+CONTINUE\r\n" + encoded("EXEC"), "+CONTINUE\r\n" + encoded("MULTI", "MULTI"),
+        "+CONTINUE\r\n" + encoded("SELECT x"),
+    ])
+    func malformedInputIsAnError(input: String) {
+        var replica: Replica = Replica()
+        #expect(throws: Failure.self) { try replica.receive(input) }
+    }
+
+    @Test func mutatedInputGivesTheSameResultHoweverItIsSplit() {
+        var random: RandomGenerator = RandomGenerator(seed: 1)
+        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        let letters: [UInt8] = Array("*$+-\r\n 019:aE".utf8)
+        var failures: Int = 0
+        for _ in 0..<3000 {
+            var bytes: [UInt8] = Array(Self.syncs[below(2)].utf8)
+            for _ in 0...below(3) {
+                let at: Int = below(bytes.count)
+                let new: [UInt8] = (0..<below(3)).map { _ in below(4) == 0 ? UInt8(below(256)) : letters[below(letters.count)] }
+                bytes.replaceSubrange(at..<min(bytes.count, at + below(3)), with: new)
+            }
+            let outcomes: [String] = [bytes.count, 1 + below(20)].map { size in
+                var (replica, problem): (Replica, String) = (Replica(), "")
+                do throws(Failure) {
+                    for start in stride(from: 0, to: bytes.count, by: size) {
+                        try replica.receive(Array(bytes[start...].prefix(size)))
+                    }
+                } catch { problem = error.message }
+                failures += problem.isEmpty ? 0 : 1
+                return
+                    "\(problem) \(replica.events) \(replica.file) \(replica.commands) \(replica.translator?.position.offset ?? -1)"
+            }
+            #expect(outcomes[0] == outcomes[1], "\(ReplyText.quoted(bytes))")
+        }
+        #expect(failures > 500 && failures < 5500, "the inputs include valid and invalid ones")
+    }
+
+    @Test func positionsSurviveEncoding() {
+        let position: SourcePosition = SourcePosition(id: Replica.id, offset: 12, database: 3)
+        #expect(SourcePosition.encode([("all", position)]) == "1 all:\(Replica.id):12:3")
+        #expect(SourcePosition.decode("1 all:\(Replica.id):12:3") == ["all": position])
+        #expect(
+            SourcePosition.decode("") == [:] && SourcePosition.decode("2") == nil && SourcePosition.decode("1 all:x:1:1") == nil)
+    }
+}
