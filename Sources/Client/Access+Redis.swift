@@ -26,14 +26,20 @@ extension Access {
         let files: TLSFiles = TLSFiles(
             certificate: values[ifGiven: redisCertificate], key: values[ifGiven: redisKey],
             authorities: values[ifGiven: redisAuthorities])
+        if (files.certificate == nil) != (files.key == nil) {
+            throw .usage("--redis-tls-cert-file and --redis-tls-key-file must be used together")
+        }
+        if values[ifGiven: redisUser] != nil && values[ifGiven: redisPasswordFile] == nil {
+            throw .usage("--redis-user requires --redis-password-file")
+        }
         do throws(SecurityError) {
             if values[redisTLS] || files.certificate != nil || files.authorities != nil || access.serverName != nil {
                 access.tls = try files.load(trustsSystem: true)
             }
             if let path = values[ifGiven: redisPasswordFile] {
-                access.login = (
-                    values[ifGiven: redisUser] ?? "default", String(decoding: try secretLines(of: path)[0], as: UTF8.self)
-                )
+                let line: SecretLine = SecretLine(try secretLines(of: path)[0])
+                let readings: [[UInt8]] = line.raw == line.visible ? [line.raw] : [line.raw, line.visible]
+                access.login = (values[ifGiven: redisUser] ?? "default", readings.map { String(decoding: $0, as: UTF8.self) })
             }
         } catch { throw Failure(error.description) }
         return access

@@ -35,11 +35,11 @@ package final class Connection {
     private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
     /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.
-    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000), access: Access? = nil) throws(Failure) {
+    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000), access other: Access? = nil) throws(Failure) {
         self.address = address
         let deadline = monotonicNow() + timeout
         stream = try connect(to: address, deadline: deadline)
-        let access = access ?? Access.current
+        let access = other ?? Access.current
         if let context = access.tls {
             do throws(SecurityError) {
                 try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
@@ -49,7 +49,7 @@ package final class Connection {
         for (number, password) in zip(1..., passwords) {
             let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
             if !reply.isError {
-                Access.keep(password: password)
+                if other == nil { Access.keep(password: password) }
                 return
             }
             if number < passwords.count && reply.text?.hasPrefix("WRONGPASS") == true { continue }
