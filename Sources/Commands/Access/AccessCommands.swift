@@ -77,6 +77,7 @@ enum AccessCommands {
             }
             let user = execution.user(name, with: rules)
             try execution.access.users.checkSizeLimits(for: user)
+            execution.audit("ACL SETUSER", of: name)
             execution.keep(user)
             execution.reply.ok()
         } catch {
@@ -87,6 +88,7 @@ enum AccessCommands {
     private static func deleteUsers(_ execution: Execution) {
         let names = (2..<execution.arguments.count).map { execution.arguments[$0].array }
         if names.contains(User.defaultName) { return execution.reply.error("ERR The 'default' user cannot be removed") }
+        for name in names where execution.access.users[name: name] != nil { execution.audit("ACL DELUSER", of: name) }
         var count = 0
         for name in names where execution.access.users[name: name] != nil {
             execution.removeUser(name)

@@ -39,6 +39,7 @@ enum ServerCommands {
 
     private static func flushdb(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
+        execution.audit("FLUSHDB of database \(execution.database)")
         execution.flush(execution.keyspace)
         execution.removePendingDeliveries(from: execution.database)
         execution.reply.ok()
@@ -46,6 +47,7 @@ enum ServerCommands {
 
     private static func flushall(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
+        execution.audit("FLUSHALL")
         for keyspace in execution.databases { execution.flush(keyspace) }
         for database in 0..<Execution.databases { execution.removePendingDeliveries(from: database) }
         execution.reply.ok()

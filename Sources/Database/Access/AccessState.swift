@@ -65,6 +65,7 @@ extension StateMachine {
         if !areInitial && execution.refuses(load, arguments, .toplevel, reply) { return }
         do {
             let loaded = try Users(text: arguments[1], path: "users", table: table, version: clusterVersion)
+            if !areInitial { execution.audit("ACL LOAD") }
             for user in users.all where user.id != 0 { execution.removeUser(user.name) }
             for user in loaded.all { execution.keep(execution.user(user.name, with: user.rules)) }
             reply.ok()

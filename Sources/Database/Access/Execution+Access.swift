@@ -74,6 +74,18 @@ extension Execution {
 
     // MARK: changes
 
+    /// Reports a flush or a change of users to the node's log. Call it before the change, which may delete the acting user.
+    ///
+    /// - Parameter name: the user that the action changes. Its rules are never logged, because they contain passwords.
+    package func audit(_ action: String, of name: [UInt8]? = nil) {
+        deliveries.audit(by: item.client) { line in
+            line.append(text: action)
+            name?.withView { line.append(shown: $0) }
+            line.append(" by user")
+            (access.users[id: item.user]?.name ?? []).withView { line.append(shown: $0) }
+        }
+    }
+
     /// Makes a new or updated user. A new user's id is the next change number, so `keep` must be the next change.
     package func user(_ name: [UInt8], with rules: UserRules) -> User {
         User(id: access.users[name: name]?.id ?? changes + 1, name: name, rules, table)
@@ -99,6 +111,7 @@ extension Execution {
     package func requirePassword(_ hash: ByteView) {
         var rules = access.users.standard.rules
         if hash.isEmpty && !rules.needsPassword { return }
+        audit("CONFIG SET requirepass")
         rules.require(hash.isEmpty ? nil : hash.array)
         keep(user(User.defaultName, with: rules))
     }

@@ -28,6 +28,9 @@ package final class Deliveries {
         case accessChanged
         /// A client was denied permission: an index into `denials`.
         case denied(Int)
+        /// A line for the node's log that says which user flushed keys or changed users, as a range of `bytes`. `connection` is 0
+        /// unless the client is local.
+        case audit(Range<Int>, node: NodeID, connection: UInt64)
     }
 
     /// Whether a local client is running MONITOR, and so sees the commands that scripts call.
@@ -52,6 +55,8 @@ package final class Deliveries {
     package static let logLineBytesMax: Int = 1024
     private static let logLinesMax: Int = 1000
     private var logLineCount: Int = 0
+    /// Counted apart from `redis.log`, so that a script's own lines can't displace them.
+    private var auditLineCount: Int = 0
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
@@ -97,6 +102,20 @@ package final class Deliveries {
             bytes.append(text.slice(0, min(text.count, Deliveries.logLineBytesMax)))
         }
         list.append(.log(level: level, start..<bytes.count))
+    }
+
+    /// Queues a line for the log of every node. The number is capped, since a script may flush in a loop.
+    func audit(by client: ClientReference, _ describe: (ByteBuffer) -> Void) {
+        if localIncarnation == nil { return }
+        auditLineCount += 1
+        if auditLineCount > Deliveries.logLinesMax + 1 { return }
+        let start = bytes.count
+        if auditLineCount > Deliveries.logLinesMax {
+            bytes.append(text: "more than \(Deliveries.logLinesMax) flushes or ACL changes (the rest is not logged)")
+        } else {
+            describe(bytes)
+        }
+        list.append(.audit(start..<bytes.count, node: client.owner, connection: isLocal(client) ? client.connection : 0))
     }
 
     /// Reports a command that a local client's script called. `owner` is nil for a read.
@@ -187,7 +206,7 @@ package final class Deliveries {
         list.clear()
         bytes.removeAll()
         connections.clear()
-        logLineCount = 0
+        (logLineCount, auditLineCount) = (0, 0)
         if !denials.isEmpty { denials = [] }
     }
 

@@ -50,6 +50,7 @@ final class DeliveryRouter {
                 authenticator.applyUserChanges()
                 for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
             case .denied(let place): denials.noteDeniedByStateMachine(at: place)
+            case .audit(let range, let node, let connection): logAudit(bytes(range).text, node: node, connection: connection)
             case .log(let level, let range):
                 context.log(level < 2 ? .debug : level == 2 ? .notice : .warning, "script log: \(bytes(range).text)")
             case .called(let command, let database, let hasFailed, let range):
@@ -64,6 +65,13 @@ final class DeliveryRouter {
         }
         if hasChanges { tracker.invalidateChanges(in: deliveries, by: isOwn ? item?.connection ?? 0 : 0) }
         deliveries.removeAll()
+    }
+
+    /// Only the node that has the client's connection knows its address.
+    @inline(never)
+    private func logAudit(_ action: String, node: NodeID, connection: UInt64) {
+        let address: String = clients[connection].map { " from \($0.address)" } ?? ""
+        context.log(.notice, "audit: \(action)\(address) on node \(node), in log entry \(replica.machine.appliedIndex.next)")
     }
 
     /// Call after installing a state file, which skips the messages in the entries that it covers. Subscribers get those messages

@@ -144,7 +144,7 @@ final class KeyTracker: NodeComponent {
             case .changedKey(let range, let waiter):
                 keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? writer)
             case .changedAll: invalidateAll()
-            case .reply, .claimed, .message, .log, .called, .accessChanged, .denied: break
+            case .reply, .claimed, .message, .log, .called, .accessChanged, .denied, .audit: break
             }
         }
         for read in reads { read.key.withView { track($0, read.client) } }
