@@ -26,6 +26,7 @@ final class NodeComponents {
     let gate: ReplyGate
     let recorder: CommandRecorder
     let downloads: SnapshotDownloads
+    let logExporter: LogExporter
     let parts: SnapshotPartWriter
     let snapshots: SnapshotCoordinator
     let applier: Applier
@@ -96,6 +97,7 @@ final class NodeComponents {
         let monitors = MonitorFeed(context, replica, clients, gate)
         recorder = CommandRecorder(context, replica, monitors)
         downloads = SnapshotDownloads(disk, clients, recorder)
+        logExporter = LogExporter(disk, replica, store, clients, recorder)
         parts = SnapshotPartWriter(context, disk, replica, store, archive, space, budget, downloads)
         snapshots = SnapshotCoordinator(context, transport, replica, proposer, gate, archive, parts)
         applier = Applier(context, replica, entries, proposer, scripts, digests, budget, upgrader, absentNodes, snapshots, marker)
@@ -135,7 +137,8 @@ final class NodeComponents {
             context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view)
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
-            recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown)
+            recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown,
+            logExporter)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
             local)
@@ -207,6 +210,7 @@ final class NodeComponents {
         visitor.visit(connections)
         visitor.visit(snapshots)
         visitor.visit(downloads)
+        visitor.visit(logExporter)
         visitor.visit(shutdown)
         visitor.visit(idleFreeing)
         visitor.visit(tracker)

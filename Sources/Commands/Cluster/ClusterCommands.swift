@@ -43,6 +43,11 @@ enum ClusterCommands {
                     "list", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(N) for N snapshots", summary: "Lists the snapshots known to this node."),
                 CommandDefinition(
+                    "log", "index:i",
+                    arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
+                    complexity: "O(N) for N bytes", summary: "Returns committed log entries from an index on, for archiving.",
+                    version: .fifth),
+                CommandDefinition(
                     "remove", "id:i",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(1)", summary: "Deletes this node's files of a snapshot."),

@@ -16,7 +16,7 @@ final class ClientConnection {
         case scriptEnd
         /// SAVE.
         case stateFile
-        /// The driver reads or writes a file: KV.SNAPSHOT FETCH, ACL LOAD and SAVE.
+        /// The driver reads or writes a file: KV.SNAPSHOT FETCH and LOG, ACL LOAD and SAVE.
         case file
         /// WAIT and WAITAOF.
         case replicas

@@ -112,13 +112,14 @@ enum LocalCommand: String, CaseIterable {
     case snapshotList = "kv.snapshot|list"
     case snapshotAbort = "kv.snapshot|abort"
     case snapshotFetch = "kv.snapshot|fetch"
+    case snapshotLog = "kv.snapshot|log"
     case snapshotRemove = "kv.snapshot|remove"
     case snapshotHelp = "kv.snapshot|help"
 
     /// Whether its reply comes in a later turn, which a transaction can't wait for.
     var repliesLater: Bool {
         switch self {
-        case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
+        case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .snapshotLog, .aclLoad, .aclSave: true
         default: false
         }
     }

@@ -15,6 +15,7 @@ final class LocalCommands: ScriptNode {
     private let snapshots: SnapshotCoordinator
     private let parts: SnapshotPartWriter
     private let downloads: SnapshotDownloads
+    private let logExporter: LogExporter
     private let clients: ClientTable
     private let monitors: MonitorFeed
     private let recorder: CommandRecorder
@@ -40,7 +41,7 @@ final class LocalCommands: ScriptNode {
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown
+        _ shutdown: Shutdown, _ logExporter: LogExporter
     ) {
         self.view = view
         self.archive = archive
@@ -53,6 +54,7 @@ final class LocalCommands: ScriptNode {
         self.snapshots = snapshots
         self.parts = parts
         self.downloads = downloads
+        self.logExporter = logExporter
         self.clients = clients
         self.monitors = monitors
         self.recorder = recorder
@@ -118,6 +120,7 @@ final class LocalCommands: ScriptNode {
             .sentinelPeers, .sentinelSlaves:
             SentinelCommands(call: call).run(local)
         case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
+        case .snapshotLog: logExporter.serve(from: arguments[2], to: connection)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:
             SnapshotCommands(
                 call: call, driver: raft, budget: budget, snapshots: snapshots, archive: archive, parts: parts,

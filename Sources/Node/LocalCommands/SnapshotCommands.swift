@@ -222,6 +222,7 @@ struct SnapshotCommands: LocalCommandFamily {
         "ABORT <id>", "    Abort a snapshot that this node started.",
         "FETCH <id> PART|MANIFEST <offset> <count>", "    Return a byte range of a snapshot file stored on this node.",
         "LIST", "    List the snapshots known to this node.",
+        "LOG <index>", "    Return the first, committed and applied log index, the leader, and committed entries from <index>.",
         "REMOVE <id>", "    Delete this node's files of a snapshot.",
         "STATUS <id>", "    Return the status of a snapshot on this node.",
         "TAKE [STRICT|CAUSAL] [TIMEOUT <milliseconds>] [WHOLE]",
