@@ -2,7 +2,6 @@ import Base
 import Consensus
 import Database
 import Node
-import RESP
 import Storage
 
 /// The state of a stopped cluster after a chosen log entry, rebuilt from its nodes' directories (docs/guides/recovery.md).
@@ -33,6 +32,19 @@ package struct PointInTimeRecovery {
         package var lastTime: WallTime?
 
         static let commandsMax: Int = 10
+
+        mutating func add(_ entry: Entry, _ lister: inout CommandLister) {
+            guard entry.kind == .command else { return }
+            guard let (time, listed) = entry.payload.withView({ lister.list($0) }) else {
+                unlistedEntries += 1
+                return
+            }
+            for command in listed where !command.isRepeat && (command.kind == .command || command.kind == .transaction) {
+                commandCount += 1
+                lastTime = time
+                if commands.count < Self.commandsMax { commands.append((entry.index, time, command)) }
+            }
+        }
     }
 
     /// The state, without the old cluster's clients.
@@ -109,6 +121,9 @@ package struct PointInTimeRecovery {
                 // A lagging log may simply end before that time: it counts only if it also has the next entry.
                 if let found, position == 0 || agrees(node, with: best, through: found.next) { return found }
             }
+            for node in nodes where node.baseIndex == .zero {
+                if let first = try? node.firstTime(), time < first { throw .beforeCluster(firstEntry: first) }
+            }
             throw compacted(nodes)
         }
     }
@@ -125,11 +140,11 @@ package struct PointInTimeRecovery {
     ) throws(PointInTimeRecoveryError) -> (StateMachine, NodeID) {
         var failure: PointInTimeRecoveryError?
         for node in nodes where agrees(node, with: nodes[0], through: index) {
-            let replay: Replay
+            let replay: LogReplay
             do throws(StorageError) {
                 guard let machine = try node.loadState(atOrBefore: index, commands: commands) else { continue }
                 machine.requireScriptDecisions(afterEach: scriptQuota)
-                replay = Replay(machine, through: index)
+                replay = LogReplay(machine, through: index)
                 try node.forEachEntry(after: machine.appliedIndex) { replay.take($0) }
             } catch {
                 failure = failure ?? .unreadable(node.identity.nodeID, error)
@@ -145,64 +160,8 @@ package struct PointInTimeRecovery {
         if node.lastIndex <= machine.appliedIndex { return excluded }
         excluded.unlistedEntries = Int(max(node.baseIndex, machine.appliedIndex).rawValue - machine.appliedIndex.rawValue)
         var lister = CommandLister(after: machine)
-        try node.forEachEntry(after: machine.appliedIndex) { entry in
-            guard entry.kind == .command else { return }
-            guard let (time, commands) = entry.payload.withView({ lister.list($0) }) else {
-                excluded.unlistedEntries += 1
-                return
-            }
-            for command in commands where !command.isRepeat && (command.kind == .command || command.kind == .transaction) {
-                excluded.commandCount += 1
-                excluded.lastTime = time
-                if excluded.commands.count < ExcludedEntries.commandsMax {
-                    excluded.commands.append((entry.index, time, command))
-                }
-            }
-        }
+        try node.forEachEntry(after: machine.appliedIndex) { excluded.add($0, &lister) }
         return excluded
-    }
-
-    /// Applies entries as they are read. A long script still gets its decisions (`ScriptQuota`) from entries after the target, so
-    /// that a script that SCRIPT KILL ended also ends here.
-    private final class Replay {
-        private let machine: StateMachine
-        private let last: LogIndex
-        private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
-        /// The suspended entry, if there is one, and those read since.
-        private var pending: [Entry] = []
-        private var isMalformed: Bool = false
-
-        init(_ machine: StateMachine, through last: LogIndex) {
-            self.machine = machine
-            self.last = last
-        }
-
-        private var canContinue: Bool { machine.appliedIndex < last && !isMalformed && machine.clusterVersion <= .newest }
-
-        func take(_ entry: Entry) {
-            guard canContinue else { return }
-            isMalformed = entry.kind == .command && !entry.payload.withView { CommandBatch.validatePayload($0) }
-            pending.append(entry)
-            applyPending()
-        }
-
-        private func applyPending() {
-            while canContinue, let entry = pending.first {
-                if machine.apply(entry, replies: discardingWriter) {
-                    pending.removeFirst()
-                } else if machine.awaitsScriptDecision, !machine.scanForScriptDecisions(among: pending) {
-                    return
-                }
-            }
-        }
-
-        func finish() throws(PointInTimeRecoveryError) -> StateMachine {
-            machine.stopRequiringScriptDecisions()
-            applyPending()
-            if machine.clusterVersion > .newest { throw .newerVersion(machine.clusterVersion) }
-            if machine.appliedIndex < last { throw .malformedEntry(pending.last?.index ?? machine.appliedIndex.next) }
-            return machine
-        }
     }
 }
 
@@ -212,6 +171,8 @@ package enum PointInTimeRecoveryError: Error, Equatable, Sendable {
     case duplicateNode(NodeID)
     case noQuorum(counted: [NodeID], voters: [NodeID], committed: LogIndex)
     case beyondLog(LogIndex, last: LogIndex)
+    /// The time is before the cluster's first entry, so the result would be an empty cluster.
+    case beforeCluster(firstEntry: WallTime)
     /// The files do not reach back to the chosen point. Carries the earliest state that they can rebuild, if there is one.
     case compacted(earliest: LogIndex?, time: WallTime?)
     case unreadable(NodeID, StorageError)

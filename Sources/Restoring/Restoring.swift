@@ -7,4 +7,5 @@
 // - `CutVerification` checks that a snapshot's parts form one consistent cut.
 // - `Restoration` chooses the state and the log entries of a snapshot that the new cluster starts with.
 // - `StoppedNode` reads a stopped node's files, and `PointInTimeRecovery` replays its log up to a chosen entry.
+// - `LogArchive` reads the log that `kvctl snapshot schedule` archived, and `ArchiveRecovery` replays it on top of a snapshot.
 // - `RestoredDirectory` writes a node's files, with `StateFileStream` for the state file.

@@ -100,14 +100,20 @@ package struct StoppedNode {
 
     /// The entry before the first one that is later than `time`; nil if that lies before the beginning of the log.
     func lastIndex(atOrBefore time: WallTime) throws(StorageError) -> LogIndex? {
-        var reachesBack = baseIndex == .zero || stateFiles.contains { $0.index >= baseIndex && $0.time <= time }
+        var reachesBack = stateFiles.contains { $0.index >= baseIndex && $0.time.microseconds > 0 && $0.time <= time }
         var firstLater: LogIndex?
         try forEachEntry(after: .zero) { entry in
-            guard firstLater == nil, entry.kind == .command, let header = entry.payload.withView({ CommandBatch.header($0) })
-            else { return }
-            if header.time > time { firstLater = entry.index } else { reachesBack = true }
+            guard firstLater == nil, let entryTime = entry.time else { return }
+            if entryTime > time { firstLater = entry.index } else { reachesBack = true }
         }
         return reachesBack ? firstLater?.previous ?? lastIndex : nil
+    }
+
+    /// The time of the first entry that has one.
+    func firstTime() throws(StorageError) -> WallTime? {
+        var first: WallTime?
+        try forEachEntry(after: .zero) { first = first ?? $0.time }
+        return first
     }
 
     // MARK: states

@@ -78,6 +78,13 @@ import Testing
         #expect(throws: PointInTimeRecoveryError.beyondLog(last.next, last: last)) { try recover(.index(last.next)) }
     }
 
+    @Test func aTimeBeforeTheClusterExistedIsRefused() throws {
+        try write("SET a 1")
+        let error = #expect(throws: PointInTimeRecoveryError.self) { try recover(.time(WallTime(microseconds: 1_000_000))) }
+        guard case .beforeCluster(let first) = error else { throw try #require(error) }
+        #expect(try recover(.time(first)).machine.time == first)
+    }
+
     @Test func olderStateFileOrAnotherNodeReachesFurtherBack() throws {
         let first = try write("SET a 1")
         let second = try write("SET b 1", "SAVE")

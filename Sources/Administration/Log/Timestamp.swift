@@ -1,4 +1,5 @@
 import ArgumentParsing
+import Base
 import Client
 import Glibc
 
@@ -24,6 +25,9 @@ package struct Timestamp: Equatable, Sendable, ArgumentValue {
         // timegm would accept February 30.
         if UTC.text(milliseconds: milliseconds) != text { return nil }
     }
+
+    /// Times are shown in milliseconds, so a point in the log includes its whole millisecond.
+    var endOfMillisecond: WallTime { WallTime(microseconds: milliseconds * 1000 + 999) }
 
     package static var expectation: String { "a time in UTC, as in 2026-11-21T15:04:05.678Z" }
 

@@ -74,8 +74,7 @@ enum RecoverCommand {
         switch (values[ifGiven: toIndex], values[ifGiven: toTime]) {
         case (nil, nil): return .endOfLog
         case (let index?, nil): return .index(LogIndex(index))
-        // Times are shown in milliseconds, so the whole millisecond is included.
-        case (nil, let time?): return .time(WallTime(microseconds: time.milliseconds * 1000 + 999))
+        case (nil, let time?): return .time(time.endOfMillisecond)
         case (_?, _?): throw .usage("give either --to-index or --to-time, not both")
         }
     }
@@ -111,7 +110,7 @@ enum RecoverCommand {
         return resolved(parent.isEmpty ? "." : parent) + last + "/"
     }
 
-    private static func explain(_ error: PointInTimeRecoveryError) -> String {
+    static func explain(_ error: PointInTimeRecoveryError) -> String {
         func list(_ nodes: [NodeID]) -> String { nodes.isEmpty ? "none" : nodes.map { "\($0)" }.joined(separator: ", ") }
         switch error {
         case .differentClusters(let one, let other): return "the directories belong to different clusters, \(one) and \(other)"
@@ -121,6 +120,9 @@ enum RecoverCommand {
                 + "acknowledged writes after entry \(committed) may be missing. Add more directories, choose --to-index \(committed) "
                 + "or lower, or accept the loss with --allow-minority"
         case .beyondLog(let index, let last): return "there is no entry \(index); the log ends with entry \(last)"
+        case .beforeCluster(let first):
+            return
+                "the cluster did not exist at that time: its first log entry is from \(CommandText.text(first)). Times are in UTC"
         case .compacted(let earliest?, let time):
             return "the logs are compacted beyond that point. The earliest possible one is --to-index \(earliest)"
                 + (time.map { " (\(CommandText.text($0)))" } ?? "") + "; for an earlier state, restore a snapshot"

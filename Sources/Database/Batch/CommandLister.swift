@@ -11,17 +11,20 @@ package struct CommandLister {
     }
 
     private let shortens: Bool
+    private let search: CommandSearch?
     private let arguments: Arguments = Arguments()
     private var seen: [NodeID: Seen] = [:]
     private var fragments: FragmentTable = FragmentTable()
 
-    /// - Parameter shortens: whether long arguments and long argument lists are truncated.
-    package init(shortens: Bool) { self.shortens = shortens }
+    /// - Parameters:
+    ///   - shortens: whether long arguments and long argument lists are truncated.
+    ///   - search: if given, only the client commands that match it are listed.
+    package init(shortens: Bool, search: CommandSearch? = nil) { (self.shortens, self.search) = (shortens, search) }
 
     /// Lists the entries after the last one that `machine` applied. Takes the machine's unfinished large commands, so the machine must not
     /// apply more entries.
     package init(after machine: StateMachine) {
-        shortens = true
+        (shortens, search) = (true, nil)
         swap(&fragments, &machine.fragments)
         for session in machine.sessions.sessions {
             seen[session.node] = Seen(incarnation: session.incarnation, numbers: 0...session.lastApplied)
@@ -63,12 +66,15 @@ package struct CommandLister {
     }
 
     private mutating func describe(_ item: CommandBatch.Item, of node: NodeID, isRepeat: Bool) -> [LoggedCommand] {
-        if item.kind.isUnfragmented { return LoggedCommand.commands(of: item, node: node, arguments, shortens: shortens) }
+        if item.kind.isUnfragmented {
+            return LoggedCommand.commands(of: item, node: node, arguments, shortens: shortens, search: search)
+        }
         let byteCount = arguments[arguments.count - 1].count
         defer { fragments.executed() }
         if !isRepeat, let whole = fragments.take(item.kind, of: node, arguments) {
-            return LoggedCommand.commands(of: whole, node: node, arguments, shortens: shortens)
+            return LoggedCommand.commands(of: whole, node: node, arguments, shortens: shortens, search: search)
         }
+        if search != nil { return [] }
         return [
             LoggedCommand(
                 node: node, connection: item.connection, database: item.database, kind: .fragment,

@@ -39,25 +39,30 @@ package struct LoggedCommand: Equatable, Sendable {
     }
 
     /// The commands of an unfragmented item: one, or those of a transaction.
-    static func commands(of item: CommandBatch.Item, node: NodeID, _ arguments: Arguments, shortens: Bool) -> [LoggedCommand] {
+    static func commands(
+        of item: CommandBatch.Item, node: NodeID, _ arguments: Arguments, shortens: Bool, search: CommandSearch? = nil
+    ) -> [LoggedCommand] {
         var command = LoggedCommand(node: node, connection: item.connection, database: item.database, kind: .command)
         if item.kind == .internalCommand {
+            if search != nil { return [] }
             command.kind = .internal
             command.appendInternalCommand(arguments, shortens: shortens)
             return [command]
         }
         guard item.kind == .transaction else {
+            if search?.matches(arguments, 0..<arguments.count) == false { return [] }
             command.appendCommand(arguments, 0..<arguments.count, shortens: shortens)
             return [command]
         }
         command.kind = .transaction
         guard var reader = TransactionItem.Reader(arguments) else { return [] }
         var first = 0
-        return (0..<reader.commands).map { _ in
+        return (0..<reader.commands).compactMap { _ in
+            let range = first..<first + reader.next()
+            first = range.upperBound
+            if search?.matches(arguments, range) == false { return nil }
             var inner = command
-            let count = reader.next()
-            inner.appendCommand(arguments, first..<first + count, shortens: shortens)
-            first += count
+            inner.appendCommand(arguments, range, shortens: shortens)
             return inner
         }
     }

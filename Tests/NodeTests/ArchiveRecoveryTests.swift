@@ -1,0 +1,218 @@
+import Base
+import Commands
+import Consensus
+import Database
+import DistributedSnapshot
+import RESP
+import Storage
+import Testing
+
+@testable import Node
+@testable import Restoring
+
+/// KV.SNAPSHOT LOG, and replaying and searching the entries that it serves.
+@Suite struct ArchiveRecoveryTests {
+    private let cluster: MiniCluster
+    private let leader: MiniCluster.Machine
+    private let place: Int
+    private let files = ArchiveFiles()
+
+    init() throws {
+        cluster = try MiniCluster(3) { options in
+            options.scriptSlice = 1_000
+            options.scriptQuota = 20_000
+            options.stateFiles.tailBytes = 0
+            options.raft.cacheBytesMax = 1_000
+            options.raft.spareCacheBytesMax = 1_000
+            options.limits.unfragmentedBytesMax = 2_000
+            options.limits.fragmentBytesMax = 1_000
+        }
+        place = cluster.elect()
+        try #require(place >= 0)
+        leader = cluster.machines[place]
+        cluster.run(milliseconds: 600)
+    }
+
+    /// Executes commands; returns the index of the last entry.
+    @discardableResult private func write(_ commands: String...) throws -> LogIndex {
+        for command in commands {
+            let reply = cluster.ask(command, leader, milliseconds: 60)
+            #expect(!reply.isEmpty && !reply.hasPrefix("-"), "\(command.prefix(40)): \(reply)")
+        }
+        return try #require(leader.node).machine.appliedIndex
+    }
+
+    private func page(from index: LogIndex, _ machine: MiniCluster.Machine? = nil) throws -> (numbers: [Int64], entries: [Entry])
+    {
+        let machine = machine ?? leader
+        let client = cluster.connect(machine)
+        cluster.send("KV.SNAPSHOT LOG \(index)\r\n", client, machine)
+        cluster.settle()
+        var parser = ReplyParser()
+        let outcome = (machine.received[client.rawValue] ?? []).withView { parser.next(in: $0) }
+        guard case .reply(.array(let fields), _) = outcome, case .bulk(let records)? = fields.last else {
+            throw StorageError.system(file: "the reply", operation: "parse", reason: "\(outcome)")
+        }
+        let entries = records.withView { EntryRecords.decode($0, first: index) }
+        return (fields.compactMap { if case .integer(let number) = $0 { number } else { nil } }, try #require(entries))
+    }
+
+    private func log(_ machine: MiniCluster.Machine? = nil) throws -> [Entry] {
+        var entries: [Entry] = []
+        while case let more = try page(from: LogIndex(UInt64(entries.count + 1)), machine).entries, !more.isEmpty {
+            entries += more
+        }
+        return entries
+    }
+
+    /// Takes a snapshot; returns the bytes of the leader's part.
+    private func snapshot() throws -> [UInt8] {
+        try write("KV.SNAPSHOT TAKE")
+        cluster.run(milliseconds: 120)
+        let id = try #require(leader.node?.components.archive.items.last?.id)
+        return try #require(leader.disk.files[SnapshotFile.part(id).name])
+    }
+
+    private func restore(
+        _ part: [UInt8], to target: PointInTimeRecovery.Target
+    ) throws -> (machine: StateMachine, leftOut: [String]) {
+        var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster.clusterID, nodeID: nil, commands: .standard)
+        try part.withView { try loader.append($0) }
+        let loaded = try loader.finish()
+        let base = ArchiveRecovery.Base(index: loaded.header.index, term: loaded.header.term, time: loaded.header.time)
+        let leftOut = try ArchiveRecovery(try files.archive(), from: base, to: target)
+            .replay(onto: loaded.machine, scriptQuota: 20_000)
+        return (loaded.machine, leftOut.map(\.command.text))
+    }
+
+    // MARK: serving the log
+
+    @Test func everyNodeServesTheSameEntriesFromMemoryAndDisk() throws {
+        for number in 0..<20 { try write("SET key\(number) \(String(repeating: "x", count: 200))") }
+        cluster.run(milliseconds: 300)
+        let (last, readsBefore) = (try write(), leader.reads.count)
+        let entries = try log()
+        #expect(entries.last?.index == last && leader.reads.count > readsBefore)
+        for machine in cluster.machines { #expect(try log(machine) == entries) }
+        let readsAfter = leader.reads.count
+        let (numbers, newest) = try page(from: last)
+        #expect(newest == entries.suffix(1) && leader.reads.count == readsAfter)
+        #expect(numbers == [1, Int64(last.rawValue), Int64(last.rawValue), Int64(leader.id.rawValue)])
+    }
+
+    @Test func uncommittedEntriesAreNotServed() throws {
+        for number in 0..<20 { try write("SET key\(number) \(String(repeating: "x", count: 200))") }
+        let last = try write()
+        cluster.paused = Set((0..<3).filter { $0 != place })
+        cluster.send("SET lost 1\r\n", cluster.connect(leader), leader)
+        cluster.run(milliseconds: 20)
+        try #require(try #require(leader.node).components.replica.raft.lastIndex > last)
+        #expect(try log().last?.index == last)
+        #expect(try page(from: last).entries.count == 1)
+    }
+
+    @Test func aReplyIsBounded() throws {
+        for number in 0..<24 { try write("SET key\(number) \(String(repeating: "x", count: 50_000))") }
+        let entries = try page(from: LogIndex(1)).entries
+        #expect(!entries.isEmpty && entries.reduce(0) { $0 + $1.payload.count } <= LogExporter.replyBytesMax)
+        #expect(try log().reduce(0) { $0 + $1.payload.count } > LogExporter.replyBytesMax)
+    }
+
+    @Test func compactedLogNamesItsFirstEntry() throws {
+        let saved = try write("SET a 1", "SAVE")
+        try write("SET b 1", "SAVE")
+        let (numbers, entries) = try page(from: saved)
+        #expect(numbers[0] == Int64(saved.next.rawValue) && entries.isEmpty)
+        #expect(try !page(from: saved.next).entries.isEmpty)
+    }
+
+    @Test func badRequestsAndUnreadableLogsAreErrors() throws {
+        for index in ["-1", "x"] { #expect(cluster.ask("KV.SNAPSHOT LOG \(index)", leader).hasPrefix("-ERR value is not")) }
+        for index in [0, UInt64(Int64.max)] { #expect(try page(from: LogIndex(index)).entries.isEmpty) }
+        #expect(cluster.ask("MULTI\r\nKV.SNAPSHOT LOG 1\r\nEXEC", leader).contains("-EXECABORT"))
+        for number in 0..<20 { try write("SET key\(number) \(String(repeating: "x", count: 200))") }
+        cluster.refusesReads = { $0.text.hasPrefix("log-") }
+        #expect(cluster.ask("KV.SNAPSHOT LOG 1", leader).hasPrefix("-ERR this node's log can't be read"))
+    }
+
+    // MARK: replaying
+
+    @Test func indexAndTimeChooseTheLastEntry() throws {
+        let base = try write("SET a 1")
+        let part = try snapshot()
+        let index = try write("SET b 2", "SET large \(String(repeating: "x", count: 5_000))", "EVAL \"redis.call('incr','c')\" 0")
+        let time = cluster.now.wall
+        cluster.run(milliseconds: 10)
+        let last = try write("FLUSHALL", "SET d 3")
+        files.write(try log().filter { $0.index > base })
+        for target in [PointInTimeRecovery.Target.index(index), .time(time)] {
+            let (machine, leftOut) = try restore(part, to: target)
+            #expect(machine.keyCount(0) == 4 && machine.nodesWithSessions.isEmpty && leftOut == ["FLUSHALL", "SET d 3"])
+        }
+        #expect(try restore(part, to: .index(base)).machine.keyCount(0) == 1)
+        let whole = try restore(part, to: .endOfLog).machine
+        #expect(whole.appliedIndex == last && whole.keyCount(0) == 1)
+        for target in [PointInTimeRecovery.Target.index(last.next), .time(cluster.now.wall)] {
+            #expect(throws: ArchiveRecoveryError.beyondArchive(lastIndex: last, lastTime: whole.time)) {
+                try restore(part, to: target)
+            }
+        }
+    }
+
+    @Test func aGapEndsTheReplayAndALaterSnapshotContinues() throws {
+        let early = try snapshot()
+        let before = try write("SET a 1")
+        let time = cluster.now.wall
+        let lost = try write("SET b 1", "SET c 1")
+        let late = try snapshot()
+        let last = try write("SET d 1")
+        files.write(try log().filter { $0.index <= before })
+        files.write(try log().filter { $0.index > lost })
+        #expect(try restore(early, to: .index(before)).machine.keyCount(0) == 1)
+        #expect(try restore(late, to: .index(last)).machine.keyCount(0) == 4)
+        for target in [PointInTimeRecovery.Target.index(before.next), .index(last), .time(time), .endOfLog] {
+            let error = #expect(throws: ArchiveRecoveryError.self) { try restore(early, to: target) }
+            guard case .gap(let gap, let index, _) = error else { throw try #require(error) }
+            #expect(gap.first == before.next && gap.last == lost && index == before)
+        }
+    }
+
+    @Test func anotherHistoryIsRefused() throws {
+        let base = try write("SET a 1")
+        let part = try snapshot()
+        try write("SET b 1")
+        files.write(
+            try log().map { Entry(term: Term($0.term.rawValue + 1), index: $0.index, kind: $0.kind, payload: $0.payload) })
+        #expect(throws: ArchiveRecoveryError.differentHistory(base)) { try restore(part, to: .endOfLog) }
+    }
+
+    @Test func aTimeBeforeTheFirstEntryIsRefused() throws {
+        files.write(try log())
+        let empty = ArchiveRecovery.Base(index: .zero, term: .zero, time: WallTime(microseconds: 0))
+        #expect(throws: ArchiveRecoveryError.beforeCluster) {
+            try ArchiveRecovery(try files.archive(), from: empty, to: .time(WallTime(microseconds: 5)))
+        }
+    }
+
+    // MARK: searching
+
+    @Test func searchFindsCommandsAndKeysWhereverTheyAre() throws {
+        let long = String(repeating: "k", count: 100)
+        try write(
+            "SET a wanted", "MSET x 1 wanted 2", "MULTI\r\nINCR wanted\r\nFLUSHDB\r\nEXEC", "KV.ONCE id DEL wanted",
+            "EVAL \"redis.call('del',KEYS[1])\" 1 wanted", "EVAL \"redis.call('del',KEYS[1])\" 1 x wanted",
+            "SET \(long) \(String(repeating: "x", count: 5_000))", "SET \(long)2 1", "ACL SETUSER alice >secret")
+        let entries = try log()
+        func find(_ name: String? = nil, key: String? = nil) -> [String] {
+            let command = name.flatMap { Array($0.utf8).withView { CommandTable.standard.find($0) } }
+            var lister = CommandLister(
+                shortens: true, search: CommandSearch(command: command, key: key.map { Array($0.utf8) }, table: .standard))
+            return entries.filter { $0.kind == .command }.flatMap { $0.payload.withView { lister.list($0)?.commands ?? [] } }
+                .map { $0.arguments[0].uppercased() }
+        }
+        #expect(find(key: "wanted") == ["MSET", "INCR", "KV.ONCE", "EVAL"])
+        #expect(find(key: long) == ["SET"])
+        #expect(find("flushdb") == ["FLUSHDB"] && find("del") == ["KV.ONCE"] && find("acl") == ["ACL"])
+        #expect(find("incr", key: "wanted") == ["INCR"] && find("set", key: "wanted").isEmpty)
+    }
+}
