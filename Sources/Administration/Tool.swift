@@ -122,7 +122,8 @@ package enum Tool {
         problem: { (seconds: Int) in seconds < 0 || seconds > 86_400 ? "0 to 86400 seconds" : nil })
 
     // Options for `log inspect`.
-    static let directory = Argument<String>("directory", help: "A node's data directory, such as ./data/node-1.")
+    static let directory = Argument<String>(
+        "directory", help: "A node's data directory, such as ./data/node-1, or a backup directory with a log archive.")
     static let brief = Flag("brief", help: "Print only segments and damaged or unused records.")
     static let commandsOnly = Flag("commands", help: "Print only the commands, one per line, with their log index and time.")
     static let fromIndex = Option<UInt64>("from-index", placeholder: "index", help: "Skip the entries before this index.")
@@ -360,16 +361,19 @@ package enum Tool {
                         declares: [snapshotID], action: .removeSnapshot),
                     ToolCommand(
                         "schedule", on: .server,
-                        abstract: "Takes snapshots at a fixed interval and deletes old ones.",
+                        abstract: "Takes snapshots at a fixed interval, archives the log between them, and deletes old ones.",
                         discussion: """
                             Runs in the foreground until SIGTERM, so it suits a service manager. The first snapshot is taken \
                             immediately. The leader starts each snapshot, or any node if there is no leader. The nodes' copies \
                             and snapshots beyond --keep are deleted only after the new snapshot is verified; nothing is deleted \
                             after a failure. Snapshots with missing parts get the suffix '-partial' and are counted separately.
 
+                            The committed log is copied continuously into the hidden subdirectory .log-<cluster ID>, for \
+                            'snapshot restore --until'. It is kept back to the oldest of the last --keep snapshots.
+
                                 kvctl snapshot schedule --every 15m --keep 96 /backups
                             """,
-                        declares: [every, keep, strict, causal, snapshotTimeout, backups],
+                        declares: [every, keep, strict, causal, snapshotTimeout, SnapshotSchedule.noArchive, backups],
                         action: .scheduleSnapshots),
                     ToolCommand(
                         "restore", on: .machine, abstract: "Restores a snapshot into the data directory of a new cluster.",
@@ -379,15 +383,26 @@ package enum Tool {
                             and is not modified.
 
                                 kvctl --data ./new snapshot restore backup && kvctl --data ./new cluster up --detach
+
+                            With --until or --until-index, pass the directory of 'snapshot schedule'. The restore loads the \
+                            newest snapshot before that point and replays the log archive. 'kvctl log inspect' finds the point.
+
+                                kvctl --data ./new snapshot restore --until-index 4710 /backups
                             """,
-                        declares: [restoredNodes, clientPort, peerPort, allowPartial, snapshotDirectory], action: .restoreSnapshot
-                    ),
+                        declares: [
+                            restoredNodes, clientPort, peerPort, allowPartial, ArchiveRestore.until, ArchiveRestore.untilIndex,
+                            snapshotDirectory,
+                        ], action: .restoreSnapshot),
                     ToolCommand(
                         "show", on: .files, abstract: "Shows the contents of a snapshot.", declares: [snapshotDirectory],
                         action: .showSnapshot),
                     ToolCommand(
                         "verify", on: .files,
                         abstract: "Verifies a snapshot's checksums and consistency.",
+                        discussion: """
+                            Given the directory of 'snapshot schedule', it verifies the log archive instead, names its gaps and \
+                            damaged files, and prints the points that can be restored. The exit code is 1 if it finds a problem.
+                            """,
                         declares: [snapshotDirectory], action: .verifySnapshot),
                     ToolCommand(
                         "diff", on: .files, abstract: "Compares the nodes and keys of two snapshots.",
@@ -409,7 +424,7 @@ package enum Tool {
                 ]),
             RecoverCommand.command,
             ToolCommand(
-                "log", abstract: "Inspects the write-ahead log of a stopped node.",
+                "log", abstract: "Inspects the write-ahead log of a stopped node, or the log archive of a backup.",
                 subcommands: [
                     ToolCommand(
                         "inspect", on: .files, abstract: "Prints the records and commands of a log and verifies all checksums.",
@@ -417,8 +432,15 @@ package enum Tool {
                             The log is not modified. The exit code is 0 if a node would start with this log and 1 if it would \
                             refuse. An incomplete last frame is not damage: the node truncates it at startup. Times are in UTC. \
                             Passwords and their hashes are not shown.
+
+                            Given the directory of 'snapshot schedule', it prints the commands in the log archive, and exits \
+                            with 1 if entries are missing. A search also looks inside transactions and KV.ONCE, and at the KEYS \
+                            of scripts. The commands that a script calls are not in the log.
+
+                                kvctl log inspect --find-command flushall /backups
                             """,
-                        declares: [directory, brief, commandsOnly, fromIndex, full], action: .inspectLog)
+                        declares: [directory, brief, commandsOnly, LogSearch.command, LogSearch.key, fromIndex, full],
+                        action: .inspectLog)
                 ]),
         ],
         otherwise: (line, .redisCommand))

@@ -18,15 +18,20 @@ enum LogCommand {
     /// Prints the log. Fails if the node's recovery would reject the log.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.brief] && values[Tool.commandsOnly] { throw .usage("give either --brief or --commands, not both") }
+        let search = try LogSearch.chosen(values)
+        if values[Tool.brief] && search != nil { throw .usage("--brief prints no commands, so it can't search for one") }
+        if let archive = try ArchiveDirectory.chosen(at: values[Tool.directory]) {
+            return try ArchiveListing.run(archive, values, search: search)
+        }
         let directory = try LogDirectory(values[Tool.directory])
         if !fileExists("\(directory.path)/\(NodeIdentity.fileName.text)") {
             throw Failure(
-                "can't read the log in '\(directory.path)': it has no identity file; pass one node's own directory, such as data/node-1"
+                "can't read the log in '\(directory.path)': it has no identity file; pass one node's own directory, such as data/node-1, or a backup directory with a log archive"
             )
         }
         let isJSON = values[Tool.json]
-        let isTable = !isJSON && !values[Tool.commandsOnly]
-        var listing = LogListing(values)
+        let isTable = !isJSON && !values[Tool.commandsOnly] && search == nil
+        var listing = LogListing(values, search: search)
         var counts = Counts()
         // Buffer the output, because a log can have millions of lines.
         var pending = isTable ? Colour.faint.paint(LogText.heading) : ""

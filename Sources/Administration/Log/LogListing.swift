@@ -11,17 +11,19 @@ struct LogListing {
     private let showsOnlyCommands: Bool
     private let shortens: Bool
     private let firstIndex: LogIndex
+    private let search: CommandSearch?
     private var lister: CommandLister
     /// The last entry seen.
     private var lastIndex: LogIndex = .zero
 
-    init(_ values: Values) {
+    init(_ values: Values, search: CommandSearch?) {
+        self.search = search
         isJSON = values[Tool.json]
         isBrief = values[Tool.brief]
-        showsOnlyCommands = values[Tool.commandsOnly]
+        showsOnlyCommands = values[Tool.commandsOnly] || search != nil
         shortens = !values[Tool.full]
         firstIndex = LogIndex(values[ifGiven: Tool.fromIndex] ?? 0)
-        lister = CommandLister(shortens: shortens)
+        lister = CommandLister(shortens: shortens, search: search)
     }
 
     /// The lines for the next record; may be empty.
@@ -35,7 +37,7 @@ struct LogListing {
         if index <= lastIndex {
             if lastIndex >= firstIndex { text = overwriteNote(from: index) }
             // The overwritten commands never executed, so their next appearance is not a duplicate.
-            lister = CommandLister(shortens: shortens)
+            lister = CommandLister(shortens: shortens, search: search)
         }
         lastIndex = index
         // Earlier entries are decoded too: they may hold the first fragments of a large command.

@@ -7,7 +7,7 @@ import Node
 /// The directory that holds scheduled snapshots, and their retention. Files that the schedule did not create are never touched.
 final class BackupDirectory {
     let path: String
-    private let clusterID: ClusterID
+    let clusterID: ClusterID
     private let descriptor: Int32
 
     /// Creates and locks the directory, so that only one schedule uses it.
@@ -60,6 +60,15 @@ final class BackupDirectory {
             } catch { lines.append("did not remove '\(path(of: name))': \(error.message)") }
         }
         return lines
+    }
+
+    /// Deletes the archived log that the newest `keep` snapshots don't need. Returns a log line if that fails.
+    func trimArchive(keep: Int) -> [String] {
+        if isAbsent(ArchiveDirectory.path(in: path, of: clusterID)) { return [] }
+        do throws(Failure) { try ArchiveDirectory(in: path, of: clusterID).trim(keep: keep) } catch {
+            return ["did not trim the log archive: \(error.message)"]
+        }
+        return []
     }
 
     private func names() throws(Failure) -> [BackupName] {

@@ -29,6 +29,11 @@ struct SnapshotDirectory {
         if stat(path, &status) != 0 { throw .system("can't open the snapshot '\(path)'") }
         let names = try directoryEntries(path)
         guard names.contains("manifest") else {
+            if names.contains(where: { BackupName($0)?.isStored == true }) {
+                throw Failure(
+                    "'\(path)' is not a snapshot, but holds scheduled ones. Name one of its subdirectories; only 'restore --until' "
+                        + "and 'verify' take the whole directory, if it has a log archive")
+            }
             throw Failure(
                 names.contains { $0.hasSuffix(".part") || $0.hasSuffix(".tmp") }
                     ? "'\(path)' is an incomplete snapshot: it has no manifest, because a 'take' or 'fetch' was interrupted"
@@ -85,7 +90,7 @@ struct SnapshotDirectory {
         return best ?? parts.first
     }
 
-    private static func part(
+    static func part(
         in file: MappedFile, _ clusterID: ClusterID, _ progress: (Int) -> Void
     ) throws(StorageError) -> SnapshotPartFile {
         var loader = SnapshotPartFile.Loader(file: "'\(file.path)'", clusterID: clusterID, nodeID: nil, commands: .standard)

@@ -11,6 +11,7 @@ import Storage
 /// `kvctl snapshot restore DIR`: creates the data directory of a new cluster from a snapshot.
 enum SnapshotRestore {
     static func run(_ values: Values) throws(Failure) -> Int32 {
+        if let point = try ArchiveRestore.point(values) { return try ArchiveRestore.run(values, to: point) }
         let isQuiet = values[Tool.json]
         let target = try RestoreTarget(values[Tool.data])
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: isQuiet, toleratesDamage: true)

@@ -8,8 +8,13 @@ import Restoring
 
 /// `kvctl snapshot schedule DIR`: takes a snapshot immediately and then at every interval, until SIGINT, SIGTERM or SIGHUP.
 ///
-/// Older snapshots and the nodes' copies are deleted only after the new snapshot is verified.
+/// Older snapshots and the nodes' copies are deleted only after the new snapshot is verified. `LogArchiver` copies the log between
+/// the snapshots.
 struct SnapshotSchedule {
+    static let noArchive: Flag = Flag("no-archive", help: "Only take snapshots; don't archive the log between them.")
+    /// The pause before another attempt at a snapshot that the archive needs.
+    private static let retryInterval: Nanoseconds = .milliseconds(30_000)
+
     private var cluster: ClusterFile
     /// How the operator specified the cluster, for messages.
     private let place: String
@@ -18,11 +23,12 @@ struct SnapshotSchedule {
     private let request: SnapshotTake.Request
     private let isJSON: Bool
     private let stop: StopSignals
+    private var archiver: LogArchiver?
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.causal] && values[Tool.strict] { throw SnapshotTake.exclusive }
         var schedule = try SnapshotSchedule(values)
-        return try schedule.run(every: values[Tool.every])
+        return try schedule.run(every: values[Tool.every], archives: !values[noArchive])
     }
 
     private init(_ values: Values) throws(Failure) {
@@ -36,28 +42,43 @@ struct SnapshotSchedule {
         stop = StopSignals()
     }
 
-    private mutating func run(every interval: Interval) throws(Failure) -> Int32 {
+    private mutating func run(every interval: Interval, archives: Bool) throws(Failure) -> Int32 {
         for line in try backups.cleanUp() { log(line) }
         if !isJSON {
             log(
                 "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping the last \(keep); press Ctrl-C to stop"
             )
         }
+        if archives { archiver = try LogArchiver(cluster, backups.clusterID, in: backups.path, isJSON: isJSON) }
         var next = monotonicNow()
+        var isNeeded = false
         while true {
-            round()
+            if archiver?.snapshotBegins() == true { isNeeded = true }
+            if round() { isNeeded = false }
             // Keep a fixed schedule: a slow snapshot does not shift later ones, and missed ones are skipped.
             let now = monotonicNow()
             while next <= now { next = next + interval.duration }
-            if stop.wait(until: next) {
+            if waitForStop(until: isNeeded ? min(next, now + Self.retryInterval) : next) {
+                archiver?.stop()
                 if !isJSON { log("stopped") }
                 return 0
             }
         }
     }
 
+    /// Returns true on a signal, and false at the deadline or as soon as the archive needs a snapshot.
+    private func waitForStop(until deadline: Instant) -> Bool {
+        guard let archiver else { return stop.wait(until: deadline) }
+        while !stop.wait(until: min(deadline, monotonicNow() + .milliseconds(100))) {
+            if monotonicNow() >= deadline || archiver.status.needsSnapshot { return false }
+        }
+        return true
+    }
+
     /// Takes, downloads and verifies one snapshot. A failure is reported and does not stop the schedule.
-    private mutating func round() {
+    ///
+    /// - Returns: whether the snapshot was stored.
+    private mutating func round() -> Bool {
         let began = monotonicNow()
         cluster = cluster.rediscovered()
         let timestamp = wallMilliseconds()
@@ -77,15 +98,18 @@ struct SnapshotSchedule {
             try backups.keep(unfinished, as: name)
             let seconds = Double((monotonicNow() - began).rawValue) / 1e9
             let notes = try collector.removeFromNodes(collected) + backups.trim(keep: keep, newest: name)
-            report(collected, backups.path(of: name), by: server.node.id, seconds, notes)
+            archiver?.snapshotStored(bytes: collected.bytes)
+            report(collected, backups.path(of: name), by: server.node.id, seconds, notes + backups.trimArchive(keep: keep))
+            return true
         } catch {
-            if stop.isPending { return }
+            if stop.isPending { return false }
             if isJSON {
                 Console.output(JSON.object([("time", "\(timestamp)"), ("error", JSON.string(error.message))]) + "\n")
             } else {
                 Console.error(
                     "\(UTC.text(milliseconds: timestamp)) snapshot failed, older snapshots are kept: \(error.message)\n")
             }
+            return false
         }
     }
 
@@ -108,7 +132,9 @@ struct SnapshotSchedule {
 
     // MARK: output
 
-    private func log(_ line: String) {
+    private func log(_ line: String) { Self.log(line, isJSON: isJSON) }
+
+    static func log(_ line: String, isJSON: Bool) {
         if isJSON { return Console.error(line + "\n") }
         Console.output("\(UTC.text(milliseconds: wallMilliseconds())) \(line)\n")
     }
@@ -117,6 +143,7 @@ struct SnapshotSchedule {
         _ collected: SnapshotCollector.Collected, _ path: String, by node: Int, _ seconds: Double, _ removed: [String]
     ) {
         let manifest = collected.manifest
+        let archive = archiver?.status
         if isJSON {
             return Console.output(
                 JSON.object([
@@ -125,6 +152,8 @@ struct SnapshotSchedule {
                     ("outcome", JSON.string("\(manifest.outcome)")), ("strict", "\(manifest.isStrict)"),
                     ("parts", "\(collected.parts.count)"), ("bytes", "\(collected.bytes)"), ("seconds", fixed(seconds, 3)),
                     ("notes", "[" + removed.map { JSON.string($0) }.joined(separator: ",") + "]"),
+                    ("archivedIndex", archive?.archivedIndex.map { "\($0)" } ?? "null"),
+                    ("archiveError", archive?.problem.map { JSON.string($0) } ?? "null"),
                 ]) + "\n")
         }
         log(
@@ -133,6 +162,7 @@ struct SnapshotSchedule {
         )
         if manifest.outcome != .complete { log("missing: \(SnapshotText.missing(manifest))") }
         for line in removed { log(line) }
+        if let problem = archive?.problem { log("the log is not being archived: \(problem)") }
     }
 }
 

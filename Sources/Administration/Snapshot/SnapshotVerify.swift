@@ -6,9 +6,11 @@ import DistributedSnapshot
 import Node
 import Restoring
 
-/// `kvctl snapshot verify DIR`: checks the files and the invariants of a consistent cut.
+/// `kvctl snapshot verify DIR`: checks the files and the invariants of a consistent cut, or the log archive of a backup directory.
 enum SnapshotVerify {
     static func verify(_ values: Values) throws(Failure) -> Int32 {
+        let archives = try ArchiveDirectory.all(at: values[Tool.snapshotDirectory])
+        if !archives.isEmpty { return try ArchiveSummary.verify(archives, isJSON: values[Tool.json]) }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: values[Tool.json], toleratesDamage: true)
         let result = CutVerification(snapshot.manifest, snapshot.parts, damaged: snapshot.damaged)
         if values[Tool.json] {

@@ -1,0 +1,199 @@
+import Base
+import Client
+import Consensus
+import Glibc
+import Posix
+import Restoring
+import Synchronization
+
+/// Copies the committed log into the archive. It has a thread of its own, so that it keeps up while the schedule downloads and
+/// verifies a snapshot. A failure is reported once and retried; it never stops the snapshots.
+final class LogArchiver {
+    /// What the schedule and the thread tell each other.
+    struct Status {
+        /// The last entry that is durable in the archive.
+        var archivedIndex: LogIndex?
+        /// Why the archive does not advance.
+        var problem: String?
+        /// The archive has started or skipped entries, so no snapshot leads into its newest entries.
+        var needsSnapshot: Bool = false
+        /// Free disk space that the archive leaves for snapshots.
+        var reserveBytes: Int = LogArchiver.reserveBytesMin
+        fileprivate var hasStarted: Bool = false
+        fileprivate var wantsNewFile: Bool = false
+        fileprivate var isStopping: Bool = false
+    }
+
+    fileprivate final class Shared: Sendable {
+        let status: Mutex<Status> = Mutex(Status())
+    }
+
+    private static let reserveBytesMin: Int = 64 << 20
+    private let shared: Shared = Shared()
+    private let thread: WorkerThread<Void>
+
+    /// Starts archiving, and waits briefly for the first attempt, so that the first snapshot lies within the archive.
+    init(_ cluster: ClusterFile, _ clusterID: ClusterID, in backups: String, isJSON: Bool) throws(Failure) {
+        do throws(PosixError) {
+            thread = try WorkerThread(name: "kvctl archive", capacity: 1) { [shared] in
+                ArchiveLoop(LogSource(cluster), clusterID, backups, shared, isJSON: isJSON).run()
+            }
+        } catch { throw Failure("can't start archiving: \(error)") }
+        _ = thread.post(())
+        let deadline: Instant = monotonicNow() + .milliseconds(2_000)
+        while !status.hasStarted && monotonicNow() < deadline { poll(nil, 0, 5) }
+    }
+
+    var status: Status { shared.status.withLock { $0 } }
+
+    /// Starts a new file, so that the log before this snapshot can be deleted separately. Returns whether the archive needs this
+    /// snapshot.
+    func snapshotBegins() -> Bool {
+        shared.status.withLock { status in
+            defer { (status.wantsNewFile, status.needsSnapshot) = (true, false) }
+            return status.needsSnapshot
+        }
+    }
+
+    func snapshotStored(bytes: Int) { shared.status.withLock { $0.reserveBytes = max(Self.reserveBytesMin, 2 * bytes) } }
+
+    /// Fetches once more, and ends the thread.
+    func stop() {
+        shared.status.withLock { $0.isStopping = true }
+        thread.stop()
+    }
+}
+
+/// The archiver's thread.
+private final class ArchiveLoop {
+    /// The pause when the archive has caught up. It bounds the lag and the number of fsyncs.
+    private static let pollInterval: Nanoseconds = .milliseconds(100)
+    /// The pause after a failure that was reported.
+    private static let retryInterval: Nanoseconds = .milliseconds(1_000)
+    /// A shorter failure, such as an election, is not reported.
+    private static let reportDelay: Nanoseconds = .milliseconds(3_000)
+    /// How long a leader's log may be shorter than the archive. A deposed leader steps down much sooner.
+    private static let shortLogGrace: Nanoseconds = .milliseconds(30_000)
+
+    private let source: LogSource
+    private let clusterID: ClusterID
+    private let backups: String
+    private let shared: LogArchiver.Shared
+    private let isJSON: Bool
+    private var writer: ArchiveWriter?
+    /// Whether the archive's last entry was compared with the cluster's since the last failure.
+    private var isCompared: Bool = false
+    private var shortSince: Instant?
+    private var failingSince: Instant?
+    private var hasReported: Bool = false
+
+    init(_ source: LogSource, _ clusterID: ClusterID, _ backups: String, _ shared: LogArchiver.Shared, isJSON: Bool) {
+        self.source = source
+        self.clusterID = clusterID
+        self.backups = backups
+        self.shared = shared
+        self.isJSON = isJSON
+    }
+
+    private var status: LogArchiver.Status { shared.status.withLock { $0 } }
+
+    func run() {
+        while !status.isStopping {
+            let pause: Nanoseconds = attempt()
+            shared.status.withLock { $0.hasStarted = true }
+            let deadline: Instant = monotonicNow() + pause
+            while monotonicNow() < deadline && !status.isStopping { poll(nil, 0, 25) }
+        }
+        if source.isConnected { _ = attempt() }
+    }
+
+    /// Returns how long to wait before the next attempt.
+    private func attempt() -> Nanoseconds {
+        do throws(Failure) {
+            let hasMore: Bool = try step()
+            if hasReported { inform("archiving the log again") }
+            (failingSince, hasReported) = (nil, false)
+            shared.status.withLock { [index = writer?.next?.previous] in ($0.archivedIndex, $0.problem) = (index, nil) }
+            return hasMore ? Nanoseconds(0) : Self.pollInterval
+        } catch {
+            let since: Instant = failingSince ?? monotonicNow()
+            (failingSince, isCompared, shortSince) = (since, false, nil)
+            shared.status.withLock { $0.problem = error.message }
+            if !hasReported && (error == LogSource.unsupported || monotonicNow() - since >= Self.reportDelay) {
+                warn("can't archive the log, snapshots continue: \(error.message)")
+                hasReported = true
+            }
+            return hasReported ? Self.retryInterval : Self.pollInterval
+        }
+    }
+
+    /// Archives one reply. Returns whether more is waiting.
+    private func step() throws(Failure) -> Bool {
+        guard let writer else {
+            // A cluster that can't serve its log gets no archive directory.
+            _ = try source.position()
+            writer = try ArchiveWriter(in: backups, of: clusterID)
+            if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
+            return try step()
+        }
+        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { writer.closeFile() }
+        if let free = writer.freeBytes, free < status.reserveBytes {
+            throw Failure(
+                "the disk of '\(backups)' has \(byteSize(Int64(free))) free, below the \(byteSize(Int64(status.reserveBytes))) "
+                    + "reserved for snapshots. Free disk space, or lower --keep")
+        }
+        guard let next = writer.next else {
+            try restart(writer, at: try source.position().appliedIndex.next)
+            inform("archiving the log in '\(writer.path)' from entry \(writer.next ?? .zero)")
+            return false
+        }
+        if !isCompared, let last = writer.last {
+            let page: LogSource.Page = try source.page(from: last.index)
+            if isDifferentHistory(page, last: last) { return try replaceArchive(writer) }
+            if page.entries.isEmpty && page.firstIndex <= last.index { return false }
+        }
+        let page: LogSource.Page = try source.page(from: next)
+        if isShort(page, of: next.previous) { return try replaceArchive(writer) }
+        isCompared = page.commitIndex >= next.previous
+        if let last = page.entries.last {
+            try writer.append(page.entries)
+            return last.index < page.commitIndex
+        }
+        if page.firstIndex <= next || page.appliedIndex < next { return false }
+        try restart(writer, at: page.appliedIndex.next)
+        warn(
+            "gap in the log archive: entries \(next) to \(page.appliedIndex) are missing, because the nodes compacted their logs "
+                + "before those were archived. No point in the gap can be restored; taking a snapshot now")
+        return true
+    }
+
+    private func restart(_ writer: ArchiveWriter, at index: LogIndex) throws(Failure) {
+        try writer.skip(to: index)
+        shared.status.withLock { $0.needsSnapshot = true }
+    }
+
+    // MARK: a cluster that was set up again with the same ID
+
+    private func isDifferentHistory(_ page: LogSource.Page, last: Entry) -> Bool {
+        page.entries.first.map { $0 != last } ?? isShort(page, of: last.index)
+    }
+
+    private func isShort(_ page: LogSource.Page, of index: LogIndex) -> Bool {
+        shortSince = page.leader == page.node && page.commitIndex < index ? shortSince ?? monotonicNow() : nil
+        return shortSince.map { monotonicNow() - $0 > Self.shortLogGrace } ?? false
+    }
+
+    private func replaceArchive(_ writer: ArchiveWriter) throws(Failure) -> Bool {
+        let path: String = try writer.setAside()
+        shortSince = nil
+        warn(
+            "the cluster's log does not continue the archive: the cluster was set up again with the same ID, or lost committed "
+                + "entries. Moved the archive to '\(path)' and starting a new one")
+        return true
+    }
+
+    // MARK: output
+
+    private func inform(_ line: String) { SnapshotSchedule.log(line, isJSON: isJSON) }
+    private func warn(_ line: String) { Console.error("\(UTC.text(milliseconds: wallMilliseconds())) \(line)\n") }
+}

@@ -1,0 +1,41 @@
+import Base
+import Client
+import DistributedSnapshot
+import Restoring
+import Storage
+
+/// A snapshot in a backup directory, as a starting point for the log archive. Only the headers of its parts are read.
+struct ScheduledSnapshot {
+    struct Part {
+        let path: String
+        let header: StateFileHeader
+
+        var base: ArchiveRecovery.Base { ArchiveRecovery.Base(index: header.index, term: header.term, time: header.time) }
+    }
+
+    let id: SnapshotID
+    let path: String
+    /// At least one. The most advanced comes first.
+    let parts: [Part]
+
+    var base: ArchiveRecovery.Base { parts[0].base }
+
+    /// Nil unless the directory is a stored snapshot with a part of this cluster.
+    init?(named text: String, in backups: String, of clusterID: ClusterID) {
+        guard let name = BackupName(text), name.isStored, let id = name.id else { return nil }
+        let path: String = "\(backups)/\(text)"
+        let files: [String] = ((try? directoryEntries(path)) ?? []).filter { $0.hasSuffix(".part") }
+        parts = files.compactMap { Self.part(at: "\(path)/\($0)", of: clusterID) }.sorted { $0.header.index > $1.header.index }
+        if parts.isEmpty { return nil }
+        self.id = id
+        self.path = path
+    }
+
+    private static func part(at path: String, of clusterID: ClusterID) -> Part? {
+        guard let file = try? MappedFile(path) else { return nil }
+        var reader = StateFileReader(file: path, kind: .snapshotPart, clusterID: clusterID, nodeID: nil)
+        withExtendedLifetime(file) { reader.append(file.view.slice(0, min(file.view.count, StateFileFormat.headerBytes))) }
+        guard case .header(let header)? = try? reader.next() else { return nil }
+        return Part(path: path, header: header)
+    }
+}
