@@ -19,6 +19,8 @@ final class RemoteSubject: Subject {
     private var currentNode = 0
     /// The database that the sequence has selected. Each connection switches to it when next used.
     private var database = 0
+    /// Whether a peer has the `set-max-listpack-*` parameters, which Redis 7.0 lacks.
+    var hasSetListpacks = false
     /// The encoding limits that are currently set.
     private var limits: EncodingLimits?
     private static let pipelineLengthMax = 20
@@ -43,7 +45,7 @@ final class RemoteSubject: Subject {
         if sequence.hasScripts { steps += [Step("script flush"), Step("function flush")] }
         if limits != sequence.limits {
             var words = ["config", "set"]
-            for (name, value) in sequence.limits.parameters(isPeer: isPeer) { words += [name, "\(value)"] }
+            for (name, value) in sequence.limits.parameters(isPeer: isPeer && !hasSetListpacks) { words += [name, "\(value)"] }
             steps.append(Step(words.map { Word($0.utf8) }))
         }
         limits = nil

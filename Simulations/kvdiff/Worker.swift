@@ -67,7 +67,8 @@ struct Worker {
         let peer = try RemoteSubject([assignment.peer], isPeer: true)
         // HLEN counts expired hash fields until Redis removes them.
         if request.options.includesFieldDeadlines || request.options.newerPeer != nil { peer.pauseMicroseconds = 30_000 }
-        run = PairRun(coracle: coracle, peer: peer)
+        peer.hasSetListpacks = request.options.newerPeer != nil
+        run = PairRun(coracle: coracle, peer: peer, newerPeer: request.options.newerPeer)
         if request.isSelfTest { run.injectedBug = InjectedBug.lengths }
     }
 

@@ -25,11 +25,34 @@ private final class Script: Subject {
 /// Replies are written with `|` for CRLF.
 @Suite struct ComparisonTests {
     /// Returns the mismatch between the two replies to a command, or nil if they agree.
-    private func mismatch(_ line: String, _ ours: String, _ theirs: String, before: [String: String] = [:]) throws -> Mismatch? {
+    private func mismatch(
+        _ line: String, _ ours: String, _ theirs: String, before: [String: String] = [:], peer: NewerPeer? = nil
+    ) throws -> Mismatch? {
         var mine = before.mapValues { [$0] }
         mine[line] = [ours]
-        let run = PairRun(coracle: Script(mine), peer: Script([line: [theirs]]))
+        let run = PairRun(coracle: Script(mine), peer: Script([line: [theirs]]), newerPeer: peer)
         return try run.run(CommandSequence([Step(line)])).mismatch
+    }
+
+    @Test(arguments: [
+        (NewerPeer.redis, "object encoding s1", "$6|embstr", "$3|raw"), (.redis, "bitcount absent 0", ":0", "-ERR syntax error"),
+        (.redis, "lset l1 9223372036854775807 a", "-ERR index out of range", "+OK"),
+        (.redis, "xinfo stream q1", "*2|$6|length|:1", "*4|$6|length|:1|$10|iids-added|:0"),
+        (.valkey, "zadd z1 0x10 a", ":1", "-ERR value is not a valid float"),
+        (.valkey, "scan 0 type a", "*2|$1|0|*0", "-ERR unknown type name 'a'"),
+    ]) func changesOfNewerServersAreAllowedOnlyAgainstThem(peer: NewerPeer, line: String, ours: String, theirs: String) throws {
+        #expect(try mismatch(line, ours, theirs, before: ["type absent": "+none"], peer: peer) == nil)
+        #expect(try mismatch(line, ours, theirs, before: ["type absent": "+none"]) != nil)
+    }
+
+    @Test(arguments: [
+        (NewerPeer.redis, "object encoding s1", "$3|int", "$3|raw"), (.redis, "bitcount s1 0", ":0", "-ERR syntax error"),
+        (.redis, "lset l1 5 a", "-ERR index out of range", "+OK"),
+        (.redis, "xinfo stream q1", "*2|$6|length|:2", "*4|$6|length|:1|$10|iids-added|:0"),
+        (.redis, "zadd z1 0x10 a", ":1", "-ERR value is not a valid float"),
+        (.valkey, "zadd z1 a a", ":1", "-ERR value is not a valid float"),
+    ]) func otherDifferencesFromNewerServersAreDetected(peer: NewerPeer, line: String, ours: String, theirs: String) throws {
+        #expect(try mismatch(line, ours, theirs, before: ["type s1": "+string"], peer: peer) != nil)
     }
 
     @Test(arguments: [

@@ -7,7 +7,12 @@ enum StreamTimes {
     ]
 
     /// The fields for a group's progress, which Redis computes differently from 7.2.7 on.
-    static let progress: Set<Word> = ["entries-read".word, "lag".word]
+    private static let progress: Set<Word> = ["entries-read".word, "lag".word]
+
+    /// Whether two replies are equal apart from their times and the progress of their groups.
+    static func differOnlyInProgress(_ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
+        without(without(ours), progress) == without(without(theirs), progress)
+    }
 
     /// The reply without the fields in `ignored`.
     static func without(_ node: ReplyNode, _ ignored: Set<Word> = ignored) -> ReplyNode {
@@ -60,6 +65,17 @@ enum GeoRule {
             max(ours.text.count, theirs.text.count) > 15
         else { return false }
         return (mine - other).magnitude <= 4 * max(mine.ulp, other.ulp)
+    }
+
+    /// Whether two results have the same members, and numbers that are equal when rounded to 17 decimal places.
+    static func agreeInSeventeenDecimals(_ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
+        func agree(_ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
+            guard ours.type == theirs.type, ours.elements.count == theirs.elements.count else { return false }
+            if ours.isAggregate, theirs.isAggregate { return zip(ours.elements, theirs.elements).allSatisfy { agree($0, $1) } }
+            guard let mine = ours.number, let other = theirs.number else { return ours == theirs }
+            return (mine - other).magnitude <= 1e-17 + other.ulp
+        }
+        return agree(ours, theirs)
     }
 
     private static func byName(_ reply: ReplyNode) -> [(name: [UInt8], place: ReplyNode)] {

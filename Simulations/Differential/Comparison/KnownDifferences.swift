@@ -18,24 +18,29 @@ package struct KnownDifference: Sendable {
     package var commands: [String]
     /// Whether it is due to Redis versions: the reference server is Redis 7.0, and Coracle implements 7.2.
     package var isOfVersions: Bool
+    /// The newer servers that it is limited to. Empty means that it applies against any server.
+    package var peers: [NewerPeer]
     /// Whether the two sides may hold different data afterwards, which ends the sequence.
     package var endsSequence: Bool
     /// Recognizes the difference. Nil if the comparison rules always allow it or the generator avoids it.
     package var applies: (@Sendable (Case) -> Bool)?
 
     init(
-        _ name: String, _ commands: [String], isOfVersions: Bool = false, endsSequence: Bool = false,
+        _ name: String, _ commands: [String], isOfVersions: Bool = false, peers: [NewerPeer] = [], endsSequence: Bool = false,
         applies: (@Sendable (Case) -> Bool)? = nil
     ) {
         self.name = name
         self.commands = commands
         self.isOfVersions = isOfVersions
+        self.peers = peers
         self.endsSequence = endsSequence
         self.applies = applies
     }
 
     /// All known differences.
-    package static let all: [KnownDifference] = [
+    package static let all: [KnownDifference] = ofAnyPeer + ofNewerPeers
+
+    private static let ofAnyPeer: [KnownDifference] = [
         KnownDifference("random-count-limit", ["srandmember", "hrandfield", "zrandmember"]) {
             $0.ours.isError && $0.step.words.count > 2 && ($0.step.words[2].withView { parseInteger($0) } ?? 0) < -(1 << 24)
         },
@@ -100,8 +105,7 @@ package struct KnownDifference: Sendable {
         KnownDifference("consumer-creation", ["xreadgroup", "xclaim", "xautoclaim"], isOfVersions: true),
         KnownDifference("consumer-times", ["xinfo|consumers", "xinfo|stream"], isOfVersions: true),
         KnownDifference("stream-lag", ["xinfo|groups", "xinfo|stream"], isOfVersions: true) {
-            let (ours, theirs) = (StreamTimes.without($0.ours), StreamTimes.without($0.theirs))
-            return StreamTimes.without(ours, StreamTimes.progress) == StreamTimes.without(theirs, StreamTimes.progress)
+            StreamTimes.differOnlyInProgress($0.ours, $0.theirs)
         },
         KnownDifference("field-deadline-encoding", ["object|encoding"], isOfVersions: true) {
             $0.ours.text == "listpack".word && $0.theirs.text == "listpackex".word
@@ -117,8 +121,12 @@ package struct KnownDifference: Sendable {
     ]
 
     /// The first known difference that explains the two replies.
-    package static func explain(_ found: Case) -> KnownDifference? {
-        all.first { $0.applies?(found) == true && ($0.commands.isEmpty || $0.commands.contains(fullName(found.step))) }
+    package static func explain(_ found: Case, peer: NewerPeer?) -> KnownDifference? {
+        let name = fullName(found.step)
+        return all.first { difference in
+            (difference.peers.isEmpty || difference.peers.contains { $0 == peer })
+                && (difference.commands.isEmpty || difference.commands.contains(name)) && difference.applies?(found) == true
+        }
     }
 
     private static func fullName(_ step: Step) -> String {
@@ -126,7 +134,7 @@ package struct KnownDifference: Sendable {
             ? step.name + "|" + step.words[1].lowercasedText : step.name
     }
 
-    private static let searches = [
+    static let searches = [
         "geosearch", "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro",
     ]
 

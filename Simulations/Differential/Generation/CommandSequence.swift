@@ -68,7 +68,10 @@ package struct CommandSequence: Sendable, Equatable {
             ShapeTable.families.filter { ShapeTable.common.contains($0.name) }
             + (options.includesCoracleOnly ? [OwnShapes.family] : [])
             + (options.includesFieldDeadlines ? [FieldDeadlineShapes.family] : [])
-        let special = ShapeTable.families.filter { !ShapeTable.common.contains($0.name) }
+        // Scripts call only older commands, and the known differences of a newer server can't be recognized in their results.
+        let special = ShapeTable.families.filter {
+            !ShapeTable.common.contains($0.name) && (options.newerPeer == nil || $0.name != ScriptShapes.family.name)
+        }
         if let wanted = options.family { return ShapeTable.families.filter { $0.name == wanted } + common }
         if random.chance(1, in: 3) { return special + common }
         let first = special[random.index(below: special.count)]

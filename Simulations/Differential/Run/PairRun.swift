@@ -32,11 +32,13 @@ package struct PairOutcome: Sendable {
 package final class PairRun {
     private let coracle: any Subject
     private let peer: any Subject
+    private let newerPeer: NewerPeer?
     /// Alters Coracle's replies, to prove that the comparison detects it.
     package var injectedBug: (@Sendable (Step, [UInt8]) -> [UInt8])?
 
-    package init(coracle: any Subject, peer: any Subject) {
+    package init(coracle: any Subject, peer: any Subject, newerPeer: NewerPeer? = nil) {
         self.coracle = coracle
+        self.newerPeer = newerPeer
         self.peer = peer
     }
 
@@ -189,6 +191,7 @@ package final class PairRun {
             return step.words.count > position ? ReplyRule.Elements.scores.query(step.words[position]) : nil
         }
         if step.name == "object", step.words.count == 3 { return Step(["type".word, step.words[2]]) }
+        if step.name == "bitcount" || step.name == "bitpos", step.words.count > 2 { return Step(["type".word, step.words[1]]) }
         return nil
     }
 
@@ -230,6 +233,8 @@ package final class PairRun {
             if replies[4] == "+stream\r\n".word || ours.text.dropFirst(2).starts(with: "HYLL".word) || ours.text.count > 2000 {
                 continue
             }
+            // Each side computed the expiry times of hash fields from its own clock.
+            if payload == theirs.text, PairRun.hasFieldExpiryTimes(payload) { continue }
             guard let digests = ReplyNode(replies[3])?.elements, digests.count == 2 else {
                 return "DEBUG DIGEST-VALUE did not return two digests"
             }
@@ -237,6 +242,9 @@ package final class PairRun {
         }
         return nil
     }
+
+    /// Whether a DUMP payload has one of the two RDB types for a hash with field TTLs.
+    private static func hasFieldExpiryTimes(_ payload: Word) -> Bool { payload.first == 24 || payload.first == 25 }
 
     /// Makes Coracle's set match the peer's after SPOP: puts back Coracle's choice and removes the peer's.
     private func reconcilePop(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) {
@@ -297,7 +305,7 @@ package final class PairRun {
             if mine.failure == nil, other.failure == nil, !PairRun.startsAtCursorZero(step) { return }
             if let failure = other.failure, let emptyReply = ReplyNode("*0\r\n".word),
                 let known = KnownDifference.explain(
-                    KnownDifference.Case(step: step, ours: emptyReply, theirs: failure, before: nil))
+                    KnownDifference.Case(step: step, ours: emptyReply, theirs: failure, before: nil), peer: newerPeer)
             {
                 outcome.differences[known.name, default: 0] += 1
                 return
@@ -314,7 +322,7 @@ package final class PairRun {
                 return
             }
             let found = KnownDifference.Case(step: step, ours: ours, theirs: theirs, before: before)
-            if mine != other || before?.isAggregate == true, let known = KnownDifference.explain(found) {
+            if mine != other || before?.isAggregate == true, let known = KnownDifference.explain(found, peer: newerPeer) {
                 outcome.differences[known.name, default: 0] += 1
                 outcome.endedEarly = known.endsSequence && !PairRun.onlyReads(step)
                 return

@@ -1,0 +1,69 @@
+import Base
+import RESP
+
+/// Changes that Redis 8 and Valkey 9 have made to older commands. The rules apply only against those servers, so they cannot hide
+/// a difference from the usual one.
+extension KnownDifference {
+    static let ofNewerPeers: [KnownDifference] = [
+        KnownDifference("embstr-threshold", ["object|encoding"], peers: [.redis, .valkey]) {
+            Set([$0.ours.text, $0.theirs.text]) == ["embstr".word, "raw".word]
+        },
+        KnownDifference("bit-range-validation", ["bitcount", "bitpos"], peers: [.redis, .valkey]) {
+            $0.theirs.isValidationError && ($0.ours.isWrongType || $0.before?.text == "none".word && !$0.ours.isError)
+        },
+        KnownDifference("lset-index-overflow", ["lset"], peers: [.redis, .valkey], endsSequence: true) {
+            $0.ours.text == "ERR index out of range".word && $0.theirs.text == "OK".word
+                && ($0.step.words[2].withView { parseInteger($0) } ?? 0).magnitude > Int32.max
+        },
+        KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]) {
+            let theirs = StreamTimes.without($0.theirs, newerStreamFields)
+            return theirs != $0.theirs && StreamTimes.differOnlyInProgress($0.ours, theirs)
+        },
+        KnownDifference("xread-plus-text", ["xread"], peers: [.redis]) {
+            $0.ours.text.starts(with: "ERR Unbalanced 'xread'".word) && $0.theirs.text.starts(with: "ERR Unbalanced 'xread'".word)
+        },
+        KnownDifference("coordinate-text", ["geopos"] + searches, peers: [.redis]) {
+            !ReplyRule.sameNumbers($0.ours, $0.theirs) && GeoRule.agreeInSeventeenDecimals($0.ours, $0.theirs)
+        },
+        KnownDifference("bitcount-without-end", ["bitcount"], peers: [.valkey]) {
+            $0.step.words.count == 3 && $0.ours.text == "ERR syntax error".word
+        },
+        KnownDifference("scan-unknown-type", ["scan"], peers: [.valkey]) {
+            $0.theirs.text.starts(with: "ERR unknown type name".word)
+        },
+        KnownDifference("getex-validation", ["getex"], peers: [.valkey]) {
+            ($0.ours.isNull || $0.ours.isWrongType)
+                && ($0.theirs.isValidationError || $0.theirs.text == "ERR invalid expire time in 'getex' command".word)
+        },
+        KnownDifference(
+            "geo-member-text", ["geosearch", "geosearchstore", "georadiusbymember", "georadiusbymember_ro"], peers: [.valkey]
+        ) {
+            $0.ours.text == "ERR could not decode requested zset member".word && $0.theirs.text.starts(with: "ERR member ".word)
+        },
+        KnownDifference("strict-floats", [], peers: [.valkey], endsSequence: true) {
+            $0.theirs.isError && isAboutFloat($0.theirs.text) && $0.step.words.contains(where: isLenientFloat)
+        },
+    ]
+
+    private static let newerStreamFields = Set(
+        ["idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"].map(
+            \.word))
+
+    private static func isAboutFloat(_ error: Word) -> Bool {
+        error.reversed().starts(with: " float".utf8.reversed()) || error.starts(with: "ERR need numeric".word)
+    }
+
+    /// Whether a number or a bound such as `(0x10` is hexadecimal or has a leading space, which C's `strtod` accepts.
+    private static func isLenientFloat(_ word: Word) -> Bool {
+        let number = word.drop { $0 == UInt8(ascii: "(") }
+        return number.starts(with: "0x".utf8) || number.first == UInt8(ascii: " ")
+    }
+}
+
+extension ReplyNode {
+    fileprivate var isWrongType: Bool { isError && text.starts(with: "WRONGTYPE".word) }
+
+    fileprivate var isValidationError: Bool {
+        isError && (text == "ERR syntax error".word || text == "ERR value is not an integer or out of range".word)
+    }
+}
