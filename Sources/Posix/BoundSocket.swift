@@ -69,7 +69,7 @@ package final class BoundSocket {
     /// - Throws: `address`; `listen` if no address is local, or if one can't be bound, because some clients would then reach
     ///   another process.
     package static func all(
-        of name: HostAndPort, lookUp: LookUp = { (name) throws(PosixError) in try SocketAddress.all(of: name) }
+        of name: HostAndPort, lookUp: LookUp = { (name) throws(PosixError) in try SocketAddress.toBind(name) }
     ) throws(PosixError) -> (sockets: [BoundSocket], skipped: [PosixError]) {
         let addresses = try lookUp(name)
         var attempts = 0

@@ -71,6 +71,15 @@ package struct SocketAddress: Sendable {
         try all(of: address, numericOnly: false)
     }
 
+    /// The addresses to bind for a listener. The host `*` means all addresses of both families.
+    ///
+    /// - Throws: `address` with the resolver's reason.
+    package static func toBind(_ address: HostAndPort) throws(PosixError) -> [SocketAddress] {
+        if address.host != "*" { return try all(of: address) }
+        // getaddrinfo would take `*` for the loopback addresses.
+        return try all(of: HostAndPort("0.0.0.0:\(address.port)")) + all(of: HostAndPort("[::]:\(address.port)"))
+    }
+
     /// A static binary (one without a loader) uses only the built-in name services: the system's NSS modules are built for
     /// another glibc.
     private static let chooseNameServices: Void = {

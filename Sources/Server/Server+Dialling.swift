@@ -5,7 +5,7 @@ import Posix
 /// Outgoing connections to peers that are in progress. One deadline covers both the DNS lookup and the connect.
 struct Dialler {
     enum Phase: Equatable {
-        case resolving(lookup: UInt64)
+        case resolving(HostAndPort)
         case connecting
     }
 
@@ -46,7 +46,8 @@ struct Dialler {
     /// Addresses from `--peers`, plus those learned from the cluster.
     var addresses: [NodeID: HostAndPort]
     private(set) var dials: [NodeID: Dial] = [:]
-    private var lastLookup: UInt64 = 0
+    /// Answers that arrived between two dials. Without them, a DNS server that is slower than a dial might never be of use.
+    private var lateAnswers: [HostAndPort: (addresses: [SocketAddress], until: Instant)] = [:]
     private var history: [NodeID: DialHistory] = [:]
     /// Created for the first DNS lookup; clusters with numeric addresses never need it.
     var resolver: Resolver?
@@ -62,12 +63,19 @@ struct Dialler {
 
     func isDialling(_ node: NodeID) -> Bool { dials[node] != nil }
 
-    /// Records the start of a DNS lookup and returns its request number.
-    mutating func begin(_ node: NodeID, deadline: Instant) -> UInt64 {
+    /// Records that a dial waits for a DNS lookup.
+    mutating func begin(_ node: NodeID, resolving name: HostAndPort, deadline: Instant) {
         check(dials[node] == nil, "a node has at most one dial in progress")
-        lastLookup += 1
-        dials[node] = Dial(phase: .resolving(lookup: lastLookup), deadline: deadline)
-        return lastLookup
+        dials[node] = Dial(phase: .resolving(name), deadline: deadline)
+    }
+
+    mutating func keepLateAnswer(_ found: [SocketAddress], for name: HostAndPort, until: Instant) {
+        lateAnswers[name] = (found, until)
+        lateAnswers = lateAnswers.filter { addresses.values.contains($0.key) }
+    }
+
+    mutating func takeLateAnswer(for name: HostAndPort, _ now: Instant) -> [SocketAddress]? {
+        lateAnswers.removeValue(forKey: name).flatMap { now < $0.until ? $0.addresses : nil }
     }
 
     /// Records a connect to one of the addresses.
@@ -105,10 +113,9 @@ struct Dialler {
     /// A link that is redialled within this time counts as unstable. It is longer than the hello timeout.
     private static let stableLinkTime = Nanoseconds.milliseconds(10_000)
 
-    /// The dial that is waiting for this lookup, if any.
-    func waitingDial(of lookup: UInt64) -> (node: NodeID, deadline: Instant)? {
-        for (node, dial) in dials where dial.phase == .resolving(lookup: lookup) { return (node, dial.deadline) }
-        return nil
+    /// The dials that are waiting for the lookup of this name.
+    func dials(resolving name: HostAndPort) -> [(node: NodeID, deadline: Instant)] {
+        dials.filter { $0.value.phase == .resolving(name) }.map { ($0.key, $0.value.deadline) }
     }
 
     /// Nodes whose DNS lookup has timed out.
@@ -120,9 +127,8 @@ struct Dialler {
 }
 
 extension Server {
-    /// Records an address learned from the cluster. An address from `--peers` takes precedence.
+    /// Records an address learned from the cluster. The node decides which address takes precedence (`Membership`).
     func learn(_ address: String, of node: NodeID) {
-        if options.peers[node] != nil { return }
         do { dialler.addresses[node] = try HostAndPort(address) } catch {
             logger.log(.warning, "the cluster's address for node \(node), '\(address)', is invalid: \(error)")
         }
@@ -136,8 +142,11 @@ extension Server {
             return
         }
         let deadline = now.instant + options.dialTime
-        if let numeric = try? SocketAddress.resolve(address, numericOnly: true) {
-            if let reason = connect(node, Dialler.Attempts(rest: [numeric]), deadline: deadline) {
+        let known: ArraySlice<SocketAddress>? =
+            (try? SocketAddress.resolve(address, numericOnly: true)).map { [$0] }
+            ?? dialler.takeLateAnswer(for: address, now.instant).map { dialler.order($0, of: node, now.instant) }
+        if let known {
+            if let reason = connect(node, Dialler.Attempts(rest: known), deadline: deadline) {
                 deferDialFailure(node, reason)
             }
             return
@@ -148,10 +157,10 @@ extension Server {
                 try backend.watch(resolver.descriptor, purpose: Purpose.resolver)
                 dialler.resolver = resolver
             }
-            let lookup = dialler.begin(node, deadline: deadline)
-            if dialler.resolver?.ask(lookup, address) != true {
-                dialler.finish(node)
-                deferDialFailure(node, "too many DNS lookups are pending")
+            if try dialler.resolver?.ask(address) == true {
+                dialler.begin(node, resolving: address, deadline: deadline)
+            } else {
+                deferDialFailure(node, "\(Resolver.pendingMax) DNS lookups are already pending")
             }
         } catch {
             deferDialFailure(node, error.description)
@@ -187,15 +196,18 @@ extension Server {
         if let reason = connect(node, attempts, deadline: dial.deadline) { dialFailed(node, reason) }
     }
 
-    /// Handles the resolver's answers. Answers to dials that have timed out are ignored.
+    /// Handles the resolver's answers. A lookup may outlast the dial that started it, and then serves the next one.
     func takeResolverResults() {
         for answer in dialler.resolver?.take() ?? [] {
-            guard let (node, deadline) = dialler.waitingDial(of: answer.number) else { continue }
+            let waiting: [(node: NodeID, deadline: Instant)] = dialler.dials(resolving: answer.name)
             switch answer.result {
             case .success(let addresses):
-                let order = dialler.order(addresses, of: node, now.instant)
-                if let reason = connect(node, Dialler.Attempts(rest: order), deadline: deadline) { dialFailed(node, reason) }
-            case .failure(let error): dialFailed(node, error.description)
+                if waiting.isEmpty { dialler.keepLateAnswer(addresses, for: answer.name, until: now.instant + options.dialTime) }
+                for (node, deadline) in waiting {
+                    let order = dialler.order(addresses, of: node, now.instant)
+                    if let reason = connect(node, Dialler.Attempts(rest: order), deadline: deadline) { dialFailed(node, reason) }
+                }
+            case .failure(let error): for (node, _) in waiting { dialFailed(node, error.description) }
             }
         }
     }

@@ -118,6 +118,46 @@ import Testing
         try here.turn(until: "it is open") { here.handler.events.last == "dialled 2" }
     }
 
+    @Test func aStalledLookupDelaysNoOtherNameAndServesALaterDial() throws {
+        let there = try Harness()
+        let address = try SocketAddress.resolve(HostAndPort("127.0.0.1:\(there.peerPort)"), numericOnly: true)
+        let release = try Mailbox<Bool>(capacity: 1, isWatched: false)
+        let stalledLookups = Mutex(0)
+        var options = try options("stalled.test:1")
+        options.peers[NodeID(3)] = try HostAndPort("quick.test:1")
+        options.lookUp = { name in
+            if name.host == "quick.test" { return [address] }
+            stalledLookups.withLock { $0 += 1 }
+            _ = release.waitAndTakeAll()
+            return [address]
+        }
+        let here = try Harness(options: options)
+        defer {
+            release.close()
+            here.server.dialler.resolver?.stop()
+        }
+        dial(here)
+        here.wish { $0.dial.append(NodeID(3)) }
+        try here.turn(until: "node 3 is reached") { here.handler.events.contains("dialled 3") }
+        try here.turn(until: "the dial fails") { here.handler.events.contains("dial failed 2: the DNS lookup timed out") }
+        dial(here)
+        try here.turn(until: "the next dial waits") { here.server.dialler.isDialling(NodeID(2)) }
+        #expect(release.post(true))
+        try here.turn(until: "node 2 is reached") { here.handler.events.contains("dialled 2") }
+        #expect(stalledLookups.withLock { $0 } == 1)
+    }
+
+    @Test func anAnswerBetweenTwoDialsIsUsedOnceAndOnlyWhileItIsFresh() throws {
+        let name: HostAndPort = try HostAndPort("peer.test:1")
+        var dialler: Dialler = Dialler(addresses: [NodeID(2): name])
+        let (early, late): (Instant, Instant) = (Instant(nanoseconds: 1), Instant(nanoseconds: 2))
+        dialler.keepLateAnswer([refusing.address], for: name, until: late)
+        #expect(dialler.takeLateAnswer(for: name, early)?.map(\.text) == [refusing.address.text])
+        #expect(dialler.takeLateAnswer(for: name, early) == nil)
+        dialler.keepLateAnswer([refusing.address], for: name, until: late)
+        #expect(dialler.takeLateAnswer(for: name, late) == nil)
+    }
+
     /// A name may still resolve to the address of a removed machine, where another server now answers.
     @Test func anAddressWithAShortLivedLinkIsTriedLast() throws {
         let addresses = try ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"].map {

@@ -66,6 +66,10 @@ import Testing
         }
     }
 
+    @Test func aStarMeansAllAddressesOfBothFamilies() throws {
+        #expect(try SocketAddress.toBind(HostAndPort("*:7001")).map(\.text) == ["0.0.0.0:7001", "[::]:7001"])
+    }
+
     @Test func bothFamiliesShareAPort() throws {
         guard let all = try? BoundSocket.all(of: HostAndPort("node.test:0"), lookUp: lookUp("[::1]:0", "127.0.0.1:0")) else {
             Issue.record("a machine has 127.0.0.1")
