@@ -10,6 +10,7 @@ package enum Tool {
         case up, status, down, kill, pause, resume, start, addNode, removeNode
         case listMembers, addMember, removeMember, replaceMember
         case transferLeader
+        case health
         case bench
         case importFile, exportFile
         case inspectLog, recover
@@ -31,6 +32,7 @@ package enum Tool {
             switch self {
             case .up: try ClusterUp.run(values)
             case .status: try StatusCommand.run(values)
+            case .health: try HealthCommand.run(values)
             case .down: try ClusterCommands.down(values)
             case .kill: try ClusterCommands.kill(values)
             case .pause: try ClusterCommands.pause(values)
@@ -72,7 +74,8 @@ package enum Tool {
     static let data = Option("data", default: dataDefault, placeholder: "directory", help: "Data directory of the local cluster.")
     static let server = Option<ServerList>(
         "server", short: "s", placeholder: "host:port",
-        help: "Connect to this server instead of the local cluster. With a comma-separated list, use the first that responds.")
+        help: "Connect to this server instead of the local cluster. With a comma-separated list, use the first that responds, "
+            + "and reach each listed node at its listed address.")
     static let json = Flag("json", help: "Print the output as JSON.")
 
     // Options for single Redis commands.
@@ -299,6 +302,7 @@ package enum Tool {
             ToolCommand(
                 "status", on: .server, abstract: "Shows each node's role, term, commit and applied index, lag and log size.",
                 action: .status),
+            HealthCommand.command,
             TopCommand.command,
             ToolCommand(
                 "bench", on: .server, abstract: "Benchmarks a server, or compares two, and prints throughput and latency.",

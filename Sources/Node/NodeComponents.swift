@@ -96,7 +96,7 @@ final class NodeComponents {
         gate = ReplyGate(context, clients)
         let monitors = MonitorFeed(context, replica, clients, gate)
         recorder = CommandRecorder(context, replica, monitors)
-        downloads = SnapshotDownloads(disk, clients, recorder)
+        downloads = SnapshotDownloads(disk, clients, recorder, archive)
         logExporter = LogExporter(disk, replica, store, clients, recorder)
         parts = SnapshotPartWriter(context, disk, replica, store, archive, space, budget, downloads)
         snapshots = SnapshotCoordinator(context, transport, replica, proposer, gate, archive, parts)

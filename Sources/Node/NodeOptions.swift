@@ -10,6 +10,8 @@ package struct NodeOptions: Sendable {
     package var clusterID: ClusterID
     /// All members with the address of their peer port, this node included, in order of id.
     package var members: [Member]
+    /// The other nodes in `--peers`, which joined after this node's first start. They provide only addresses.
+    package var laterMembers: [Member] = []
     package var raft: RaftOptions
     package var log: LogOptions
     package var limits = NodeLimits()
@@ -80,6 +82,9 @@ package struct NodeOptions: Sendable {
         log = LogOptions()
         snapshots = SnapshotOptions(node: id, incarnation: Incarnation(1))
     }
+
+    /// The peer address of a node that this node was started with; empty if there is none.
+    func peerAddress(of node: NodeID) -> String { (members + laterMembers).first { $0.id == node }?.address ?? "" }
 }
 
 /// Bounds on a node's queues and buffers (docs/design.md, 4.10). In bytes unless the name says otherwise.
@@ -128,6 +133,8 @@ package struct ServerInformation: Sendable {
     package var clientPort: UInt16 = 0
     package var clientAddress = ""
     package var listeners: ListenerAddresses = ListenerAddresses()
+    /// The bound addresses of `--plain-listen`.
+    package var plainAddresses: [ClientAddress] = []
     /// The ordinary port refuses SENTINEL and CLUSTER.
     package var isStandaloneOnly: Bool = false
     package var executable = ""
@@ -136,4 +143,7 @@ package struct ServerInformation: Sendable {
     package var operatingSystem = "Linux"
     package var architecture = "64"
     package init() {}
+
+    /// The address of `--listen`.
+    var ordinaryAddress: ClientAddress { ClientAddress(host: clientAddress, port: clientPort) }
 }

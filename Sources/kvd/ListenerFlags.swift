@@ -23,13 +23,15 @@ struct ListenerFlags: Sendable {
         "unix-socket-permissions", default: "600", placeholder: "octal", help: "The file permissions of --unix-socket.",
         problem: { (UInt32($0, radix: 8) ?? .max) <= 0o777 ? nil : "an octal number up to 777, such as 660" })
 
-    static let all: [any Declaration] = [mode, clusterListen, sentinelListen, unixSocket, unixSocketPermissions]
+    static let all: [any Declaration] =
+        [mode, clusterListen, sentinelListen, unixSocket, unixSocketPermissions] + AnnounceFlags.all
 
     let isStandaloneOnly: Bool
     let cluster: HostAndPort?
     let sentinel: HostAndPort?
     let unixPath: String?
     let unixPermissions: UInt32
+    let announce: AnnounceFlags
 
     init(_ values: Values) {
         isStandaloneOnly = values[Self.mode] == .standalone
@@ -37,5 +39,9 @@ struct ListenerFlags: Sendable {
         sentinel = values[ifGiven: Self.sentinelListen]?.value
         unixPath = values[ifGiven: Self.unixSocket]
         unixPermissions = UInt32(values[Self.unixSocketPermissions], radix: 8) ?? 0o600
+        announce = AnnounceFlags(values)
     }
+
+    /// An error message if the options contradict each other.
+    func problem(hasHTTP: Bool) -> String? { announce.problem(cluster: cluster != nil, sentinel: sentinel != nil, http: hasHTTP) }
 }

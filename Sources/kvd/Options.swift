@@ -129,10 +129,10 @@ extension Options {
         "data", isRequired: true, placeholder: "dir", help: "The data directory. It is created if it does not exist.")
     private static let listen = Option<Address>(
         "listen", default: Address(argument: "127.0.0.1:7001"), placeholder: "host:port",
-        help: "The address for clients. With a host name, the node listens on all of its local addresses.")
+        help: "The address for clients. The host '*' means all addresses; a host name means all of its local addresses.")
     private static let peerListen = Option<Address>(
         "peer-listen", default: Address(argument: "127.0.0.1:7101"), placeholder: "host:port",
-        help: "The address for other nodes. With a host name, the node listens on all of its local addresses.")
+        help: "The address for other nodes. The host '*' means all addresses; a host name means all of its local addresses.")
     private static let peers = Option<PeerList>(
         "peers", placeholder: "list",
         help:
@@ -283,6 +283,9 @@ extension Options {
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
         options.warnings = warnings
         options.logFormat = values[logFormat]
+        if let message = options.listeners.problem(hasHTTP: options.webAddress != nil) {
+            return .failure(Problem(message: message))
+        }
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses

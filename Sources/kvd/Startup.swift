@@ -64,7 +64,7 @@ struct Startup {
         let probe = try DiskProbe.run(directory, wantsDirect: options.usesDirectIO)
         describeParameters()
         describe(clients[0])
-        describeListeners(cluster: cluster.first, sentinel: sentinel.first)
+        describeListeners(cluster: cluster.first, sentinel: sentinel.first, web: web.first, peers: peers[0], plain: plain)
 
         applyMarker = openApplyMarker(in: directory)
         var effects = NodeEffects()
@@ -131,6 +131,7 @@ struct Startup {
         options.node.members = first.ids.map { id in
             NodeOptions.Member(id: id, address: given.first { $0.id == id }?.address ?? "")
         }
+        options.node.laterMembers = given.filter { !first.ids.contains($0.id) }
         return (MemberList(given.map(\.id)), first)
     }
 
@@ -148,7 +149,9 @@ struct Startup {
     }
 
     /// Fills in the addresses that the node announces: the configured hosts with the bound ports.
-    private mutating func describeListeners(cluster: BoundSocket?, sentinel: BoundSocket?) {
+    private mutating func describeListeners(
+        cluster: BoundSocket?, sentinel: BoundSocket?, web: BoundSocket?, peers: BoundSocket, plain: [BoundSocket]
+    ) {
         func address(_ name: HostAndPort?, _ socket: BoundSocket?) -> ClientAddress? {
             guard var name, let socket else { return nil }
             name.port = socket.address.port
@@ -156,8 +159,13 @@ struct Startup {
         }
         let flags: ListenerFlags = options.listeners
         options.node.server.isStandaloneOnly = flags.isStandaloneOnly
-        options.node.server.listeners = ListenerAddresses(
-            cluster: address(flags.cluster, cluster), sentinel: address(flags.sentinel, sentinel))
+        var listeners: ListenerAddresses = ListenerAddresses(
+            cluster: address(flags.cluster, cluster), sentinel: address(flags.sentinel, sentinel),
+            http: address(options.webAddress, web))
+        listeners.announced = flags.announce.addresses(
+            of: listeners, clientPort: options.node.server.clientPort, peerPort: peers.address.port)
+        options.node.server.listeners = listeners
+        options.node.server.plainAddresses = plain.compactMap { ClientAddress(text: $0.address.text) }
     }
 
     private func text(_ sockets: [BoundSocket]) -> String { sockets.map(\.address.text).joined(separator: " and ") }

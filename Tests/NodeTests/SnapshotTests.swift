@@ -234,6 +234,27 @@ import Testing
         )
     }
 
+    @Test func aSnapshotCountsAsABackupOnceItsPartIsDownloadedToTheEnd() throws {
+        let cluster = try MiniCluster(3)
+        try #require(cluster.elect() >= 0)
+        let machine = cluster.machines[0]
+        let client = cluster.connect(machine)
+        func expectBackup(at milliseconds: UInt64) {
+            #expect(cluster.ask("INFO coracle", machine).contains("last_backup_timestamp_seconds:\(milliseconds / 1000)\r\n"))
+        }
+        #expect(cluster.ask("SETRANGE large 10000 x", machine) == ":10001\r\n")
+        let older = try take(cluster, machine, client)
+        cluster.run(milliseconds: 2000)
+        let newer = try take(cluster, machine, client)
+        #expect(!fetch(newer, "MANIFEST", cluster, machine, client).isEmpty)
+        #expect(cluster.ask("KV.SNAPSHOT FETCH \(newer) PART 0 4096", machine).hasPrefix("*2"))
+        expectBackup(at: 0)
+        for id in [newer, older] {
+            #expect(!fetch(id, "PART", cluster, machine, client).isEmpty)
+            expectBackup(at: newer.milliseconds)
+        }
+    }
+
     @Test func partsSurviveARestartAndCanBeRemoved() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)

@@ -11,6 +11,7 @@ import Testing
         let cluster = try MiniCluster(count) { options in
             options.server.clientAddress = "127.0.0.1"
             options.server.clientPort = UInt16(7000 + options.id.rawValue)
+            options.server.listeners.http = ClientAddress(text: "0.0.0.0:720\(options.id)")
             for index in options.members.indices { options.members[index].address = "127.0.0.1:\(7100 + index + 1)" }
         }
         try #require(cluster.elect() >= 0)
@@ -103,6 +104,31 @@ import Testing
                 #expect(node["linked"] as? Int == 1 && node["keys"] as? Int == 1 && node["lag"] as? Int ?? 9 < 3, "\(node)")
             }
         }
+    }
+
+    @Test func theFirstRequestGetsTheHistoryOfEveryNode() throws {
+        let cluster = try start()
+        cluster.run(milliseconds: 3000)
+        cluster.crash(2)
+        cluster.run(milliseconds: 2000)
+        let text = try #require(get("/cluster.json", cluster.machines[0], cluster)).body
+        let all = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
+        let nodes = try #require(all["nodes"] as? [[String: Any]])
+        let known: [[Bool]] = nodes.map { ($0["commandsHistory"] as? [Any] ?? []).suffix(5).map { !($0 is NSNull) } }
+        #expect(known == [[true, true, true, true, true], [true, true, true, true, true], [true, true, true, false, false]])
+        #expect(nodes.map { $0["dashboard"] as? String } == ["127.0.0.1:7201", "127.0.0.1:7202", "127.0.0.1:7203"])
+    }
+
+    @Test func theHistoryIsBoundedAndLeavesAGapForAPause() {
+        var history: DashboardHistory = DashboardHistory()
+        func record(_ second: UInt64) {
+            let point = DashboardHistory.Point(node: NodeID(1), commandsPerSecond: second, p99Microseconds: 0)
+            history.record([point], at: Instant(nanoseconds: second * 1_000_000_000))
+        }
+        for second: UInt64 in [5, 6, 9] { record(second) }
+        #expect(history.points(of: NodeID(1)).map { $0?.commandsPerSecond } == [5, 6, nil, nil, 9])
+        record(1_000_000)
+        #expect(history.points(of: NodeID(1)).map { $0?.commandsPerSecond } == Array(repeating: nil, count: 119) + [1_000_000])
     }
 
     @Test func theDashboardLoadsNoExternalResources() throws {

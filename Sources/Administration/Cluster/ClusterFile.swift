@@ -25,6 +25,8 @@ package struct ClusterFile: Equatable, Sendable {
     package var logLevel: String
     /// Extra options for every `kvd`.
     package var options: [String]
+    /// The addresses of `--server`, if the cluster was discovered through them. They are not stored.
+    var givenAddresses: [Address] = []
 
     /// One node.
     package struct Node: Equatable, Sendable {

@@ -4,11 +4,13 @@ import Client
 import Storage
 
 /// Discovers a remote cluster. Any node reports the client addresses of the peers it is connected to.
+///
+/// An address in `--server` takes precedence over the reported one, which may be valid only inside a container network.
 extension ClusterFile {
     /// The cluster of `--server` if given, otherwise the local cluster in `--data`.
     static func chosen(_ values: Values) throws(Failure) -> ClusterFile {
         guard let server = values[ifGiven: Tool.server] else { return try ClusterDirectory(values[Tool.data]).file() }
-        return try ClusterFile(of: try server.status())
+        return try ClusterFile(of: try server.status(), given: server.addresses)
     }
 
     /// How the operator specified the cluster, for messages.
@@ -16,8 +18,9 @@ extension ClusterFile {
 
     /// Rediscovers the cluster, because nodes may have joined or moved. Unreachable nodes are kept.
     func rediscovered() -> ClusterFile {
-        for node in nodes {
-            guard let status = try? NodeStatus(of: node.client), var now = try? ClusterFile(of: status),
+        let known: [Address] = nodes.map(\.client)
+        for address in known + givenAddresses.filter({ !known.contains($0) }) {
+            guard let status = try? NodeStatus(of: address), var now = try? ClusterFile(of: status, given: givenAddresses),
                 now.clusterID == clusterID
             else { continue }
             now.nodes += nodes.filter { known in !now.nodes.contains { $0.id == known.id } }
@@ -28,7 +31,7 @@ extension ClusterFile {
     }
 
     /// Discovers the cluster through a node that has responded.
-    private init(of node: NodeStatus) throws(Failure) {
+    private init(of node: NodeStatus, given: [Address]) throws(Failure) {
         guard let clusterID = node.text("cluster-id").flatMap({ ClusterID(text: $0) }) else {
             throw Failure("\(node.client) did not report its cluster ID")
         }
@@ -57,7 +60,20 @@ extension ClusterFile {
                 if let client = member.client { nodes.append(Node(id: member.id, client: client, peer: client, directory: "")) }
             }
         }
+        prefer(given)
         nodes.sort { $0.id < $1.id }
+    }
+
+    /// Asks each given address which node it leads to, and uses it for that node.
+    private mutating func prefer(_ given: [Address]) {
+        givenAddresses = given
+        for address in given where !nodes.contains(where: { $0.client == address }) {
+            guard let status = try? NodeStatus(of: address), status.text("cluster-id") == clusterID,
+                !nodes.contains(where: { $0.id == status.id && given.contains($0.client) })
+            else { continue }
+            nodes.removeAll { $0.id == status.id }
+            nodes.append(Node(id: status.id, client: address, peer: address, directory: ""))
+        }
     }
 }
 

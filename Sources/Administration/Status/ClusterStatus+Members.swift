@@ -12,7 +12,9 @@ extension ClusterStatus {
     }
 
     /// This status adjusted to the leader's member list, or to any node's list if there is no leader.
-    func matchingMembership() -> ClusterStatus {
+    ///
+    /// - Parameter given: addresses to try for a member that is running but does not respond at its known address.
+    func matchingMembership(given: [Address] = []) -> ClusterStatus {
         guard let source = leader ?? nodes.first(where: { $0.state == .running }),
             let members = ClusterMember.known(to: source.client)
         else { return self }
@@ -33,6 +35,12 @@ extension ClusterStatus {
             }
             all.append(node)
         }
+        for member in members where member.isLinked {
+            guard let place = all.firstIndex(where: { $0.id == member.id && $0.state == .unreachable && $0.process == nil })
+            else { continue }
+            let untried: [Address] = (given + [member.client].compactMap { $0 }).filter { !all.map(\.client).contains($0) }
+            all[place] = all[place].relocated(among: untried, connectedTo: source)
+        }
         return ClusterStatus(all.sorted { $0.id < $1.id })
     }
 }
@@ -40,6 +48,17 @@ extension ClusterStatus {
 extension NodeStatus {
     /// Placeholder for a client address that no node knows.
     static let unknownAddress = Address(host: "", port: 0)
+
+    /// This unreachable node at the first of `addresses` that leads to it, or else with advice.
+    fileprivate func relocated(among addresses: [Address], connectedTo source: NodeStatus) -> NodeStatus {
+        for address in addresses {
+            guard let found = try? NodeStatus(of: address) else { continue }
+            if found.id == id && found.text("cluster-id") == source.text("cluster-id") { return found }
+        }
+        var node: NodeStatus = self
+        node.reason += "; node \(source.id) is connected to it. If its port is published at another address, add that to --server"
+        return node
+    }
 
     /// The client address; nil if unknown.
     var clientText: String? { client == NodeStatus.unknownAddress ? nil : "\(client)" }

@@ -63,7 +63,7 @@ struct TopCommand {
             // Another node may have taken the address.
             return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
         }
-        status = ClusterStatus(nodes).matchingMembership()
+        status = ClusterStatus(nodes).matchingMembership(given: values[ifGiven: Tool.server]?.addresses ?? [])
     }
 
     private mutating func measure() -> TopView {

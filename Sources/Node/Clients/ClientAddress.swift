@@ -1,7 +1,7 @@
 /// The host and port on which a node accepts clients. A node sends it to its peers after its hello.
 package struct ClientAddress: Equatable, Sendable {
-    var host: String
-    var port: UInt16
+    package var host: String
+    package var port: UInt16
 
     /// The longest host name that the driver's addresses can hold.
     static let hostBytesMax = 255
@@ -43,7 +43,17 @@ package struct ClientAddress: Equatable, Sendable {
         return self
     }
 
-    static func isAny(_ host: String) -> Bool { ["0.0.0.0", "::", "*"].contains(host) }
+    /// This address, with `other` as its host if it stands for all addresses.
+    func replacingAny(with other: String) -> ClientAddress {
+        ClientAddress.isAny(host) && !other.isEmpty ? ClientAddress(host: other, port: port) : self
+    }
+
+    package static func isAny(_ host: String) -> Bool { ["0.0.0.0", "::", "*"].contains(host) }
+
+    /// Whether a host is a name and not an IP address.
+    static func isName(_ host: String) -> Bool {
+        !isAny(host) && !host.contains(":") && !host.utf8.allSatisfy { "0123456789.".utf8.contains($0) }
+    }
 
     static func isLoopback(_ host: String) -> Bool {
         host == "localhost" || host == "::1" || host.hasPrefix("127.") || host.hasPrefix("::ffff:127.")

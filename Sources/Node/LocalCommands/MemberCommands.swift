@@ -97,13 +97,8 @@ struct MemberCommands: LocalCommandFamily {
     /// The member with this client address. Compares the text only, without resolving host names.
     private func member(takingClientsAt text: String) -> NodeID? {
         guard let wanted = ClientAddress(text: text) else { return nil }
-        let own = ClientAddress(host: context.options.server.clientAddress, port: context.options.server.clientPort)
         return raft.configuration.members.first { member in
-            guard var client = member == node.id ? own : node.transport[member]?.clientAddress else {
-                return false
-            }
-            if ClientAddress.isAny(client.host) { client.host = ClientAddress.host(of: node.membership.address(of: member)) }
-            return client == wanted
+            node.addresses.displayed(of: member, peerAddress: node.membership.address(of: member)).client == wanted
         }
     }
 

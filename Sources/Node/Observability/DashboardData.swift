@@ -6,8 +6,12 @@ import Storage
 /// The JSON for the dashboard (`DashboardPage`): the members and the snapshots, as this node knows them.
 struct DashboardData {
     private let node: NodeView
+    private let history: DashboardHistory
 
-    init(_ node: NodeView) { self.node = node }
+    init(_ node: NodeView, _ history: DashboardHistory) {
+        self.node = node
+        self.history = history
+    }
 
     var text: String {
         let raft = node.replica.raft
@@ -35,15 +39,17 @@ struct DashboardData {
         let health = isHere ? node.health : peer?.health
         let diskSpace = isHere ? node.space.own : peer?.diskSpace ?? DiskSpaceReport()
         let release = isHere ? node.options.release : peer?.release
-        let address =
-            isHere
-            ? ClientAddress(host: node.options.server.clientAddress, port: node.options.server.clientPort).text
-            : peer?.clientAddress?.text ?? ""
+        let addresses: (client: ClientAddress?, http: ClientAddress?) = node.addresses.displayed(
+            of: id, peerAddress: node.membership.address(of: id))
+        let points: [DashboardHistory.Point?] = history.points(of: id)
         var fields: [(String, Value)] = [
             ("id", .number(Int64(id.rawValue))), ("linked", .number(isHere || node.transport.openLink(to: id) != nil ? 1 : 0)),
-            ("votes", .number(node.replica.raft.configuration.isVoter(id) ? 1 : 0)), ("address", .text(address)),
+            ("votes", .number(node.replica.raft.configuration.isVoter(id) ? 1 : 0)),
+            ("address", .text(addresses.client?.text ?? "")),
             ("release", .text(release?.name ?? "")), ("diskFree", .number(Int64(clamping: diskSpace.free))),
-            ("diskShort", .number(diskSpace.level == .sufficient ? 0 : 1)),
+            ("diskShort", .number(diskSpace.level == .sufficient ? 0 : 1)), ("dashboard", .text(addresses.http?.text ?? "")),
+            ("commandsHistory", .list(points.map { $0.map { "\($0.commandsPerSecond)" } ?? "null" })),
+            ("slowHistory", .list(points.map { $0.map { "\($0.p99Microseconds)" } ?? "null" })),
         ]
         if let health, isHere || node.transport.openLink(to: id) != nil {
             let committed = (peer?.commitAtHealthReport ?? node.replica.raft.commitIndex).rawValue

@@ -25,12 +25,12 @@ enum DashboardPage {
         <style nonce="NONCE">
         :root {
           --ground: #f4f6f7; --card: #fff; --text: #1a2126; --quiet: #5a6670; --line: #dde3e7; --good: #09706b; --bad: #b3261e;
-          --mark: #e3f1f0; --1: #0b7a75; --2: #b4530a; --3: #5b4bb3; --4: #99305f; --5: #3a6b12; --6: #1d62a8; --7: #7a5c00;
+          --warn: #8a5300; --mark: #e3f1f0; --1: #0b7a75; --2: #b4530a; --3: #5b4bb3; --4: #99305f; --5: #3a6b12; --6: #1d62a8; --7: #7a5c00;
         }
         @media (prefers-color-scheme: dark) {
           :root {
             --ground: #11171b; --card: #1a2227; --text: #e4eaee; --quiet: #9aa8b2; --line: #2c373e; --good: #5fd0c5; --bad: #ff9a8f;
-            --mark: #173c3a; --1: #5fd0c5; --2: #f2a65a; --3: #a99cf5; --4: #f08cb8; --5: #a4cf6f; --6: #7db8f0; --7: #e0c25a;
+            --warn: #f5c05a; --mark: #173c3a; --1: #5fd0c5; --2: #f2a65a; --3: #a99cf5; --4: #f08cb8; --5: #a4cf6f; --6: #7db8f0; --7: #e0c25a;
           }
         }
         * { box-sizing: border-box; margin: 0 }
@@ -39,6 +39,7 @@ enum DashboardPage {
         header { display: flex; flex-wrap: wrap; align-items: baseline; gap: 4px 14px; }
         h1 { font-size: 24px; letter-spacing: -.01em } h2 { font-size: 17px } h3 { font-size: 14px; font-weight: 600 }
         .quiet { color: var(--quiet); font-size: 14px } .bad { color: var(--bad) } .good { color: var(--good) }
+        .warn { color: var(--warn) } #summary { font-weight: 600 }
         .card { background: var(--card); border: 1px solid var(--line); border-radius: 10px; padding: 14px 16px; min-width: 0 }
         #live { display: grid; gap: 16px }
         .grid { display: grid; gap: 16px; grid-template-columns: repeat(auto-fit, minmax(min(100%, 300px), 1fr)) }
@@ -50,11 +51,14 @@ enum DashboardPage {
         .address { overflow-wrap: anywhere }
         dl { display: grid; grid-template-columns: 1fr auto; gap: 5px 12px; margin-top: 10px }
         dt { color: var(--quiet) } dd { text-align: right; font-variant-numeric: tabular-nums }
-        svg { display: block; width: 100%; height: 96px; margin-top: 8px; border-bottom: 1px solid var(--line) }
-        polyline { fill: none; stroke-width: 2; vector-effect: non-scaling-stroke; stroke-linejoin: round }
-        .scale { display: flex; justify-content: space-between }
+        svg { display: block; width: 100%; height: 120px; overflow: visible }
+        .chart { display: grid; grid-template-columns: auto minmax(0, 1fr); gap: 6px 8px; margin-top: 18px }
+        .axis { display: flex; flex-direction: column; justify-content: space-between; text-align: right; line-height: 0 }
+        .rule { stroke: var(--line); vector-effect: non-scaling-stroke }
+        .line { fill: none; stroke-linecap: round; stroke-width: 2; vector-effect: non-scaling-stroke; stroke-linejoin: round }
+        .scale { grid-column: 2; display: flex; justify-content: space-between }
         #snapshots { margin-top: 8px; gap: 20px 32px; grid-template-columns: repeat(auto-fill, minmax(min(100%, 280px), 1fr)) }
-        figure svg { height: auto; max-width: 360px; border: 0; margin: 4px 0 } text { fill: var(--quiet); font-size: 13px }
+        figure svg { height: auto; max-width: 360px; margin: 4px 0 } text { fill: var(--quiet); font-size: 13px }
         .notice { border-color: var(--bad); color: var(--bad) } .old { opacity: .5 }
         a { color: inherit } footer { display: flex; flex-wrap: wrap; gap: 4px 16px }
         </style>
@@ -63,8 +67,8 @@ enum DashboardPage {
           <p id="notice" class="card notice" role="alert" hidden></p>
           <div id="live">
             <div class="grid">
-              <section class="card"><h3>Commands per second</h3><div id="commands"></div></section>
-              <section class="card"><h3>p99 latency</h3><div id="slow"></div></section>
+              <section class="card"><h3>Commands per second</h3><div id="commands" class="chart"></div></section>
+              <section class="card"><h3>p99 latency</h3><div id="slow" class="chart"></div></section>
             </div>
             <div id="nodes" class="grid"></div>
             <section class="card"><h3>Cluster snapshots</h3><div id="snapshots" class="grid"></div></section>
@@ -104,24 +108,24 @@ enum DashboardPage {
         const moment = new Intl.DateTimeFormat([], { dateStyle: "medium", timeStyle: "medium" });
         const colour = (node) => `var(--${((node - 1) % 7) + 1})`;
 
-        // The last two minutes of cluster status, one sample per second.
-        const past = [];
+        // The node keeps one sample per second for two minutes. A sample is null where a node was unreachable.
         const kept = 120;
 
-        function chart(where, field, show) {
-          const highest = Math.max(1, ...past.flatMap((one) => one.nodes.map((node) => node[field] || 0)));
+        function chart(where, field, show, least, all) {
+          const peak = Math.max(0, ...all.nodes.flatMap((node) => node[field]));
+          const power = 10 ** Math.floor(Math.log10(Math.max(peak, least)));
+          const limit = power * [1, 2, 4, 6, 8, 10].find((step) => step * power >= peak);
           const picture = shape("svg", {
-            viewBox: `0 0 ${kept - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `Peak in the last two minutes: ${show(highest)}` });
-          for (const node of past[past.length - 1].nodes) {
-            const points = past.flatMap((one, index) => {
-              const then = one.nodes.find((other) => other.id === node.id);
-              return then && then[field] !== undefined
-                ? [`${kept - past.length + index},${98 - (then[field] / highest) * 94}`] : [];
-            });
-            picture.append(shape("polyline", { points: points.join(" "), stroke: colour(node.id) }));
+            viewBox: `0 0 ${kept - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `Peak in the last two minutes: ${show(peak)}` },
+            ...[0, 50, 100].map((y) => shape("path", { class: "rule", d: `M0 ${y}H${kept - 1}` })));
+          for (const node of all.nodes) {
+            const steps = node[field].map((value, index, values) => value === null ? ""
+              : `${(values[index - 1] ?? null) === null ? "M" : "L"}${kept - values.length + index} ${100 - (value / limit) * 100}h0`);
+            picture.append(shape("path", { class: "line", d: steps.join(""), stroke: colour(node.id) }));
           }
-          const scale = make("p", "quiet scale", make("span", "", "2 min ago"), make("span", "", `peak: ${show(highest)}`));
-          place(where).replaceChildren(picture, scale);
+          const labels = (style, ...texts) => make("p", `quiet ${style}`, ...texts.map((text) => make("span", "", text)));
+          place(where).replaceChildren(
+            labels("axis", show(limit), show(limit / 2), "0"), picture, labels("scale", "2 min ago", `peak: ${show(peak)}`, "now"));
         }
 
         function card(node, all) {
@@ -129,7 +133,10 @@ enum DashboardPage {
           key.style.background = colour(node.id);
           const [text, style] = !node.linked ? ["unreachable", "badge bad"]
             : node.id === all.leader ? ["leader", "badge leads"] : node.votes ? ["follower", "badge"] : ["learner", "badge"];
-          const head = make("div", "head", key, make("h2", "", `Node ${node.id}`), make("span", style, text));
+          const isLink = node.linked && node.dashboard && node.id !== all.node;
+          const name = make(isLink ? "a" : "span", "", `Node ${node.id}`);
+          if (isLink) name.href = `//${node.dashboard}/`;
+          const head = make("div", "head", key, make("h2", "", name), make("span", style, text));
           const facts = make("dl");
           const fact = (name, value, isBad) => facts.append(make("dt", "", name), make("dd", isBad ? "bad" : "", value));
           if (node.linked && node.commands !== undefined) {
@@ -197,17 +204,15 @@ enum DashboardPage {
         }
 
         function show(all) {
-          past.push(all);
-          if (past.length > kept) past.shift();
-          const isWhole = all.leader && all.atHand * 2 > all.voters;
-          place("summary").className = isWhole ? "" : "bad";
-          place("summary").textContent = all.leader
-            ? `Node ${all.leader} is the leader. ${all.atHand} of ${all.voters} nodes are reachable.`
-            : `No leader is known. ${all.atHand} of ${all.voters} nodes are reachable.`;
-          document.title = `${isWhole ? "" : "! "}Coracle, node ${all.node}`;
+          const down = all.nodes.filter((node) => !node.linked).map((node) => ` Node ${node.id} is unreachable.`).join("");
+          const state = !all.leader || all.atHand * 2 <= all.voters ? "bad" : down ? "warn" : "good";
+          place("summary").className = state;
+          place("summary").textContent = (all.leader ? `Node ${all.leader} is the leader.` : "No leader is known.")
+            + ` ${all.atHand} of ${all.voters} nodes are reachable.${down}`;
+          document.title = `${state === "good" ? "" : "! "}Coracle, node ${all.node}`;
           notice(all.warning && `Node ${all.node}: ${all.warning}`);
-          chart("commands", "commands", count);
-          chart("slow", "slow", time);
+          chart("commands", "commandsHistory", count, 10, all);
+          chart("slow", "slowHistory", time, 1000, all);
           place("nodes").replaceChildren(...all.nodes.map((node) => card(node, all)));
           snapshots(all);
           place("release").textContent = `Reported by node ${all.node}, version ${all.release}, term ${count(all.term)}`;
@@ -226,6 +231,8 @@ enum DashboardPage {
             place("live").className = "";
           }).catch(() => {
             place("live").className = "old";
+            place("summary").className = "bad";
+            place("summary").textContent = "This node does not respond.";
             notice(`This node has not responded since ${moment.format(heard)}. The data below is stale.`);
           }).finally(() => setTimeout(ask, 1000));
         }

@@ -21,6 +21,9 @@ final class HTTPEndpoints: NodeComponent {
     private let recorder: CommandRecorder
     private let view: NodeView
     private var probes: [(request: HTTPRequestID, until: Instant)] = []
+    private var history: DashboardHistory = DashboardHistory()
+    /// Never on a node without an HTTP port.
+    private var nextSampleAt: Instant = .never
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ reads: ReadIndexQueue, _ recorder: CommandRecorder,
@@ -32,6 +35,7 @@ final class HTTPEndpoints: NodeComponent {
         self.reads = reads
         self.recorder = recorder
         self.view = view
+        if context.options.server.listeners.http != nil { nextSampleAt = history.nextSampleAt }
     }
 
     func requested(_ request: HTTPRequestID, path: String) {
@@ -47,7 +51,7 @@ final class HTTPEndpoints: NodeComponent {
             recorder.flush()
             recorder.rotateRecentTimes()
             recorder.sampleActivity()
-            answer(request, HTTPResponse(.ok, type: "application/json", DashboardData(view).text))
+            answer(request, HTTPResponse(.ok, type: "application/json", DashboardData(view, history).text))
         default: answer(request, HTTPResponse(.notFound, "not found; try /, /health, /ready, /metrics, /cluster.json\n"))
         }
     }
@@ -75,7 +79,20 @@ final class HTTPEndpoints: NodeComponent {
         return replica.leader == nil ? "no leader is known" : disk.isStuck ? "its disk is full" : nil
     }
 
+    private func sampleHistory() {
+        recorder.flush()
+        recorder.rotateRecentTimes()
+        let peers: [(NodeID, NodeHealth)] = view.transport.connectedPeers.compactMap { peer in peer.health.map { (peer.id, $0) } }
+        let points: [DashboardHistory.Point] = ([(context.id, view.health)] + peers).map { node, health in
+            DashboardHistory.Point(
+                node: node, commandsPerSecond: health.commandsPerSecond, p99Microseconds: health.p99Microseconds)
+        }
+        history.record(points, at: context.now.instant)
+        nextSampleAt = history.nextSampleAt
+    }
+
     func afterProposing() {
+        if nextSampleAt <= context.now.instant { sampleHistory() }
         while let first = probes.first, first.until <= context.now.instant {
             probes.removeFirst()
             answer(first.request, HTTPResponse(.unavailable, "not ready: no majority has answered in time\n"))
@@ -83,4 +100,5 @@ final class HTTPEndpoints: NodeComponent {
     }
 
     var deadline: Instant { probes.first?.until ?? .never }
+    var activeDeadline: Instant { nextSampleAt }
 }

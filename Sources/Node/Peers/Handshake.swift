@@ -107,7 +107,7 @@ final class Handshake {
         if !link.isDialled { sendHello(on: link, to: peer.id) }
         peer.incarnation = hello.incarnation
         peer.release = hello.release
-        peer.listeners = ListenerAddresses()
+        membership.setListeners(ListenerAddresses(), of: peer)
         let proof: String = link.authenticatedPeer.map { ", authenticated by \($0.by.rawValue)" } ?? ""
         context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
         sendClientAddress(on: link)
@@ -163,7 +163,7 @@ final class Handshake {
     private func sendClientAddress(on link: PeerLink) {
         let server: ServerInformation = context.options.server
         if server.clientPort == 0 || server.clientAddress.isEmpty { return }
-        let address = ClientAddress(host: server.clientAddress, port: server.clientPort)
+        let address: ClientAddress = server.listeners.announced.client ?? server.ordinaryAddress
         transport.send(.clientAddress, on: link) { $0.append(text: address.text) }
     }
 
@@ -172,7 +172,9 @@ final class Handshake {
         if !listeners.isEmpty { transport.send(.listeners, on: link) { $0.append(text: listeners.text) } }
     }
 
-    func takeListenerAddresses(_ payload: ByteView, from peer: NodeID) { transport[peer]?.listeners = ListenerAddresses(payload) }
+    func takeListenerAddresses(_ payload: ByteView, from node: NodeID) {
+        if let peer = transport[node] { membership.setListeners(ListenerAddresses(payload), of: peer) }
+    }
 
     func receiveClientAddress(_ payload: ByteView, from peer: NodeID) {
         transport[peer]?.clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)

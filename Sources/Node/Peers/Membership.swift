@@ -60,21 +60,32 @@ final class Membership: NodeComponent {
         return peer
     }
 
-    /// A member's peer address: the one that this node was started with, or else the one in the configuration.
+    /// A member's peer address: the one that it announces, or else the one that this node was started with, or else the one in
+    /// the configuration.
     func address(of member: NodeID) -> String {
-        let configured: String = configuredAddress(of: member)
-        return configured.isEmpty ? replica.raft.configuration.address(of: member) : configured
-    }
-
-    private func configuredAddress(of member: NodeID) -> String {
-        context.options.members.first { $0.id == member }?.address ?? ""
+        let listeners: ListenerAddresses? = member == context.id ? context.options.server.listeners : transport[member]?.listeners
+        if let announced = listeners?.announced.peer { return announced.text }
+        let configured: String = context.options.peerAddress(of: member)
+        let logged: String = replica.raft.configuration.address(of: member)
+        // This node's own entry defaults to --peer-listen, which may stand for all addresses.
+        let isUsable: Bool = !configured.isEmpty && !ClientAddress.isAny(ClientAddress.host(of: configured))
+        return isUsable || logged.isEmpty ? configured : logged
     }
 
     /// Tells the driver the addresses that it was not started with.
     func reportAddresses() {
-        for peer in transport.peers where configuredAddress(of: peer.id).isEmpty && !peer.address.isEmpty {
+        for peer in transport.peers where !peer.address.isEmpty && peer.address != context.options.peerAddress(of: peer.id) {
             context.effects.addresses.append((peer.id, peer.address))
         }
+    }
+
+    /// Stores the addresses that a peer has sent, and dials it at its announced peer address from now on.
+    func setListeners(_ listeners: ListenerAddresses, of peer: Peer) {
+        let before: ClientAddress? = peer.listeners.announced.peer
+        peer.listeners = listeners
+        if listeners.announced.peer == before { return }
+        peer.address = address(of: peer.id)
+        if !peer.address.isEmpty { context.effects.addresses.append((peer.id, peer.address)) }
     }
 
     // MARK: nodes that are not in the log yet

@@ -28,7 +28,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case keyUsage = 11
     /// Asks or confirms that an entry is on disk (`LogProbe`). Since cluster version 5.
     case logProbe = 12
-    /// The sender's other client listeners (`ListenerAddresses`). Sent to releases that support cluster version 5.
+    /// The sender's other listeners and announced addresses (`ListenerAddresses`). Sent to releases that support cluster version 5.
     case listeners = 13
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16

@@ -42,6 +42,8 @@ final class SnapshotArchive {
     /// The parts that are being written (`SnapshotPartWriter`).
     private(set) var jobs: [SnapshotPartJob] = []
     private(set) var space: SnapshotSpace = SnapshotSpace()
+    /// The newest snapshot whose part a client has downloaded to its end, in this incarnation.
+    private(set) var newestFetched: SnapshotID?
 
     /// Bytes of the stored parts.
     var partBytes: Int { items.reduce(0) { $0 + ($1.partBytes ?? 0) } }
@@ -95,6 +97,8 @@ final class SnapshotArchive {
         addIfNew(id, now)
         trim()
     }
+
+    func noteFetched(part id: SnapshotID) { newestFetched = max(newestFetched ?? id, id) }
 
     func partCreated(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
 

@@ -1,4 +1,5 @@
 import Base
+import DistributedSnapshot
 import RESP
 import Storage
 
@@ -7,26 +8,40 @@ final class SnapshotDownloads: NodeComponent {
     private let disk: Disk
     private let clients: ClientTable
     private let recorder: CommandRecorder
-    private var reads: [(operation: UInt64, client: ConnectionID, fileBytes: Int)] = []
+    private let archive: SnapshotArchive
+    private var reads: [Read] = []
 
-    init(_ disk: Disk, _ clients: ClientTable, _ recorder: CommandRecorder) {
+    private struct Read {
+        let operation: UInt64
+        let client: ConnectionID
+        let fileBytes: Int
+        /// Set if the read returns the last bytes of this snapshot's part.
+        let endsPart: SnapshotID?
+    }
+
+    init(_ disk: Disk, _ clients: ClientTable, _ recorder: CommandRecorder, _ archive: SnapshotArchive) {
         self.disk = disk
         self.clients = clients
         self.recorder = recorder
+        self.archive = archive
     }
 
     var isIdle: Bool { reads.isEmpty }
 
     func read(_ name: FileName, offset: Int, count: Int, fileBytes: Int, for connection: ClientConnection) {
-        reads.append((disk.emit(.read(name: name, offset: offset, count: count)), connection.id, fileBytes))
+        var endsPart: SnapshotID?
+        if case .part(let id)? = SnapshotFile(name), offset + count == fileBytes { endsPart = id }
+        let operation: UInt64 = disk.emit(.read(name: name, offset: offset, count: count))
+        reads.append(Read(operation: operation, client: connection.id, fileBytes: fileBytes, endsPart: endsPart))
         connection.waiting = .file
     }
 
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {
-        answer(operation) { connection, fileBytes in
+        answer(operation) { connection, read in
             connection.writer.array(2)
-            connection.writer.integer(fileBytes)
+            connection.writer.integer(read.fileBytes)
             connection.writer.bulk(bytes)
+            if let id = read.endsPart { archive.noteFetched(part: id) }
         }
     }
 
@@ -34,11 +49,11 @@ final class SnapshotDownloads: NodeComponent {
         answer(operation) { connection, _ in clients.replyError(connection, "ERR the file can't be read: \(reason)") }
     }
 
-    private func answer(_ operation: UInt64, _ reply: (ClientConnection, _ fileBytes: Int) -> Void) -> Bool {
+    private func answer(_ operation: UInt64, _ reply: (ClientConnection, Read) -> Void) -> Bool {
         guard let index = reads.firstIndex(where: { $0.operation == operation }) else { return false }
         let read = reads.remove(at: index)
         guard let connection = clients[read.client] else { return true }
-        reply(connection, read.fileBytes)
+        reply(connection, read)
         recorder.noteDeferredReply(connection)
         clients.endWait(connection)
         return true

@@ -1,16 +1,47 @@
 import Base
 
-/// The addresses of a node's cluster port and Sentinel port. A node that has either sends them to its peers after its hello.
+/// The addresses at which others reach a node, where the operator has given them (`kvd --announce` and the like). They are
+/// passed on unchanged, even if they are loopback addresses: a container's port may be published on the client's machine.
+package struct AnnouncedAddresses: Equatable, Sendable {
+    package var client: ClientAddress?
+    package var cluster: ClientAddress?
+    package var sentinel: ClientAddress?
+    package var http: ClientAddress?
+    package var peer: ClientAddress?
+
+    package init() {}
+
+    func address(of listener: ClientListener) -> ClientAddress? {
+        switch listener {
+        case .ordinary: client
+        case .cluster: cluster
+        case .sentinel: sentinel
+        case .unix: nil
+        }
+    }
+}
+
+/// The addresses of a node's optional listeners, and those that it announces. A node that has any sends them to its peers after
+/// its hello.
 package struct ListenerAddresses: Equatable, Sendable {
     /// Leaves room for the listeners of later releases.
     private static let bytesMax: Int = 4096
 
+    private static let fields: [(name: String, path: WritableKeyPath<ListenerAddresses, ClientAddress?> & Sendable)] = [
+        ("cluster", \.cluster), ("sentinel", \.sentinel), ("http", \.http), ("announced-client", \.announced.client),
+        ("announced-cluster", \.announced.cluster), ("announced-sentinel", \.announced.sentinel),
+        ("announced-http", \.announced.http), ("announced-peer", \.announced.peer),
+    ]
+
     package var cluster: ClientAddress?
     package var sentinel: ClientAddress?
+    package var http: ClientAddress?
+    package var announced: AnnouncedAddresses = AnnouncedAddresses()
 
-    package init(cluster: ClientAddress? = nil, sentinel: ClientAddress? = nil) {
+    package init(cluster: ClientAddress? = nil, sentinel: ClientAddress? = nil, http: ClientAddress? = nil) {
         self.cluster = cluster
         self.sentinel = sentinel
+        self.http = http
     }
 
     /// Parses `text`. Unknown names and invalid addresses are skipped.
@@ -18,20 +49,22 @@ package struct ListenerAddresses: Equatable, Sendable {
         if payload.count > ListenerAddresses.bytesMax { return }
         for field in payload.text.split(separator: ",") {
             let sides: [Substring] = field.split(separator: "=", maxSplits: 1)
-            guard sides.count == 2, let address = ClientAddress(text: String(sides[1])) else { continue }
-            if sides[0] == "cluster" { cluster = address }
-            if sides[0] == "sentinel" { sentinel = address }
+            guard sides.count == 2, let address = ClientAddress(text: String(sides[1])),
+                let known = ListenerAddresses.fields.first(where: { $0.name == sides[0] })
+            else { continue }
+            self[keyPath: known.path] = address
         }
     }
 
-    /// The wire format: "cluster=host:port,sentinel=host:port".
+    /// The wire format: "cluster=host:port,sentinel=host:port,announced-client=host:port".
     package var text: String {
-        [cluster.map { "cluster=\($0.text)" }, sentinel.map { "sentinel=\($0.text)" }].compactMap { $0 }.joined(separator: ",")
+        ListenerAddresses.fields.compactMap { field in self[keyPath: field.path].map { "\(field.name)=\($0.text)" } }
+            .joined(separator: ",")
     }
 
-    var isEmpty: Bool { cluster == nil && sentinel == nil }
+    var isEmpty: Bool { self == ListenerAddresses() }
 
-    /// The address of a listener. `ordinary` is the address of the node's ordinary client port.
+    /// The address on which a listener listens. `ordinary` is the address of the node's ordinary client port.
     func address(of listener: ClientListener, ordinary: ClientAddress?) -> ClientAddress? {
         switch listener {
         case .ordinary: ordinary

@@ -186,6 +186,12 @@ extension InfoSection {
             .gauge("certificate_expiry_timestamp_seconds", "Unix time when the node's certificate expires; 0 without one.") {
                 Int(($0.driver.certificateExpiry?.milliseconds ?? 0) / 1000)
             },
+            .gauge(
+                "last_backup_timestamp_seconds",
+                "Unix time of the newest snapshot whose part was downloaded from this node; 0 if none since the node started."
+            ) {
+                Int(($0.node.archive.newestFetched?.milliseconds ?? 0) / 1000)
+            },
             .gauge("links_by_certificate", "Peer links authenticated with a TLS certificate.") { source in
                 source.node.transport.links.values.count { $0.isOpen && $0.authenticatedPeer?.by == .certificate }
             },
