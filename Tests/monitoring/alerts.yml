@@ -32,4 +32,54 @@ tests:
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"}) by (job)
         eval_time: 70m
-        exp_samples: [{ labels: '{job="coracle-ill"}', value: 10 }]
+        exp_samples: [{ labels: '{job="coracle-ill"}', value: 11 }]
+
+  - name: all nodes are down, or their targets have vanished
+    interval: 1m
+    input_series:
+      - { series: 'up{job="coracle-down",instance="1"}', values: 1x9 0x190 }
+      - { series: 'up{job="coracle-down",instance="2"}', values: 1x9 0x190 }
+      - { series: 'up{job="coracle-gone",instance="1"}', values: 1x9 stale }
+      - { series: 'up{job="coracle-degraded",instance="1"}', values: 1x200 }
+      - { series: 'up{job="coracle-degraded",instance="2"}', values: 0x200 }
+      - { series: 'up{job="another-service"}', values: 0x200 }
+    promql_expr_test:
+      - { expr: &down 'count(ALERTS{alertname="CoracleAllNodesDown",alertstate="firing",severity="critical"}) by (job)', eval_time: 9m, exp_samples: [] }
+      - expr: *down
+        eval_time: 12m
+        exp_samples: [{ labels: '{job="coracle-down"}', value: 1 }, { labels: '{job="coracle-gone"}', value: 1 }]
+
+  - name: the alert continues after the only cluster has vanished
+    interval: 1m
+    input_series:
+      - { series: 'up{job="coracle"}', values: 1x9 stale }
+    promql_expr_test:
+      - { expr: *down, eval_time: 3h, exp_samples: [{ labels: '{}', value: 1 }] }
+
+  - name: backups are missing, old or incomplete
+    interval: 5m
+    input_series:
+      - { series: 'up{job="coracle"}', values: 1x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="regular"}', values: 0+300x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="restarted"}', values: 0+300x240 0x119 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="stopped"}', values: 7200x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="never"}', values: 0x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="incomplete",instance="1"}', values: 0+300x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="incomplete",instance="2"}', values: 0x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="retired"}', values: 0x100 }
+      - { series: 'coracle_uptime_seconds{job="regular"}', values: 0+300x360 }
+      - { series: 'coracle_uptime_seconds{job="restarted"}', values: 0+300x240 0+300x119 }
+      - { series: 'coracle_uptime_seconds{job="incomplete",instance="1"}', values: 0+300x360 }
+      - { series: 'coracle_uptime_seconds{job="incomplete",instance="2"}', values: 0+300x360 }
+      - { series: 'coracle_node_info{job="regular"}', values: 1x360 }
+      - { series: 'coracle_node_info{job="restarted"}', values: 1x360 }
+      - { series: 'coracle_node_info{job="stopped"}', values: 1x360 }
+      - { series: 'coracle_node_info{job="never"}', values: 1x360 }
+      - { series: 'coracle_node_info{job="incomplete"}', values: 1x360 }
+    promql_expr_test:
+      - expr: &old count(ALERTS{alertname="CoracleBackupTooOld",alertstate="firing"}) by (job)
+        eval_time: 28h
+        exp_samples: [{ labels: '{job="never"}', value: 1 }, { labels: '{job="incomplete"}', value: 1 }]
+      - expr: *old
+        eval_time: 30h
+        exp_samples: [{ labels: '{job="never"}', value: 1 }, { labels: '{job="incomplete"}', value: 1 }, { labels: '{job="stopped"}', value: 1 }]

@@ -2,6 +2,16 @@
 groups:
   - name: coracle
     rules:
+      - alert: CoracleAllNodesDown
+        # With service discovery, the targets of deleted pods vanish instead of being down.
+        expr: |
+          count(max_over_time(up{job=~".*coracle.*"}[1h])) by (job) unless count(up == 1) by (job)
+          or absent_over_time(up{job=~".*coracle.*"}[1h])
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No node of cluster {{ or $labels.job "coracle" }} responds
+          description: The cluster is down, or Prometheus can't reach it. The alerts that need its metrics can't fire.
       - alert: CoracleNoLeader
         expr: max(coracle_raft_leader) by (job) == 0
         for: 10s
@@ -75,6 +85,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The p99 fsync latency of node {{ $labels.instance }} is {{ $value | humanizeDuration }}
+      - alert: CoracleBackupTooOld
+        # A node forgets its last backup when it restarts, so the first line looks back. The second finds backups that
+        # download the parts of only some nodes.
+        expr: |
+          time() - max(max_over_time(coracle_last_backup_timestamp_seconds[26h])) by (job) > 26 * 3600 and on (job) coracle_node_info
+          or max(time() - coracle_last_backup_timestamp_seconds > 26 * 3600 and coracle_uptime_seconds > 26 * 3600) by (job)
+        for: 1h
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.job }} has no complete backup from the last 26 hours
+          description: "Check the log of 'kvctl snapshot schedule'."
       - alert: CoracleCertificateExpiring
         expr: (coracle_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         for: 5m
