@@ -1,4 +1,4 @@
-# An image with kvd and kvctl (docs/guides/installing.md).
+# An image with kvd and kvctl (docs/guides/containers.md).
 ARG BUILDER=swift:6.3-bookworm
 ARG BASE=debian:bookworm-slim
 

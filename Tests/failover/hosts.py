@@ -99,10 +99,10 @@ class Loopback:
 class Proxy:
     """Passes connections on to `target`; while it is not open nothing comes through, and nobody is told."""
 
-    def __init__(self, target):
+    def __init__(self, target, port=0):
         self.target, self.open = target, threading.Event()
         self.open.set()
-        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.listener = socket.create_server(("127.0.0.1", port))
         self.address = self.listener.getsockname()
         threading.Thread(target=self.accept, daemon=True).start()
 

@@ -1,0 +1,10 @@
+# Three nodes with TLS, and scheduled backups. Create the secrets first (docs/guides/containers.md).
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: coracle
+resources: [services.yaml, nodes.yaml, backup.yaml]
+images:
+  - name: coracle
+    # Replace these with the image that you built from the Containerfile.
+    newName: registry.example.com/coracle
+    newTag: "1"

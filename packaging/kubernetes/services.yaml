@@ -1,0 +1,24 @@
+# A DNS name for each pod.
+apiVersion: v1
+kind: Service
+metadata:
+  name: coracle-nodes
+spec:
+  clusterIP: None
+  # A pod is ready only when it has a quorum, so the nodes must find each other before that.
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+  ports:
+    - { name: client, port: 7001 }
+    - { name: peer, port: 7101 }
+    - { name: https, port: 7201 }
+---
+# The address for applications. It leads to any ready node, because every node serves every command.
+apiVersion: v1
+kind: Service
+metadata:
+  name: coracle
+spec:
+  selector: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+  ports:
+    - { name: client, port: 6379, targetPort: client }
