@@ -31,6 +31,7 @@ import Administration
         "cluster resume": Command("cluster resume 2", server: false, json: false),
         "cluster start": Command("cluster start 2", server: false, json: false),
         "status": Command("status", server: true, json: true),
+        "health": Command("health --all", server: true, json: true),
         "bench": Command("bench --clients 1 --requests 1", server: true, json: true),
         "import": Command("import DIR/one.rdb", server: true, json: true),
         "export": Command("export DIR/new.rdb", server: true, json: true),
