@@ -82,6 +82,14 @@ import Testing
         expect(machine, [("XTRIM s MAXLEN 0 ACKED", ":6"), ("XLEN s", ":0")])
     }
 
+    @Test(arguments: [(10, 999, 1), (10, 1000, 0), (1500, 1499, 1), (1500, 1500, 0), (0, 1500, 1)])
+    func limitBoundsTheEntriesThatAckedTrimmingSkips(limit: Int, pending: Int, removed: Int) {
+        for id in 1...pending + 1 { machine.run("XADD t \(id) f v") }
+        for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] { machine.run(setup) }
+        expect(
+            machine, [("XTRIM t MAXLEN ~ 0 LIMIT \(limit) ACKED", ":\(removed)"), ("XTRIM t MAXLEN 0 ACKED", ":\(1 - removed)")])
+    }
+
     @Test func delrefTrimmingRemovesPendingEntries() {
         expect(machine, [("XTRIM s KEEPREF MAXLEN 8", ":1"), ("XADD s DELREF MINID ~ 6 10 f v", "$4|10-0")])
         #expect(entries == [6, 7, 8, 9, 10] && pending("g") == [1, 6, 7] && pending("h") == [1, 6])

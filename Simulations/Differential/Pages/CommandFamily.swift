@@ -132,7 +132,8 @@ package struct CommandFamily: Sendable {
                 "",
                 "XDELEX and XACKDEL reply for each ID with 1 (deleted), 2 (still referenced) or -1 (not found; for XACKDEL, not pending).",
                 "Trimming with DELREF or ACKED checks each entry against each group that has pending entries. With ACKED, every trim checks",
-                "the unacknowledged entries again, and the stream can stay longer than MAXLEN.",
+                "the unacknowledged entries again, and the stream can stay longer than MAXLEN. With `~`, a trim stops once it has skipped LIMIT",
+                "entries (by default 100 times `stream-node-max-entries`), or 1,000 if that is more. Only an exact trim reaches the entries after those.",
             ]),
         CommandFamily(
             group: .bitmap, title: "Bitmap", file: "bitmap.md",

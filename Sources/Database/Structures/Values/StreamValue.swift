@@ -131,16 +131,21 @@ import RESP
         return removed
     }
 
+    /// Lets a trim with a small limit get past a few entries that stay unacknowledged.
+    private static let keptEntriesFloor: Int = 1000
+
     /// Trims entry by entry, up to `last`, and keeps the entries that `allows` rejects. Returns the number of removed entries.
     ///
-    /// - Parameter limit: the maximum number of entries to remove; 0 for no limit. Trimming stops at a node that exceeds it.
+    /// - Parameter limit: the maximum number of entries to remove; 0 for no limit. Trimming stops at a node that exceeds it,
+    ///   and once it has kept as many entries, or `keptEntriesFloor` if that is more.
     package func trim(_ goal: StreamTree.TrimGoal, through last: StreamID, limit: Int, allows: (StreamID) -> Bool) -> Int {
         var (removed, skipped) = (0, 0)
+        let skippedMax: Int = limit > 0 ? max(limit, StreamValue.keptEntriesFloor) : .max
         nodes: while skipped < count {
             let ids: [StreamID] = entries.idsOfNode(containingRank: skipped)
             if limit > 0 && removed + ids.count > limit { break }
             for id in ids {
-                if id > last { break nodes }
+                if id > last || skipped == skippedMax { break nodes }
                 switch goal {
                 case .count(let kept): if count <= kept { break nodes }
                 case .from(let first): if id >= first { break nodes }
