@@ -88,6 +88,31 @@ import Testing
         #expect(plain.machine.contentDigest() == used.machine.contentDigest())
     }
 
+    @Test func withoutActiveExpiryTheLogTimeStillPassesEachExpiry() {
+        let machine = TestMachine()
+        var remaining: Int64? { machine.machine.nextExpiryTime.map { $0.milliseconds - machine.machine.time.milliseconds } }
+        func pass(_ milliseconds: Int64) {
+            machine.advance(milliseconds: milliseconds)
+            machine.tick()
+        }
+        for command in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1 PX 10", "SET b 1 PX 5000", "SET c 1 PX 30"] { machine.run(command) }
+        for step: Int64 in [10, 20] {
+            #expect(remaining == step)
+            pass(step)
+        }
+        #expect(remaining == 4970 && !machine.machine.hasExpiredKeys)
+        #expect(machine.run("EXISTS a b c") == ":1\r\n" && machine.run("DEBUG OBJECT a").hasPrefix("+Value"))
+        // Behind an expired field, or many expired keys, the next expiry is not searched for.
+        for command in ["HSET h f v", "HPEXPIRE h 7 FIELDS 1 f"] { machine.run(command) }
+        #expect(remaining == 7)
+        pass(7)
+        #expect(remaining == 100)
+        machine.run("DEL h")
+        for number in 0..<1025 { machine.run("SET k\(number) v PX 1") }
+        pass(1)
+        #expect(remaining == 100)
+    }
+
     @Test func writeToAnExpiredKeyCreatesANewKey() {
         let machine = TestMachine()
         machine.run("DEBUG SET-ACTIVE-EXPIRE 0")

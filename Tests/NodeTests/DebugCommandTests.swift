@@ -60,11 +60,13 @@ import Testing
 
     @Test func settingsOfRedisInternalsAreAccepted() {
         for words in [
-            "CHANGE-REPL-ID", "DICT-RESIZING 0", "PAUSE-CRON 1", "QUICKLIST-PACKED-THRESHOLD 1b", "REPLYBUFFER resizing 0",
+            "CHANGE-REPL-ID", "DICT-RESIZING 0", "QUICKLIST-PACKED-THRESHOLD 1b", "REPLYBUFFER resizing 0",
             "SET-DISABLE-DENY-SCRIPTS 1",
         ] {
             #expect(ask("DEBUG \(words)") == "+OK", "\(words)")
         }
+        // Callers rely on its effect, such as that keys stop expiring.
+        #expect(ask("DEBUG PAUSE-CRON 1").hasPrefix("-ERR unknown subcommand"))
         #expect(ask("EVAL \"return redis.call('debug', 'sleep', 0)\" 0").contains("not allowed from script"))
         #expect(
             ask("CONFIG SET repl-backlog-size 2mb active-defrag-cycle-min 65", "CONFIG GET repl-backlog-size")

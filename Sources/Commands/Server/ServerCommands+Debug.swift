@@ -43,9 +43,6 @@ extension ServerCommands {
                     complexity: "O(1)", summary: "Describes how a key's value is stored.",
                     body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "pause-cron", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "7.0.0",
-                    complexity: "O(1)", summary: "Has no effect: a node's periodic work can't be paused.", version: .fifth),
-                CommandDefinition(
                     "populate", "count:i [prefix] [size:i]",
                     arity: -3, [.write, .denyOOM, .admin, .noScript], group: .server, since: "3.0.0",
                     complexity: "O(N) for N keys",
@@ -130,7 +127,11 @@ extension ServerCommands {
     }
 
     private static func debugObject(_ execution: Execution) {
-        guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.error("ERR no such key") }
+        let key: ByteView = execution.arguments[2]
+        // Tests turn active expiry off, and then use this command to see that an expired key is still stored.
+        guard let entry = execution.configuration.removesExpiredKeys ? execution.peek(key) : execution.keyspace.find(key) else {
+            return execution.reply.error("ERR no such key")
+        }
         let text = ByteBuffer()
         // The address is always 0, because the real one would differ between nodes.
         text.append("Value at:0x0 refcount:1 encoding:")

@@ -127,6 +127,22 @@ final class ExpiryHeap {
         return a.entry.key.compare(b.entry.key) < 0
     }
 
+    /// The earliest expiry time after `time`, or `Int64.max`. Nil if more than `dueMax` keys expire at or before `time`.
+    func firstExpiryTime(after time: Int64, dueMax: Int) -> Int64? {
+        var (first, due) = (Int64.max, 0)
+        var open: [Int] = count == 0 ? [] : [0]
+        while let index = open.popLast() {
+            if self[index].expiryTime > time {
+                first = min(first, self[index].expiryTime)
+                continue
+            }
+            due += 1
+            if due > dueMax { return nil }
+            open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
+        }
+        return first
+    }
+
     private func siftUp(_ start: Int) {
         var index = start
         let element = self[index]

@@ -6,9 +6,30 @@ extension StateMachine {
     /// The earliest expiry time of any key or system key, possibly in the past; nil if there is nothing to expire. At that time
     /// the leader proposes an entry, unless other entries advance the time.
     package var nextExpiryTime: WallTime? {
-        guard let earliest else { return nil }
-        let (microseconds, overflow) = earliest.expiryTime.multipliedReportingOverflow(by: 1000)
+        var next: Int64? = earliest?.expiryTime
+        if !execution.configuration.removesExpiredKeys, let passive = nextPassiveExpiryTime { next = min(next ?? .max, passive) }
+        guard let next else { return nil }
+        let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)
+    }
+
+    /// The expired keys of one keyspace that `nextPassiveExpiryTime` looks past, and its answer if the next expiry is still unknown.
+    private static let passedKeysMax: Int = 1024
+    private static let unknownExpiryMilliseconds: Int64 = 100
+
+    /// The first expiry of a user key or field after the log time. Without active expiry, expired keys stay in memory, but the log
+    /// time must still pass each expiry time, or reads would see the key until the next write.
+    @inline(never)
+    private var nextPassiveExpiryTime: Int64? {
+        let now: Int64 = time.milliseconds
+        let soon: Int64 = now + StateMachine.unknownExpiryMilliseconds
+        var next: Int64 = .max
+        for keyspace in execution.keyspaces[..<Execution.databases] where keyspace.count > 0 {
+            next = min(next, keyspace.heap.firstExpiryTime(after: now, dueMax: StateMachine.passedKeysMax) ?? soon)
+            // The index has only the first field of each hash, so an expired field hides the later ones.
+            if let field = keyspace.nextFieldExpiryTime { next = min(next, field > now ? field : soon) }
+        }
+        return next == .max ? nil : next
     }
 
     /// Whether expired keys remain after the last entry. If so, the leader should propose another entry at once.

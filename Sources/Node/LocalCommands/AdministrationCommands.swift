@@ -22,8 +22,7 @@ struct AdministrationCommands: LocalCommandFamily {
             context.log(.notice, "DEBUG LOG: \(arguments[2].slice(0, min(arguments[2].count, Self.logBytesMax)).text)")
             connection.writer.ok()
         // These tune internals of Redis that have no counterpart here. Test suites send them.
-        case .debugChangeReplicationID, .debugDictResizing, .debugPauseCron, .debugPackedThreshold, .debugReplyBuffer,
-            .debugDenyScripts:
+        case .debugChangeReplicationID, .debugDictResizing, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts:
             connection.writer.ok()
         case .debugHelp: CommandHelp.reply("DEBUG", Self.debugHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
@@ -99,7 +98,7 @@ struct AdministrationCommands: LocalCommandFamily {
         "RELOAD", "    Read this node's log back from disk, replay it and compare the states.",
         "SET-ACTIVE-EXPIRE <0|1>", "    Turn active expiry off or on for the whole cluster.",
         "SLEEP <seconds>", "    Delay this connection (the node keeps running).",
-        "CHANGE-REPL-ID, DICT-RESIZING, PAUSE-CRON, QUICKLIST-PACKED-THRESHOLD, REPLYBUFFER, SET-DISABLE-DENY-SCRIPTS",
+        "CHANGE-REPL-ID, DICT-RESIZING, QUICKLIST-PACKED-THRESHOLD, REPLYBUFFER, SET-DISABLE-DENY-SCRIPTS",
         "    Accepted for Redis's test suites, without effect.",
     ]
 }

@@ -44,7 +44,6 @@ enum LocalCommand: String, CaseIterable {
     case debugLog = "debug|log"
     case debugChangeReplicationID = "debug|change-repl-id"
     case debugDictResizing = "debug|dict-resizing"
-    case debugPauseCron = "debug|pause-cron"
     case debugPackedThreshold = "debug|quicklist-packed-threshold"
     case debugReplyBuffer = "debug|replybuffer"
     case debugDenyScripts = "debug|set-disable-deny-scripts"

@@ -109,7 +109,7 @@ final class LocalCommands: ScriptNode {
             ServerCommands(call: call, shutdown: shutdown).run(local)
         case .save, .bgsave, .lastsave, .bgrewriteaof: PersistenceCommands(call: call, store: store, saver: saver).run(local)
         case .debugSleep, .debugReload, .debugHelp, .debugError, .debugLoadAOF, .debugLog, .debugChangeReplicationID,
-            .debugDictResizing, .debugPauseCron, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts, .kvStatus,
+            .debugDictResizing, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts, .kvStatus,
             .kvTransferLeader:
             AdministrationCommands(call: call, replica: replica, pause: pause, verifier: verifier).run(local)
         case .clusterFailureReports, .clusterHelp, .clusterInfo, .clusterKeySlot, .clusterLinks, .clusterMyID, .clusterMyShardID,
