@@ -1,4 +1,5 @@
 import Base
+import Database
 import Lua
 import RESP
 
@@ -9,8 +10,7 @@ struct LuaReply {
     let heap: Heap
     let names: LuaNames
     let writer: ReplyWriter
-    /// The protocol that the script chose with `redis.setresp`. RESP3 keeps booleans as booleans.
-    let scriptVersion: RESPVersion
+    unowned(unsafe) let host: ScriptHost
     /// Whether the empty slots of a map or set count towards `valuesMax`: one large, emptied table can appear millions of times.
     let countsEmptySlots: Bool
 
@@ -18,6 +18,8 @@ struct LuaReply {
     private static let depthMax = 200
     /// The maximum number of values in one reply. A table may contain itself.
     private static let valuesMax = 16 << 20
+    /// The maximum number of values in one reply that are replaced with an error for their depth.
+    private static let truncationsMax = 1024
 
     func write(_ value: Value) {
         if writer.discards { return }
@@ -33,20 +35,30 @@ struct LuaReply {
 
     private func write(_ value: Value, depth: Int, _ left: inout Int) -> Bool {
         left -= 1
-        if left < 0 || depth > LuaReply.depthMax { return false }
+        if left < 0 || depth > LuaReply.depthMax { return truncate(&left) }
         if let string = value.string {
             writer.bulk(string.view)
         } else if let number = value.number {
             writer.integer(LuaReply.integer(number))
         } else if let table = value.table {
             return write(table, depth: depth, &left)
-        } else if value.kind == .boolean && scriptVersion == .three {
+        } else if value.kind == .boolean && host.version == .three {
+            // After `redis.setresp(3)`, booleans stay booleans.
             writer.boolean(value.isTruthy)
         } else if value.kind == .boolean && value.isTruthy {
             writer.integer(1)
         } else {
             writer.null()
         }
+        return true
+    }
+
+    /// Replaces a value that is nested too deeply with an error, as Redis does. Returns false if the whole reply must fail.
+    @inline(never)
+    private func truncate(_ left: inout Int) -> Bool {
+        left -= LuaReply.valuesMax / LuaReply.truncationsMax
+        if left < 0 || host.execution.clusterVersion < .fifth { return false }
+        writer.error("ERR reached lua stack limit")
         return true
     }
 
@@ -59,6 +71,7 @@ struct LuaReply {
 
     private func write(_ table: Table, depth: Int, _ left: inout Int) -> Bool {
         if let error = field(names.error, of: table).string {
+            if depth == 0 { host.noteErrorReply() }
             writer.error(error.view)
         } else if let status = field(names.status, of: table).string {
             LuaReply.oneLine(status.view).withView { writer.simple($0) }

@@ -332,12 +332,11 @@ final class ScriptEngine {
 
     private func finish(_ progress: Engine.Progress) {
         if case .finished(let values) = progress {
-            LuaReply(
-                heap: engine.heap, names: names, writer: reply, scriptVersion: host.version,
-                countsEmptySlots: engine.limits.boundsTableWork
-            ).write(values.count > 0 ? values[0] : .nil)
+            LuaReply(heap: engine.heap, names: names, writer: reply, host: host, countsEmptySlots: engine.limits.boundsTableWork)
+                .write(values.count > 0 ? values[0] : .nil)
             return
         }
+        host.noteErrorReply()
         let text = failure(progress)
         if let position = engine.failurePosition {
             text.append(" script: ")

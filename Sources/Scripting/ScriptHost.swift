@@ -27,6 +27,8 @@ final class ScriptHost {
     private let known = CommandLookupCache()
     /// The instructions charged for the command being called, beyond the cost of a PING.
     private var commandCost = 0
+    /// The code of the latest failed call, until it is known whether the script ends with that error.
+    private var unreportedErrorCode: [UInt8]?
     /// Answers INFO and similar commands for a script that runs as a read.
     weak var node: (any ScriptNode)?
 
@@ -69,6 +71,7 @@ final class ScriptHost {
 
     func end() {
         isRunning = false
+        if unreportedErrorCode != nil { reportError() }
         argumentBytes.removeAll(keeping: 1 << 16)
         reply.removeAll(keeping: 1 << 16)
     }
@@ -160,7 +163,10 @@ final class ScriptHost {
                 answer = try reader.next()
             }
         }
-        if isError && raises { throw .value(answer) }
+        if isError {
+            host.noteError(answer, heap)
+            if raises { throw .value(answer) }
+        }
         return answer
     }
 
@@ -215,9 +221,11 @@ final class ScriptHost {
             return execute(command, execution)
         }
         if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return rejectWrite() }
+        if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return rejectWrite(command) }
         switch command.kind {
-        case .select: return select(writer)
+        case .select:
+            let error: StaticString? = select(writer)
+            return count(command, error == nil ? .succeeded : .failed, error: error)
         case .ping where arguments.count > 2 && execution.clusterVersion >= .third:
             return "ERR wrong number of arguments for 'ping' command"
         case .ping: arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
@@ -239,8 +247,10 @@ final class ScriptHost {
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite() }
-        if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) { return nil }
+        if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite(command) }
+        if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {
+            return count(command, .rejected)
+        }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
         let work: CommandWork = command.work
@@ -296,9 +306,9 @@ final class ScriptHost {
         return nil
     }
 
-    private func rejectWrite() -> StaticString {
+    private func rejectWrite(_ command: Command) -> StaticString? {
         needsLog = isTentative
-        return "ERR Write commands are not allowed from read-only scripts."
+        return count(command, .rejected, error: "ERR Write commands are not allowed from read-only scripts.")
     }
 
     /// The error for a node-specific command that the running script can't call.
@@ -318,6 +328,34 @@ final class ScriptHost {
         writer.ok()
         return nil
     }
+
+    // MARK: statistics
+
+    /// The node whose client runs the script; nil for a read.
+    @inline(__always) private var owner: NodeID? { execution.isRead ? nil : execution.origin.item.owner }
+
+    /// Counts a call that did not reach a command's body, and passes its error on.
+    @inline(never)
+    private func count(_ command: Command, _ outcome: Deliveries.CallOutcome, error: StaticString? = nil) -> StaticString? {
+        // A tentative run that needs the log is repeated there.
+        if !needsLog { execution.deliveries.counted(command, outcome, by: owner) }
+        return error
+    }
+
+    @inline(never)
+    private func noteError(_ error: Value, _ heap: Heap) {
+        guard isRunning, let text = error.table?.get(names.error, heap).string?.view else { return }
+        reportError()
+        unreportedErrorCode = text.slice(0, text.firstIndex(of: 0x20) ?? text.count).array
+    }
+
+    private func reportError() {
+        guard let code = unreportedErrorCode.take(), !needsLog else { return }
+        code.withView { execution.deliveries.caught(errorCode: $0, by: owner) }
+    }
+
+    /// Call if the script's reply is an error. The node counts that reply, so the failed call that caused it must not count too.
+    func noteErrorReply() { unreportedErrorCode = nil }
 
     // MARK: replies and settings
 

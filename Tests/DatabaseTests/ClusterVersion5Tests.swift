@@ -30,6 +30,14 @@ import Testing
         for row in Self.options { #expect(clients.run(row.command).hasPrefix(row.after), "\(row.command)") }
     }
 
+    @Test func aScriptReplyIsTruncatedAtItsDepthLimitFromVersion5() {
+        let clients = ClientsMachine(version: .fourth)
+        let script = "EVAL return(function(t)t[1]=t;return(t)end)({}) 0"
+        #expect(clients.run(script).hasPrefix("-ERR the script returned tables nested deeper than 200"))
+        clients.tell(.clusterVersion, 5)
+        #expect(clients.run(script) == String(repeating: "*1|", count: 201) + "-ERR reached lua stack limit")
+    }
+
     @Test(arguments: [
         "DELEX k", "DELIFEQ k a", "DIGEST k", "MSETEX 1 k a", "HSETEX h FIELDS 1 f v", "HGETEX h FIELDS 1 f",
         "HGETDEL h FIELDS 1 f", "XDELEX s IDS 1 1", "XACKDEL s g IDS 1 1",

@@ -41,6 +41,22 @@ import Testing
         #expect(info.contains("cmdstat_incr:calls=1,usec=0,usec_per_call=0.00,rejected_calls=0,failed_calls=1"), "\(info)")
     }
 
+    @Test(arguments: [
+        ("EVAL", "redis.call('select', 1)", "select:calls=1,", "rejected_calls=0,failed_calls=0", 0),
+        ("EVAL", "redis.call('select', 99)", "select:calls=1,", "rejected_calls=0,failed_calls=1", 1),
+        ("EVAL", "redis.call('set', 'k', 1)", "set:calls=0,", "rejected_calls=1,failed_calls=0", 1),
+        ("EVAL", "redis.pcall('set', 'k', 1)", "set:calls=0,", "rejected_calls=1,failed_calls=0", 1),
+        ("EVAL", "return redis.pcall('set', 'k', 1)", "set:calls=0,", "rejected_calls=1,failed_calls=0", 1),
+        ("EVAL_RO", "redis.pcall('del', 'k') redis.call('del', 'k')", "del:calls=0,", "rejected_calls=2,failed_calls=0", 2),
+    ]) func eachFailedCallIsCountedOnce(command: String, script: String, calls: String, failures: String, errors: Int) throws {
+        for setup in ["SET full v", "CONFIG SET maxmemory 1", "CONFIG RESETSTAT", "\(command) \"\(script)\" 0"] {
+            _ = call(setup)
+        }
+        let lines = call("INFO commandstats stats").split(separator: "\r\n")
+        #expect(lines.contains { $0.hasPrefix("cmdstat_" + calls) && $0.hasSuffix(failures) }, "\(lines)")
+        #expect(lines.contains("total_error_replies:\(errors)"))
+    }
+
     /// CLIENT PAUSE WRITE doesn't hold a script that is declared read-only.
     @Test func aWritePauseHoldsOnlyScriptsThatMayWrite() {
         let reading = "\"#!lua flags=no-writes\\nreturn 'read'\""

@@ -67,9 +67,8 @@ import Testing
         #expect(scene.hear() == "")
     }
 
-    /// As in Redis 7.0, a script that reads any key tracks all its declared keys.
     @Test(arguments: ["EVAL \"$\" 2 a b", "EVAL_RO \"$\" 2 a b", "FCALL_RO f 2 a b", "MULTI\r\nEVAL \"$\" 2 a b\r\nEXEC"])
-    func aScriptThatReadsTracksItsDeclaredKeys(call: String) throws {
+    func aScriptTracksTheKeysThatItReads(call: String) throws {
         let scene = try Scene()
         for (body, isTold) in [("redis.call('ping')", false), ("redis.call('get', 'c')", true)] {
             scene.write(
@@ -77,14 +76,28 @@ import Testing
             )
             #expect(!scene.read(call.replacing("$", with: body)).contains("ERR"))
             scene.write("MSET b 1 c 1")
-            #expect(scene.hear() == (isTold ? TrackingTests.invalid("b") : ""), "\(body)")
+            #expect(scene.hear() == (isTold ? TrackingTests.invalid("c") : ""), "\(body)")
         }
         // Only keys that the script changes after its read are invalidated.
         #expect(
-            scene.read("EVAL \"redis.call('set', KEYS[1], 1) redis.call('get', 'c') redis.call('set', KEYS[2], 1)\" 2 d e")
+            scene.read("EVAL \"redis.call('set', KEYS[1], 1) redis.call('mget', 'd', 'e') redis.call('set', KEYS[2], 1)\" 2 d e")
                 == "_ " + TrackingTests.invalid("e"))
         scene.write("SET d 2")
         #expect(scene.hear() == TrackingTests.invalid("d"))
+    }
+
+    @Test func aScriptThatReadsTooManyKeysInvalidatesEverything() throws {
+        let scene = try Scene(nodes: 1)
+        let script = "local key = string.rep('k', 2^20) for _ = 1, 17 do redis.call('get', key) end"
+        #expect(scene.read("EVAL_RO \"\(script)\" 0") == "_ >2 $10 invalidate _ ")
+    }
+
+    @Test func withoutActiveExpiryAReadInvalidatesAnExpiredKey() throws {
+        let scene = try Scene()
+        scene.write("DEBUG SET-ACTIVE-EXPIRE 0\r\nSET a 1 PX 1000")
+        #expect(scene.read("GET a") == "$1 1 ")
+        scene.cluster.run(milliseconds: 1100)
+        #expect(scene.read("GET a") == "_ " + TrackingTests.invalid("a"))
     }
 
     @Test func ownWritesAreInvalidatedAfterTheirReply() throws {

@@ -156,7 +156,11 @@ import RESP
     package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
     @usableFromInline func isStillAlive(_ entry: StoredKey) -> Bool {
-        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds, !configuration.isExpirySuspended { return false }
+        if let expiryTime = entry.expiryTime, expiryTime <= now.milliseconds, !configuration.isExpirySuspended {
+            // Without active expiry the key may stay for long, so cached copies can't wait for its removal.
+            if isRead && !configuration.removesExpiredKeys { deliveries.foundExpired(entry.key) }
+            return false
+        }
         if !entry.hasFieldExpiries { return true }
         // From here on the hash hides its expired fields.
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)

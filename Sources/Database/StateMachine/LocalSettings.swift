@@ -4,7 +4,7 @@ import Base
 package struct LocalSettings {
     /// The node incarnation whose connections get `Deliveries`.
     let localIncarnation: (owner: NodeID, incarnation: Incarnation)
-    /// Whether key changes are added to `Deliveries`, for clients with client-side caching.
+    /// Whether key changes, and the keys that scripts read, are added to `Deliveries`, for clients with client-side caching.
     package var reportsChanges: Bool = false
     /// Whether the commands that scripts call are added to `Deliveries`, for MONITOR.
     package var isMonitored: Bool = false
@@ -16,7 +16,7 @@ package struct LocalSettings {
 extension StateMachine {
     package func configure(_ settings: LocalSettings) {
         execution.deliveries.localIncarnation = settings.localIncarnation
-        execution.deliveries.isMonitored = settings.isMonitored
+        execution.deliveries.configure(isMonitored: settings.isMonitored, reportsReads: settings.reportsChanges)
         execution.changeTracker.set(.caches, isActive: settings.reportsChanges)
     }
 

@@ -17,6 +17,12 @@ package final class Deliveries {
         /// A local client's script called a command. The range of `bytes` is the MONITOR line, empty if there are no monitors.
         /// The table owns the command; retaining it would slow down short scripts.
         case called(Unmanaged<Command>, database: Int, hasFailed: Bool, Range<Int>)
+        /// A local client's script called a command that the script engine answers itself, or that was rejected.
+        case counted(Unmanaged<Command>, CallOutcome)
+        /// A call in a local client's script failed, and the script did not end with that error. The range of `bytes` is its code.
+        case caughtError(Range<Int>)
+        /// A local client's script read a key, which is a range of `bytes`.
+        case readKey(Range<Int>)
         /// A message to a range of `connections`, as a range of `bytes` in RESP2. For RESP3, replace its first byte with `>`.
         case message(Range<Int>, to: Range<Int>)
         /// An invalidation for client-side caching; the key is a range of `bytes`. `by` is the connection that made the change:
@@ -33,8 +39,16 @@ package final class Deliveries {
         case audit(Range<Int>, node: NodeID, connection: UInt64)
     }
 
+    package enum CallOutcome {
+        case succeeded, failed, rejected
+    }
+
     /// Whether a local client is running MONITOR, and so sees the commands that scripts call.
-    var isMonitored = false
+    private var isMonitored: Bool = false
+    /// Whether a local client has client-side caching, and so needs the keys that its scripts read.
+    private var reportsReads: Bool = false
+    /// Either of the two, so that a script's call tests only one flag.
+    private var describesCalls: Bool = false
     /// The node incarnation whose connections get deliveries; nil for none.
     var localIncarnation: (owner: NodeID, incarnation: Incarnation)?
     /// The deliveries in order of creation.
@@ -57,6 +71,18 @@ package final class Deliveries {
     private var logLineCount: Int = 0
     /// Counted apart from `redis.log`, so that a script's own lines can't displace them.
     private var auditLineCount: Int = 0
+
+    /// The memory for reports that the memory budget does not cover: a script can cause any number of them.
+    private static let reportBytesMax: Int = 16 << 20
+    private var reportBytes: Int = 0
+    private let callArguments: Arguments = Arguments()
+
+    /// Whether reports have exceeded their memory, so that some `readKey` deliveries are missing.
+    package var hasDroppedReports: Bool { reportBytes > Deliveries.reportBytesMax }
+
+    func configure(isMonitored: Bool, reportsReads: Bool) {
+        (self.isMonitored, self.reportsReads, describesCalls) = (isMonitored, reportsReads, isMonitored || reportsReads)
+    }
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
@@ -121,11 +147,49 @@ package final class Deliveries {
     /// Reports a command that a local client's script called. `owner` is nil for a read.
     package func called(_ command: Command, _ arguments: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
         guard let localIncarnation, owner == nil || owner == localIncarnation.owner else { return }
+        let line: Range<Int> = describesCalls ? describe(command, arguments) : 0..<0
+        list.append(.called(.passUnretained(command), database: database, hasFailed: hasFailed, line))
+    }
+
+    /// Reports the keys that a call has read, and returns its MONITOR line.
+    @inline(never)
+    private func describe(_ command: Command, _ arguments: Arguments.Views) -> Range<Int> {
+        if reportsReads && command.flags.contains(.readonly) && !command.flags.contains(.pubsub) {
+            callArguments.take(arguments, from: 0, count: arguments.count)
+            for (index, flags) in command.keys(in: callArguments) ?? [] where !flags.contains(.notKey) {
+                if let key = report(arguments[index]) { list.append(.readKey(key)) }
+            }
+        }
         let start = bytes.count
         if isMonitored && command.flags.isDisjoint(with: [.admin, .skipMonitor]) {
             for index in 0..<arguments.count { bytes.append(shown: arguments[index]) }
         }
-        list.append(.called(.passUnretained(command), database: database, hasFailed: hasFailed, start..<bytes.count))
+        return start..<bytes.count
+    }
+
+    /// Stores the text of a report; nil if the report must be dropped.
+    private func report(_ text: ByteView) -> Range<Int>? {
+        if !hasDroppedReports { reportBytes += text.count + MemoryLayout<Delivery>.stride }
+        if hasDroppedReports { return nil }
+        bytes.append(text)
+        return bytes.count - text.count..<bytes.count
+    }
+
+    /// Reports a script's call that `called` does not cover. `owner` is nil for a read.
+    package func counted(_ command: Command, _ outcome: CallOutcome, by owner: NodeID?) {
+        guard let localIncarnation, owner == nil || owner == localIncarnation.owner, report(.empty) != nil else { return }
+        list.append(.counted(.passUnretained(command), outcome))
+    }
+
+    /// Reports an error that a script got but did not return. `owner` is nil for a read.
+    package func caught(errorCode: ByteView, by owner: NodeID?) {
+        guard let localIncarnation, owner == nil || owner == localIncarnation.owner, let code = report(errorCode) else { return }
+        list.append(.caughtError(code))
+    }
+
+    /// Queues an invalidation for a key that a read has found expired but not yet removed.
+    func foundExpired(_ key: ByteView) {
+        if reportsReads, let key = report(key) { list.append(.changedKey(key, by: 0)) }
     }
 
     /// Tells the client's node whether a pending delivery is still the client's.
@@ -183,7 +247,7 @@ package final class Deliveries {
     }
 
     /// Queues an invalidation of all keys. Consecutive calls are merged.
-    func changedAll() {
+    package func changedAll() {
         if case .changedAll = list.last { return }
         list.append(.changedAll)
     }
@@ -206,7 +270,7 @@ package final class Deliveries {
         list.clear()
         bytes.removeAll()
         connections.clear()
-        (logLineCount, auditLineCount) = (0, 0)
+        (logLineCount, auditLineCount, reportBytes) = (0, 0, 0)
         if !denials.isEmpty { denials = [] }
     }
 

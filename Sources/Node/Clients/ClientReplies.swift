@@ -95,7 +95,7 @@ final class ClientReplies: ReplySink {
         if case .transaction = item.kind {
             transaction.end()
         } else if connection.tracking != nil, case .command(let command) = machine.resolution {
-            tracker.noteFinished(command, machine.arguments, by: connection)
+            tracker.noteFinished(command, by: connection)
         }
         let index: Int? = machine.commandIndex
         let taken: Instant? = index == nil ? nil : proposer.takenAt(item.number)

@@ -58,6 +58,10 @@ final class DeliveryRouter {
                 if item != nil && !isOwn { continue }
                 recorder.noteScriptCall(
                     command._withUnsafeGuaranteedRef { $0.index }, database: database, hasFailed: hasFailed, bytes(range))
+            case .counted(let command, let outcome):
+                if item == nil || isOwn { recorder.noteScriptCall(command.takeUnretainedValue(), outcome) }
+            case .caughtError(let code): if item == nil || isOwn { context.statistics.countError(bytes(code).text) }
+            case .readKey: break
             case .message(let range, let receivers):
                 let message: ByteView = bytes(range)
                 for index in receivers { subscribers.push(message, to: deliveries.connections[index]) }

@@ -216,7 +216,7 @@ final class ReadServer: NodeComponent {
         from start: Int,
         _ machine: StateMachine
     ) {
-        if connection.tracking != nil { tracker.noteFinished(command, arguments, by: connection) }
+        if connection.tracking != nil { tracker.noteFinished(command, by: connection) }
         if !machine.execution.events.isEmpty { proposeMisses(database: database) }
         if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
         recorder.noteAnswered(command.index, arguments, connection, taken: since)

@@ -79,6 +79,12 @@ final class CommandRecorder: NodeComponent {
         if !commandArguments.isEmpty { monitors.showScriptCall(commandArguments, database: database) }
     }
 
+    /// Counts a script's call that monitors don't see.
+    func noteScriptCall(_ command: Command, _ outcome: Deliveries.CallOutcome) {
+        if outcome == .rejected { return noteRejected(command) }
+        noteScriptCall(command.index, database: 0, hasFailed: outcome == .failed, .empty)
+    }
+
     // MARK: latencies
 
     @inline(__always)

@@ -174,7 +174,8 @@ import Testing
                 "-ERR the script was stopped after \(ScriptLimits().instructions) instructions, which is the limit script: "
             ))
         #expect(
-            eval(machine, "local t = {} t[1] = t return t").hasPrefix("-ERR the script returned tables nested deeper than 200"))
+            eval(machine, "local t = {} t[1] = t t[2] = t return t").hasPrefix(
+                "-ERR the script returned tables nested deeper than 200"))
         #expect(eval(machine, "return redis.call('get', 'x')") == "$-1")
     }
 

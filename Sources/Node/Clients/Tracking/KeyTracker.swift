@@ -90,23 +90,22 @@ final class KeyTracker: NodeComponent {
         noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
     }
 
-    /// Call after each command of a tracking client. If the command was a script that called a read command, its keys are tracked
-    /// from the position of that call, so that the script's later changes invalidate them. The script's calls are among the
-    /// deliveries from `start` on.
-    func noteFinished(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, from start: Int = 0) {
+    /// Call after each command of a tracking client. If the command was a script, each key that it read is tracked from the
+    /// position of that read, so that the script's later changes invalidate it. The script's reads are among the deliveries from
+    /// `start` on.
+    func noteFinished(_ command: Command, by connection: ClientConnection, from start: Int = 0) {
         // A read that the last leader confirmed may finish long after that leader is gone. Its result must be invalidated too.
         hasFlushedWithoutLeader = false
         if !command.categories.contains(.scripting) || connection.tracking?.notesKeys(at: connection.answeredCount) != true {
             return
         }
-        let call: Int? = replica.machine.execution.deliveries.list[start...].firstIndex { delivery in
-            if case .called(let called, _, _, _) = delivery {
-                called._withUnsafeGuaranteedRef { KeyTracker.isRead($0) }
-            } else {
-                false
-            }
+        let deliveries: Deliveries = replica.machine.execution.deliveries
+        // Some of the keys are unknown, so the client must not keep the script's result.
+        if deliveries.hasDroppedReports { return deliveries.changedAll() }
+        for position in start..<deliveries.list.count {
+            guard case .readKey(let key) = deliveries.list[position] else { continue }
+            pendingReads.append((position, deliveries.bytes.view.slice(key.lowerBound, key.count).array, connection.id.rawValue))
         }
-        if let call { noteKeys(command, arguments, by: connection, at: call) }
     }
 
     private static func isRead(_ command: Command) -> Bool {
@@ -144,7 +143,8 @@ final class KeyTracker: NodeComponent {
             case .changedKey(let range, let waiter):
                 keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? writer)
             case .changedAll: invalidateAll()
-            case .reply, .claimed, .message, .log, .called, .accessChanged, .denied, .audit: break
+            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit:
+                break
             }
         }
         for read in reads { read.key.withView { track($0, read.client) } }

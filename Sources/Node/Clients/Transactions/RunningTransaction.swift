@@ -83,7 +83,7 @@ final class RunningTransaction: TransactionHost {
         recorder.noteExecutedInTransaction(command, commandArguments, connection, database: database)
         if connection.tracking != nil {
             tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
-            tracker.noteFinished(command, commandArguments, by: connection, from: current.deliveryStart)
+            tracker.noteFinished(command, by: connection, from: current.deliveryStart)
         }
         if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
         if var taken = current.taken {

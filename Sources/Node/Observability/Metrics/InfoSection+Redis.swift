@@ -166,7 +166,7 @@ extension InfoSection {
             .counter("client_output_buffer_limit_disconnections", "Clients disconnected for exceeding the output buffer limit.") {
                 $0.statistics.clientsClosedForOutputLimit
             },
-            .counter("total_error_replies", "Error replies sent to clients.") { $0.statistics.errorReplies },
+            .counter("total_error_replies", "Error replies sent to clients or scripts.") { $0.statistics.errorReplies },
             .counter("total_reads_processed", "Socket reads.") { $0.driver.reads },
             .counter("total_writes_processed", "Socket writes.") { $0.driver.writes },
             .counter("acl_access_denied_auth", "Logins rejected for a wrong user name or password.") {
@@ -262,8 +262,8 @@ extension InfoSection {
         metrics: [
             .rows(
                 "cmdstat_",
-                "Per command: calls, total and average latency in microseconds, calls rejected for a wrong number of "
-                    + "arguments, and calls that returned an error."
+                "Per command: calls, total and average latency in microseconds, calls rejected before execution, "
+                    + "and calls that returned an error."
             ) { source in
                 source.statistics.commandCounts.filter { $0.calls + $0.rejected > 0 }.map {
                     let microseconds = ($0.times?.totalNanoseconds ?? 0) / 1000
