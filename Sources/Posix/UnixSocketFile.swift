@@ -9,7 +9,7 @@ package struct UnixSocketFile: Sendable {
 
     /// Binds a socket to `path`, replacing the file that a crashed process has left there.
     ///
-    /// - Throws: `system`, also if the path is another kind of file or a process listens on it.
+    /// - Throws: `system`, also if the path is another kind of file or a process has bound it.
     package static func bind(_ path: String, permissions: UInt32) throws(PosixError) -> (file: Self, socket: BoundSocket) {
         let address: SocketAddress = try validate(path)
         if isAbandoned(address) { unlink(path) }
@@ -35,9 +35,13 @@ package struct UnixSocketFile: Sendable {
     package static func validate(_ path: String) throws(PosixError) -> SocketAddress {
         guard let address = SocketAddress(unixPath: path) else { throw failure(path, path.isEmpty ? ENOENT : ENAMETOOLONG) }
         var status: stat = stat()
-        if lstat(path, &status) == 0 && status.st_mode & S_IFMT != S_IFSOCK { throw failure(path, EEXIST) }
+        if lstat(path, &status) == 0 && status.st_mode & S_IFMT != S_IFSOCK {
+            throw failure(path, EEXIST, hint: "the file there is not a socket; remove it or choose another path")
+        }
         let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
-        if access(directory, W_OK | X_OK) != 0 { throw failure(path, coracle_errno()) }
+        if access(directory, W_OK | X_OK) != 0 {
+            throw failure(path, coracle_errno(), hint: "the directory \(directory) must exist and be writable")
+        }
         return address
     }
 
@@ -51,15 +55,17 @@ package struct UnixSocketFile: Sendable {
         return lstat(path, &status) == 0 ? [UInt64(status.st_dev), UInt64(status.st_ino)] : nil
     }
 
+    /// A stream probe would also be refused by a starting node, which has bound its socket but does not listen yet. A datagram probe
+    /// gets EPROTOTYPE from any bound stream socket.
     private static func isAbandoned(_ address: SocketAddress) -> Bool {
-        let probe: Int32 = StreamSocket.make(family: AF_UNIX)
+        let probe: Int32 = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | coracle_socket_flags(), 0)
         if probe < 0 { return false }
         defer { close(probe) }
         return address.withRaw { connect(probe, $0, $1) != 0 && coracle_errno() == ECONNREFUSED }
     }
 
-    private static func failure(_ path: String, _ code: Int32) -> PosixError {
-        .system(operation: "listen on the Unix socket \(path)", code: code)
+    private static func failure(_ path: String, _ code: Int32, hint: String? = nil) -> PosixError {
+        .system(operation: "listen on the Unix socket \(path)" + (hint.map { " (\($0))" } ?? ""), code: code)
     }
 }
 

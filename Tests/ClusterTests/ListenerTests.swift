@@ -50,7 +50,8 @@ extension ClusterTests {
                 + ["--unix-socket", path, "--unix-socket-permissions", "660"]
             try "data".write(toFile: path, atomically: false, encoding: .utf8)
             let refused = try cluster.run(words)
-            #expect(refused.errors.contains("can't listen on the Unix socket \(path): File exists"), "\(refused)")
+            #expect(
+                refused.errors.contains("can't listen on the Unix socket \(path) (the file there is not a socket;"), "\(refused)")
             #expect(unlink(path) == 0, "another kind of file is left alone")
 
             let up = try cluster.run(words)

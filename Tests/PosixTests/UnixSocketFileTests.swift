@@ -1,0 +1,17 @@
+import Testing
+
+@testable import Posix
+
+@Suite struct UnixSocketFileTests {
+    /// A node binds before it recovers, and listens only afterwards.
+    @Test func aSocketIsReplacedOnlyAfterItsOwnerHasClosedIt() throws {
+        let temporary = try TemporaryDirectory()
+        let path = temporary.path + "/socket"
+        var first = Optional(try UnixSocketFile.bind(path, permissions: 0o600))
+        #expect(throws: PosixError.self) { try UnixSocketFile.bind(path, permissions: 0o600) }
+        withExtendedLifetime(first) {}
+        first = nil
+        try UnixSocketFile.bind(path, permissions: 0o600).file.remove()
+        #expect(temporary.files() == [])
+    }
+}
