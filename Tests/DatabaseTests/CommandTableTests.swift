@@ -75,6 +75,8 @@ import Testing
                 ("COMMAND GETKEYS MSET a 1 b 2", "*2|$1|a|$1|b"),
                 ("COMMAND GETKEYS DEL a b c", "*3|$1|a|$1|b|$1|c"),
                 ("COMMAND GETKEYS COPY a b", "*2|$1|a|$1|b"),
+                ("COMMAND GETKEYS KV.ONCE id COPY a b", "*2|$1|a|$1|b"),
+                ("COMMAND GETKEYS KV.ONCE id EXEC", "-ERR The command has no key arguments"),
                 ("COMMAND GETKEYS EVAL x 1 a b", "*1|$1|a"), ("COMMAND GETKEYS EVAL x 0", "*0"),
                 ("COMMAND GETKEYS EVAL x many", "*0"),
                 ("COMMAND GETKEYS SORT a BY store GET store LIMIT store 1", "*1|$1|a"),

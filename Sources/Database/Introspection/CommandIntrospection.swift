@@ -250,6 +250,10 @@ package enum CommandIntrospection {
     private static func keys(_ arguments: Arguments, _ table: CommandTable, _ reply: ReplyWriter, withFlags: Bool) {
         let inner = Arguments()
         inner.replace(with: (2..<arguments.count).map { arguments[$0].array })
+        // Cluster clients route KV.ONCE by the keys of the command that it wraps.
+        if case .command(let wrapper) = table.resolve(inner), wrapper.kind == .once {
+            inner.replace(with: (4..<arguments.count).map { arguments[$0].array })
+        }
         let command: Command
         switch table.resolve(inner) {
         case .command(let found): command = found
