@@ -23,7 +23,7 @@ struct SentinelPort {
         guard let change = SubscriptionCommand(rawValue: command.fullName) else {
             return refuse(
                 command, connection,
-                "ERR unknown command '\(command.fullName)' on the Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME returns the address for it"
+                "ERR unknown command '\(command.fullName)' on the Sentinel port; send it to a node's ordinary port or cluster port"
             )
         }
         var names: [[UInt8]] = Array(arguments.copies.dropFirst())
