@@ -9,7 +9,9 @@ extension KnownDifference {
             Set([$0.ours.text, $0.theirs.text]) == ["embstr".word, "raw".word]
         },
         KnownDifference("bit-range-validation", ["bitcount", "bitpos"], peers: [.redis, .valkey]) {
-            $0.theirs.isValidationError && ($0.ours.isWrongType || $0.before?.text == "none".word && !$0.ours.isError)
+            guard $0.theirs.isValidationError else { return false }
+            if $0.ours.isError { return $0.ours.isWrongType || $0.ours.isValidationError }
+            return $0.before?.text == "none".word || $0.ours.integer == 0 && isReversedNegativeRange($0.step)
         },
         KnownDifference("lset-index-overflow", ["lset"], peers: [.redis, .valkey], endsSequence: true) {
             $0.ours.text == "ERR index out of range".word && $0.theirs.text == "OK".word
@@ -48,6 +50,12 @@ extension KnownDifference {
     private static let newerStreamFields = Set(
         ["idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"].map(
             \.word))
+
+    /// Redis 7.2's BITCOUNT answers 0 for such a range before it looks at the unit.
+    private static func isReversedNegativeRange(_ step: Step) -> Bool {
+        let bounds: [Int64] = step.words.dropFirst(2).prefix(2).compactMap { $0.withView { parseInteger($0) } }
+        return step.name == "bitcount" && bounds.count == 2 && bounds[0] < 0 && bounds[1] < bounds[0]
+    }
 
     private static func isAboutFloat(_ error: Word) -> Bool {
         error.reversed().starts(with: " float".utf8.reversed()) || error.starts(with: "ERR need numeric".word)
