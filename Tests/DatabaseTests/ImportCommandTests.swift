@@ -25,6 +25,25 @@ import Testing
         #expect(machine.run("exists n") == ":0\r\n", "a batch starts in database 0")
     }
 
+    /// On their own, these commands continue in a later turn when the time slice is used up.
+    @Test(arguments: [0, 1, 1_000]) func librariesLoadWhateverIsLeftOfTheTimeSlice(slice: Int) {
+        let source: TestMachine = TestMachine()
+        func library(_ name: String) -> String {
+            "#!lua name=\(name)\nredis.register_function('\(name)', function() return 1 end)"
+        }
+        let buffer: ByteBuffer = ByteBuffer()
+        for name in ["a", "b"] {
+            CommandWriter(buffer).command(["function", "load", library(name)])
+            source.run(["function", "load", library(name)])
+        }
+        CommandWriter(buffer).command(["set", "k", "v"])
+        machine.run("kv.import begin 7 0")
+        machine.scriptSlice = slice
+        #expect(machine.run(["kv.import", "apply", "7", "1", "p", buffer.view.text]) == "+OK\r\n")
+        machine.scriptSlice = .max
+        #expect(machine.run("function list") == source.run("function list") && machine.run("exists k") == ":1\r\n")
+    }
+
     @Test func aSecondImporterGetsThePositionAndLocksOutTheFirst() {
         machine.run("kv.import begin 7 0")
         #expect(apply(1, "incr n") == "+OK\r\n")

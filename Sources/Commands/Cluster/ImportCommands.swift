@@ -129,7 +129,7 @@ enum ImportCommands {
         }
         let database: Int = execution.database
         execution.select(0)
-        let error: [UInt8]? = execute(execution.arguments[5], execution)
+        let error: [UInt8]? = execution.inOneSlice { execute(execution.arguments[5], execution) }
         execution.select(database)
         // After a failure the batch is partly applied, so no position describes the data.
         (state.phase, state.batch, state.note) = (error == nil ? .active : .failed, batch, error ?? execution.arguments[4].array)
@@ -173,7 +173,7 @@ enum ImportCommands {
         }
         if execution.checksPermissions, execution.refuses(command, arguments, .toplevel, reply) { return }
         execution.call(command, arguments.views, reply: reply)
-        check(!execution.isSuspended, "only a script is suspended")
+        check(!execution.isSuspended, "a batch runs in one time slice")
     }
 
     private static func failure(of arguments: Arguments, _ error: ByteView) -> [UInt8] {

@@ -39,6 +39,13 @@ extension Execution {
         afterScriptEnds(rest)
     }
 
+    /// Runs commands that would otherwise continue in a later time slice, for a caller that can't be resumed. Not for scripts.
+    package func inOneSlice<Result>(_ body: () -> Result) -> Result {
+        let slice: Int = exchange(&scripting.slice, with: .max)
+        defer { scripting.slice = slice - (.max - scripting.slice) }
+        return body()
+    }
+
     /// Calls `step` for each element, across as many time slices as needed, and then calls `rest`.
     package func inSlices<Element>(
         _ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void
