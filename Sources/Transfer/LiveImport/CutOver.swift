@@ -58,9 +58,22 @@ struct CutOver {
         guard let marks = live.marks(), try live.advance(to: marks), resets == live.links.map(\.resets) else {
             throw Failure("the rest of the stream did not arrive within 5 s, or a connection to the source broke")
         }
+        for link in live.links where link.shard.slots != nil { try requireNoOpenSlot(link) }
         let keys: Int = try LiveComparison.compareKeyCounts(live, at: marks)
         try live.target.end()
         return keys
+    }
+
+    /// Keys that move to a master without slots leave no trace but their deletion, because that master is not followed.
+    private func requireNoOpenSlot(_ link: SourceLink) throws(Failure) {
+        let reply: Reply = try link.ask(["CLUSTER", "NODES"])
+        guard let nodes = reply.text, !reply.isError else {
+            throw Failure("\(link.address) refused CLUSTER NODES: \(reply.text ?? "error")")
+        }
+        // Only slots that are migrating or importing stand in brackets after a blank.
+        if nodes.split(separator: " ").contains(where: { $0.hasPrefix("[") && $0.dropFirst().first?.isNumber == true }) {
+            throw Failure("Redis Cluster is moving slots on \(link.address). Finish the resharding, and run kvctl again")
+        }
     }
 
     /// The arguments of CONFIG SET that undo `refusal`.
