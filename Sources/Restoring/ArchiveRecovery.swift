@@ -17,6 +17,9 @@ package struct ArchiveRecovery {
 
         package init(index: LogIndex, term: Term, time: WallTime) { (self.index, self.term, self.time) = (index, term, time) }
 
+        /// Whether the state can be the one after this entry. A new cluster with the same ID repeats the terms, but at later times.
+        fileprivate func follows(_ entry: Entry) -> Bool { entry.term == term && entry.time ?? time <= time }
+
         /// Whether the state includes nothing after the target.
         package func precedes(_ target: PointInTimeRecovery.Target) -> Bool {
             switch target {
@@ -43,12 +46,12 @@ package struct ArchiveRecovery {
         var isReached: Bool = target == .index(base.index)
         var failure: ArchiveRecoveryError?
         do throws(StorageError) {
-            // Begin with the base's own entry, to compare its term.
+            // Begin with the base's own entry, to compare it.
             try archive.read(from: max(base.index, LogIndex(1))) { item in
                 switch item {
                 case .gap(let gap) where isReached || gap.last == base.index: break
                 case .gap(let gap): failure = .gap(gap, lastIndex: last.index, lastTime: last.time)
-                case .entry(let entry) where entry.index == base.index ? entry.term != base.term : entry.term < last.term:
+                case .entry(let entry) where entry.index == base.index ? !base.follows(entry) : entry.term < last.term:
                     failure = .differentHistory(entry.index)
                 case .entry(let entry) where isReached || entry.index == base.index: break
                 case .entry(let entry):

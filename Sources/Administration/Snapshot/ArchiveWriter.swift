@@ -68,13 +68,29 @@ final class ArchiveWriter {
         (next, last) = (index, nil)
     }
 
-    /// Renames the archive and starts an empty one. Returns the new path of the old one.
+    /// Moves the archive and its snapshots into a backup directory of their own, where retention leaves them alone, and starts an empty
+    /// archive. Returns that directory.
     func setAside() throws(Failure) -> String {
-        let target: String = "\(path).replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
-        if rename(path, target) != 0 { throw .system("can't rename '\(path)' to '\(target)'") }
+        let target: String = "\(backups)/.replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
+        if mkdir(target, 0o700) != 0 && errno != EEXIST { throw .system("can't create the directory '\(target)'") }
+        // The archive moves last, so that the next run finishes an interrupted move.
+        let snapshots: [ScheduledSnapshot] = try ArchiveDirectory(in: backups, of: format.clusterID).snapshots()
+        for source in snapshots.filter({ !isFromNewCluster($0.base) }).map(\.path) + [path] {
+            if rename(source, target + source.dropFirst(backups.count)) != 0 {
+                throw .system("can't move '\(source)' to '\(target)'")
+            }
+        }
         closeFile()
         (next, last) = (nil, nil)
+        try syncDirectory(target)
+        try syncDirectory(backups)
         return target
+    }
+
+    /// Whether a snapshot is later than the archive's last entry, although its index is not.
+    private func isFromNewCluster(_ base: ArchiveRecovery.Base) -> Bool {
+        guard let last, let time = last.time else { return false }
+        return base.index < last.index && base.time > time
     }
 
     func append(_ entries: [Entry]) throws(Failure) {

@@ -188,7 +188,8 @@ private final class ArchiveLoop {
         shortSince = nil
         warn(
             "the cluster's log does not continue the archive: the cluster was set up again with the same ID, or lost committed "
-                + "entries. Moved the archive to '\(path)' and starting a new one")
+                + "entries. Moved the archive and its snapshots to '\(path)'; restore the earlier data from there. Starting a new archive"
+        )
         return true
     }
 
