@@ -63,6 +63,15 @@ import Testing
         }
     }
 
+    @Test func everyNodeReportsALiveImport() {
+        for (command, value) in [("KV.IMPORT BEGIN 7 0", 1), ("KV.IMPORT END", 0)] {
+            _ = cluster.ask(command, cluster.machines[leader], milliseconds: 200)
+            for machine in cluster.machines {
+                #expect(cluster.ask("INFO coracle", machine).contains("import_active:\(value)\r\n"))
+            }
+        }
+    }
+
     @Test func waitDoesNotBlockInATransaction() {
         #expect(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower) == "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
     }

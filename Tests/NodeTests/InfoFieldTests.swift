@@ -257,6 +257,7 @@ import Testing
         connections_without_tls:0
         handshake_failures:0
         certificate_expiry_timestamp_seconds:0
+        import_active:0
         last_backup_timestamp_seconds:0
         links_by_certificate:0
         links_by_secret:0

@@ -27,12 +27,14 @@ tests:
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-ill",le="+Inf"}', values: 0+9x70 }
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-well",le="0.01"}', values: 0+9x70 }
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-well",le="+Inf"}', values: 0+9x70 }
+      - { series: 'coracle_import_active{job="coracle-ill"}', values: 1x70 }
+      - { series: 'coracle_import_active{job="coracle-well"}', values: 0x70 }
       - { series: 'coracle_certificate_expiry_timestamp_seconds{job="coracle-ill"}', values: 86400x70 }
       - { series: 'coracle_certificate_expiry_timestamp_seconds{job="coracle-well"}', values: 0x70 }
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"}) by (job)
         eval_time: 70m
-        exp_samples: [{ labels: '{job="coracle-ill"}', value: 11 }]
+        exp_samples: [{ labels: '{job="coracle-ill"}', value: 12 }]
 
   - name: all nodes are down, or their targets have vanished
     interval: 1m

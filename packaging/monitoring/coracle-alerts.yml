@@ -96,6 +96,13 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} has no complete backup from the last 26 hours
           description: "Check the log of 'kvctl snapshot schedule'."
+      - alert: CoracleImportActive
+        expr: max(coracle_import_active) by (job) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Keys in cluster {{ $labels.job }} don't expire, because a live import is active
+          description: "Finish the import with a cut-over, or cancel it with 'kvctl kv.import end'."
       - alert: CoracleCertificateExpiring
         expr: (coracle_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         for: 5m

@@ -60,6 +60,8 @@ extension Execution {
         configuration.setExpirySuspended(state.phase != .inactive)
     }
 
+    package var isImporting: Bool { configuration.isExpirySuspended }
+
     /// The time, in milliseconds since 1970, up to which user keys and hash fields have expired.
     @inline(__always) package var expiryCutoff: Int64 { configuration.isExpirySuspended ? 0 : nowMilliseconds }
 }

@@ -186,6 +186,9 @@ extension InfoSection {
             .gauge("certificate_expiry_timestamp_seconds", "Unix time when the node's certificate expires; 0 without one.") {
                 Int(($0.driver.certificateExpiry?.milliseconds ?? 0) / 1000)
             },
+            .gauge("import_active", "1 during a live import from Redis, while keys don't expire.") {
+                $0.machine.execution.isImporting ? 1 : 0
+            },
             .gauge(
                 "last_backup_timestamp_seconds",
                 "Unix time of the newest snapshot whose part was downloaded from this node; 0 if none since the node started."
