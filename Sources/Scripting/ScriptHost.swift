@@ -317,7 +317,7 @@ final class ScriptHost {
         if execution.isRead { return "ERR This Redis command is not allowed from script" }
         return """
             ERR each node has its own answer to this command, so only a read-only script can call it: use EVAL_RO, EVALSHA_RO or \
-            the no-writes flag, outside MULTI and KV.ONCE
+            the no-writes flag, outside MULTI and KV.ONCE. If the script writes, send this command separately
             """
     }
 

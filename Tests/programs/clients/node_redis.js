@@ -26,7 +26,7 @@ async function main() {
   console.log("failover");
   while (count < end) assert.strictEqual(await plain.incr("count"), ++count);
 
-  // The first cluster client waits for its dead master (docs/guides/sentinel-and-cluster.md); a new one finds the next.
+  // The first cluster client waits for its dead master (docs/reference/clients.md); a new one finds the next.
   const again = await connected(createCluster({ rootNodes }));
   assert.strictEqual(await again.incr("count"), count + 1);
   console.log(`node-redis ${require("redis/package.json").version}: ${count} increments through the failover`);
