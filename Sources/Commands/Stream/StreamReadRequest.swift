@@ -63,7 +63,8 @@ struct StreamReadRequest {
             let word = arguments[index]
             let more = arguments.count - 1 - index
             if more > 0 && word.equalsIgnoringCase("block") {
-                if execution.isInScript {
+                // As in Redis 7.4, BLOCK has no effect in a script.
+                if execution.isInScript && execution.clusterVersion < .fifth {
                     reply.error(text: "ERR \(arguments[0].text) command is not allowed with BLOCK option from scripts")
                     return false
                 }

@@ -139,8 +139,12 @@ import Testing
         // A script's writes may depend on the order of a set's members, so they are sorted.
         #expect(eval(machine, "return redis.call('sort','s','by','nosort')") == "*4|$2|10|$1|a|$1|b|$1|c")
         #expect(eval(machine, "return redis.call('xread','streams','x','1-1')") == "$-1")
+        machine.run("xgroup create x g $")
+        #expect(eval(machine, "return redis.call('xread','block',0,'streams','x','$')") == "$-1")
+        #expect(eval(machine, "return redis.call('xreadgroup','group','g','c','block',0,'streams','x','>')") == "$-1")
+        #expect(eval(machine, "return #redis.call('xread','block',0,'streams','x','0')") == ":1")
         for command in ["'xread'", "'xreadgroup','group','g','c'"] {
-            let reply = eval(machine, "return redis.call(\(command),'block',0,'streams','x','$')")
+            let reply = eval(TestMachine(version: .fourth), "return redis.call(\(command),'block',0,'streams','x','$')")
             let name = command.split(separator: "'")[0]
             #expect(reply.hasPrefix("-ERR \(name) command is not allowed with BLOCK option from scripts "), "\(reply)")
         }
