@@ -64,6 +64,8 @@ package final class DataDirectory: RecoverySource {
 
     deinit {
         reader.close()
+        // Closing is not enough while a child process that is being spawned has a copy of the descriptor.
+        flock(lock, LOCK_UN)
         Glibc.close(lock)
         Glibc.close(descriptor)
     }

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import Posix
@@ -11,7 +12,9 @@ import Testing
         #expect(throws: PosixError.self) { try UnixSocketFile.bind(path, permissions: 0o600) }
         withExtendedLifetime(first) {}
         first = nil
-        try UnixSocketFile.bind(path, permissions: 0o600).file.remove()
+        // A process that another test is spawning may hold a copy of the descriptor for a moment.
+        let deadline = Date() + 10
+        while (try? UnixSocketFile.bind(path, permissions: 0o600))?.file.remove() == nil && Date() < deadline {}
         #expect(temporary.files() == [])
     }
 }
