@@ -52,6 +52,7 @@ final class NodeComponents {
     let writes: WriteSubmitter
     let transactions: Transactions
     let memory: MemoryManager
+    let rdbDownloads: RDBDownloads
     let http: HTTPEndpoints
     let shutdown: Shutdown
     let local: LocalCommands
@@ -128,6 +129,7 @@ final class NodeComponents {
         writes = WriteSubmitter(context, replica, proposer, readIndex, space, clients, recorder, subscribers, blocked)
         transactions = Transactions(context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions)
+        rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(
             context, disk, transport, replica, proposer, digests, store, saver, space, archive, time, rejoin, membership, memory,
@@ -138,7 +140,7 @@ final class NodeComponents {
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
             recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown,
-            logExporter)
+            logExporter, rdbDownloads)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
             local)
@@ -211,6 +213,7 @@ final class NodeComponents {
         visitor.visit(snapshots)
         visitor.visit(downloads)
         visitor.visit(logExporter)
+        visitor.visit(rdbDownloads)
         visitor.visit(shutdown)
         visitor.visit(idleFreeing)
         visitor.visit(tracker)

@@ -71,7 +71,7 @@ enum ConnectionCommands {
                     complexity: "O(1)", summary: "Sets the name of the connection."),
                 CommandDefinition(
                     "tracking",
-                    "(ON | OFF) [REDIRECT client-id:i] [PREFIX prefix++] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+                    "(ON | OFF) [REDIRECT client-id:i] [PREFIX prefix++] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] [GROUPS]",
                     arity: -3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.0.0",
                     complexity: "O(1); OFF is O(N) for N prefixes",
                     summary: "Turns invalidation messages for client-side caching on or off."),

@@ -161,7 +161,8 @@ extension ServerCommands {
         CommandDefinition(
             "replconf", "[argument...]",
             arity: -1, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.", kind: .replicationProtocol,
+            complexity: "O(1)", summary: "Sets the options of `redis-cli --rdb`. Those of a replica are refused.",
+            kind: .replicationProtocol,
             traits: [.system]),
         CommandDefinition(
             "replicaof", "(host | NO) (port | ONE)",
@@ -206,7 +207,8 @@ extension ServerCommands {
             ]),
         CommandDefinition(
             "sync", arity: 1, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.", kind: .replicationProtocol),
+            complexity: "O(1)", summary: "Sends a point-in-time RDB file to `redis-cli --rdb`. A replica is refused.",
+            kind: .replicationProtocol),
         CommandDefinition(
             "wait", "numreplicas:i timeout:i",
             arity: 3, [], [.connection], group: .generic, since: "3.0.0", complexity: "O(1)",

@@ -117,6 +117,9 @@ package final class User: Sendable {
     /// Whether the user may run a command that has no keys or channels.
     package func mayRun(_ command: Command) -> Bool { rules.selectors.contains { $0.allows(command) } }
 
+    /// Whether one of the user's selectors may read every key.
+    package var readsAllKeys: Bool { rules.selectors.contains { $0.readsAllKeys } }
+
     /// Whether the user may subscribe to a channel or pattern.
     package func maySubscribe(to name: [UInt8], _ kind: TopicKind) -> Bool {
         name.withView { name in rules.selectors.contains { $0.allows(channel: name, isPattern: kind == .pattern) } }

@@ -360,6 +360,7 @@ import RESP
         }
         let stamp = stamp()
         selected._withUnsafeGuaranteedRef { $0.metadataChanged(entry, value, stamp: stamp) }
+        if changeTracker.observers.contains(.groups) { deliveries.changed(key) }
     }
 
     /// As `changed(_:at:)`, after expiry times of hash fields were set or removed.

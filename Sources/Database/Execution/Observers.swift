@@ -10,4 +10,6 @@ struct Observers: OptionSet {
     static let caches = Observers(rawValue: 4)
     /// A test checker (`ChangeAudit`).
     static let audit = Observers(rawValue: 8)
+    /// `caches` also gets changes to consumer groups, for `kvctl export --follow`. Not replicated.
+    static let groups = Observers(rawValue: 128)
 }

@@ -6,6 +6,12 @@ extension RDBEncoder {
         writer.buffer.append(byte: RDBType.streamListpacks2.byte)
         writer.length(stream.entries.nodeCount)
         stream.forEachNode { append($0) }
+        appendCounters(of: stream)
+        stream.forEachGroup { append($0) }
+    }
+
+    /// Appends what lies between a stream's nodes and its groups.
+    func appendCounters(of stream: StreamValue) {
         writer.length(stream.count)
         let position = stream.position
         append(position.lastID)
@@ -13,7 +19,6 @@ extension RDBEncoder {
         append(position.maxDeletedID)
         writer.number(position.entriesAdded)
         writer.length(stream.groups.count)
-        stream.forEachGroup { append($0) }
     }
 
     private func append(_ id: StreamID) {
@@ -21,12 +26,12 @@ extension RDBEncoder {
         writer.number(id.sequence)
     }
 
-    private func append(_ node: StreamNode) {
+    func append(_ node: StreamNode) {
         node.base.withBytes { writer.string($0) }
         writer.listpack(front: [node.count, node.deadCount, node.fieldCount], elements: node.elements)
     }
 
-    private func append(_ group: StreamGroup) {
+    func append(_ group: StreamGroup) {
         writer.string(group.name)
         append(group.lastID)
         writer.number(UInt64(bitPattern: group.entriesRead))

@@ -10,9 +10,9 @@ package struct RDBFileWriter {
     private let writer: RDBWriter
 
     /// Writes the file header and the auxiliary fields in `auxiliaryFields`.
-    package init(auxiliaryFields: [(name: String, value: String)]) {
+    package init(auxiliaryFields: [(name: String, value: String)], version: UInt16 = RDBFormat.versionWritten) {
         writer = RDBWriter(buffer)
-        let digits = String(RDBFormat.versionWritten)
+        let digits = String(version)
         buffer.append(text: "REDIS" + String(repeating: "0", count: 4 - digits.count) + digits)
         for fact in auxiliaryFields {
             buffer.append(byte: 250)

@@ -42,6 +42,8 @@ package final class StateView {
     private let head: Digest
     private let openViews: OpenViews
     private let lazyFreeQueue: LazyFreeQueue
+    /// Set if the view encodes an RDB file instead of a serialized state. Its `digest` then has no meaning.
+    private let rdb: RDBViewFormat?
 
     /// The databases by number.
     var sources: [Source]
@@ -86,7 +88,8 @@ package final class StateView {
     private var blocks: UInt64 = 0
 
     /// Opens a view. Call it between log entries.
-    init(_ machine: StateMachine) {
+    init(_ machine: StateMachine, rdb: RDBViewFormat? = nil) {
+        self.rdb = rdb
         let execution = machine.execution
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         (version, seed) = (execution.changes, machine.seed)
@@ -99,7 +102,12 @@ package final class StateView {
         for (number, keyspace) in execution.keyspaces.enumerated() { numberOf[keyspace.identity] = number }
         self.numberOf = numberOf
         keysTotal = sources.reduce(0) { $0 + $1.keys }
-        StateView.append(headOf: machine, to: draining)
+        if let rdb {
+            partials = RingBuffer()
+            rdb.appendHead(to: draining)
+        } else {
+            StateView.append(headOf: machine, to: draining)
+        }
         openViews.add(self)
     }
 
@@ -126,6 +134,13 @@ package final class StateView {
     package func encode(into output: ByteBuffer, budgetBytes: Int) -> Bool {
         check(isOpen || isComplete, "a cancelled view is not encoded")
         check(budgetBytes > 0, "an encoding step has a positive budget")
+        if let rdb, !isComplete {
+            let start: Int = output.count
+            visits = 0
+            fill(output, limit: start + budgetBytes, visitsMax: budgetBytes / StateView.visitBytes + 1)
+            rdb.didAppend(to: output, from: start, isLast: isComplete)
+            return isComplete
+        }
         var left = budgetBytes
         while !isComplete && left > 0 {
             let before = output.count
@@ -221,10 +236,12 @@ package final class StateView {
             sum.append(UInt64(source.keys))
             total.append(sum)
         }
-        output.append(byte: StateFormat.endItem)
-        output.append(variable: UInt64(keysTotal))
-        output.append(integer: total.high)
-        output.append(integer: total.low)
+        if rdb == nil {
+            output.append(byte: StateFormat.endItem)
+            output.append(variable: UInt64(keysTotal))
+            output.append(integer: total.high)
+            output.append(integer: total.low)
+        }
         digest = total
         cancel()
     }
@@ -350,12 +367,21 @@ package final class StateView {
         } else if !entry.flags.contains(.raw) {
             form = StateForm.plain
         }
-        let digest = appendHead(entry, form: form, head)
+        let digest = rdb == nil ? appendHead(entry, form: form, head) : Digest()
         keysDone += 1
         sources[database].keysDone += 1
         let encoder = ValueEncoder(seed: seed, form: form)
-        queue.append(
-            ViewValue(database: database, head: head, digest: digest, content: content, bytes: bytes, encoder: encoder))
+        let value = ViewValue(database: database, head: head, digest: digest, content: content, bytes: bytes, encoder: encoder)
+        if let rdb {
+            var collection: CollectionValue?
+            if case .collection(let value) = content { collection = value }
+            value.rdbEncoder = rdb.begin(entry, collection, database, head)
+            if value.rdbEncoder == nil {
+                valueBytes -= bytes
+                return
+            }
+        }
+        queue.append(value)
     }
 
     // MARK: entries
@@ -364,6 +390,7 @@ package final class StateView {
     private func select(_ database: Int, _ selected: inout Int, _ output: ByteBuffer) {
         if selected == database { return }
         selected = database
+        if let rdb { return rdb.select(database, output) }
         output.append(byte: StateFormat.selectItem)
         output.append(variable: UInt64(database))
     }
@@ -397,6 +424,7 @@ package final class StateView {
 
     @inline(__always)
     private func appendString(_ entry: StoredKey, _ database: Int, _ output: ByteBuffer) {
+        if rdb != nil { return appendRDB(entry, nil, database, output) }
         var digest: Digest
         if let integer = entry.integer {
             digest = appendHead(entry, form: StateForm.integer, output)
@@ -414,7 +442,15 @@ package final class StateView {
         sources[database].digest.add(digest)
     }
 
+    @inline(never)
+    private func appendRDB(_ entry: StoredKey, _ value: CollectionValue?, _ database: Int, _ output: ByteBuffer) {
+        rdb?.append(entry, value, database, output)
+        keysDone += 1
+        sources[database].keysDone += 1
+    }
+
     private func appendCollection(_ entry: StoredKey, _ value: CollectionValue, _ database: Int, _ output: ByteBuffer) {
+        if rdb != nil { return appendRDB(entry, value, database, output) }
         let form = StateForm.of(value)
         var digest = appendHead(entry, form: form, output)
         var encoder = ValueEncoder(seed: seed, form: form)

@@ -22,6 +22,8 @@ final class ViewValue {
     var bytes: Int
     var isBegun = false
     var encoder: ValueEncoder
+    /// Replaces `encoder` in a view that encodes an RDB file.
+    var rdbEncoder: RDBValueSlices?
 
     init(database: Int, head: ByteBuffer, digest: Digest, content: Content, bytes: Int, encoder: ValueEncoder) {
         self.database = database
@@ -34,10 +36,19 @@ final class ViewValue {
 
     /// Continues encoding until the value is complete (returns true) or `output` has `limit` bytes.
     func run(into output: ByteBuffer, limit: Int) -> Bool {
-        switch content {
+        if let isDone = runRDB(into: output, limit: limit) { return isDone }
+        return switch content {
         case .reading(let entry): encoder.run(entry.bytes, into: output, limit: limit)
         case .pinned(let string): encoder.run(string.entry.bytes, into: output, limit: limit)
         case .collection(let value): encoder.run(value, into: output, limit: limit)
+        }
+    }
+
+    private func runRDB(into output: ByteBuffer, limit: Int) -> Bool? {
+        switch content {
+        case .reading(let entry): rdbEncoder?.run(entry.bytes, into: output, limit: limit)
+        case .pinned(let string): rdbEncoder?.run(string.entry.bytes, into: output, limit: limit)
+        case .collection(let value): rdbEncoder?.run(value, into: output, limit: limit)
         }
     }
 

@@ -6,6 +6,8 @@ package struct LocalSettings {
     let localIncarnation: (owner: NodeID, incarnation: Incarnation)
     /// Whether key changes, and the keys that scripts read, are added to `Deliveries`, for clients with client-side caching.
     package var reportsChanges: Bool = false
+    /// Whether those include changes to a stream's consumer groups.
+    package var reportsGroupChanges: Bool = false
     /// Whether the commands that scripts call are added to `Deliveries`, for MONITOR.
     package var isMonitored: Bool = false
 
@@ -18,6 +20,7 @@ extension StateMachine {
         execution.deliveries.localIncarnation = settings.localIncarnation
         execution.deliveries.configure(isMonitored: settings.isMonitored, reportsReads: settings.reportsChanges)
         execution.changeTracker.set(.caches, isActive: settings.reportsChanges)
+        execution.changeTracker.set(.groups, isActive: settings.reportsGroupChanges)
     }
 
     /// Sets the callbacks of `ScriptMeter`.

@@ -8,6 +8,9 @@ extension StateMachine {
     /// The number of open views.
     package var openViews: Int { execution.services.openViews.count }
 
+    /// The memory that is held only because views are open.
+    package var bytesHeldForViews: Int { execution.services.openViews.heldBytes }
+
     /// Opens a view of the current state in constant time. Call it between log entries. Returns nil if `viewsMax` views are
     /// open.
     package func openView() -> StateView? {

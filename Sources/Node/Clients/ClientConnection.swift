@@ -16,7 +16,7 @@ final class ClientConnection {
         case scriptEnd
         /// SAVE.
         case stateFile
-        /// The driver reads or writes a file: KV.SNAPSHOT FETCH and LOG, ACL LOAD and SAVE.
+        /// The driver reads or writes a file: KV.SNAPSHOT FETCH and LOG, ACL LOAD and SAVE. Also SYNC.
         case file
         /// WAIT and WAITAOF.
         case replicas
@@ -123,6 +123,7 @@ final class ClientConnection {
     var deferredCommand: (index: Int, commandArguments: [[UInt8]], taken: Instant)?
     /// CLIENT TRACKING is on (`KeyTracker`).
     var tracking: ClientTracking?
+    var rdbRequest: RDBDownloads.Request = []
     var isNoEvict = false
     var isNoTouch = false
     /// It has sent MONITOR.

@@ -185,7 +185,9 @@ final class Dispatcher {
         let kind: LocalCommand? = context.traits.local(command)
         if isReplyQueueFull(connection) { return .mustWait }
         if kind == .multi { return transactions.begin(command, arguments, from: connection) }
-        if kind == .configGet && context.configuration.hasClusterParameter(matching: arguments) {
+        if kind == .configGet && context.configuration.hasClusterParameter(matching: arguments)
+            || kind == .sync && connection.rdbRequest.contains(.fileOnly)
+        {
             if !connection.isIdle { return .mustWait }
             return admission.awaitCurrentState(command, arguments, from: connection, rest: rest) ?? runLocal(command, connection)
         }

@@ -28,6 +28,7 @@ final class LocalCommands: ScriptNode {
     private let writes: WriteSubmitter
     private let replicaWaits: ReplicaWaits
     private let shutdown: Shutdown
+    private let rdbDownloads: RDBDownloads
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
     private var scriptListener: ClientListener = .ordinary
@@ -41,7 +42,7 @@ final class LocalCommands: ScriptNode {
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown, _ logExporter: LogExporter
+        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads
     ) {
         self.view = view
         self.archive = archive
@@ -67,6 +68,7 @@ final class LocalCommands: ScriptNode {
         self.writes = writes
         self.replicaWaits = replicaWaits
         self.shutdown = shutdown
+        self.rdbDownloads = rdbDownloads
     }
 
     func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection, inTransaction: Bool = false) {
@@ -98,6 +100,8 @@ final class LocalCommands: ScriptNode {
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
             ConfigurationCommands(call: call, recorder: recorder, writes: writes).run(local)
         case .info: InfoCommand(call: call, recorder: recorder).info()
+        case .replconf where rdbDownloads.configure(arguments, connection): break
+        case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break
         case .role, .wait, .waitaof, .failover, .psync, .replconf, .replicaof, .slaveof, .sync:
             ReplicationCommands(call: call, waits: replicaWaits, mayBlock: !inTransaction).run(local)
         case .slowLogGet, .slowLogLength, .slowLogReset, .slowLogHelp, .latencyDoctor, .latencyGraph, .latencyHelp,

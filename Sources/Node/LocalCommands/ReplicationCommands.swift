@@ -96,7 +96,8 @@ struct ReplicationCommands: LocalCommandFamily {
         let advice =
             switch local {
             case .failover: "KV.TRANSFER-LEADER (or 'kvctl transfer-leader') transfers leadership"
-            case .sync, .psync, .replconf: "'kvctl export' writes the data into an RDB file, 'kvctl snapshot take' a backup"
+            case .sync, .psync, .replconf:
+                "'kvctl export --follow' keeps a Redis up to date, and 'redis-cli --rdb' (7.0 or newer) downloads an RDB file"
             default:
                 "to migrate from Redis, use 'kvctl import --follow' (docs/guides/migrating.md); to add a node, 'kvctl member'"
             }

@@ -73,6 +73,8 @@ struct TrackingCommands: LocalCommandFamily {
                 request.options.insert(.optOut)
             } else if word.equalsIgnoringCase("noloop") {
                 request.options.insert(.noLoop)
+            } else if word.equalsIgnoringCase("groups") {
+                request.options.insert(.groups)
             } else {
                 replyError("ERR syntax error")
                 return nil

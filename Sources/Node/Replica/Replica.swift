@@ -114,6 +114,12 @@ final class Replica: NodeComponent {
         machine.configure(localSettings)
     }
 
+    /// Includes changes to consumer groups in those reports, or excludes them.
+    func reportGroupChanges(_ isOn: Bool) {
+        localSettings.reportsGroupChanges = isOn
+        machine.configure(localSettings)
+    }
+
     /// Turns the state machine's reports of the commands that scripts call on or off, for MONITOR.
     func reportScriptCalls(_ isOn: Bool) {
         localSettings.isMonitored = isOn

@@ -12,6 +12,8 @@ final class ClientTracking {
         static let optOut = Options(rawValue: 4)
         /// NOLOOP: the client gets no invalidations for its own writes.
         static let noLoop = Options(rawValue: 8)
+        /// GROUPS: a change to a stream's consumer groups invalidates its key, for all tracking clients of the node.
+        static let groups = Options(rawValue: 128)
     }
 
     /// The command to which CLIENT CACHING applies.

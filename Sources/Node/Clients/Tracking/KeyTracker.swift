@@ -48,7 +48,9 @@ final class KeyTracker: NodeComponent {
             clientCount += 1
             replica.reportChanges(true)
         }
+        let changesGroups: Bool = tracking.options.contains(.groups) != options.contains(.groups)
         tracking.options = options
+        if changesGroups { updateGroupReports() }
         tracking.redirection = redirection
         tracking.isBroken = false
         if !options.contains(.broadcasts) { return }
@@ -65,10 +67,15 @@ final class KeyTracker: NodeComponent {
         guard let tracking = connection.tracking else { return }
         prefixes.remove(connection.id.rawValue, tracking.prefixes)
         connection.tracking = nil
+        if tracking.options.contains(.groups) { updateGroupReports() }
         clientCount -= 1
         if clientCount > 0 { return }
         keys.removeAll()
         replica.reportChanges(false)
+    }
+
+    private func updateGroupReports() {
+        replica.reportGroupChanges(clients.all.contains { $0.tracking?.options.contains(.groups) == true })
     }
 
     /// Tells each new leader whether this node has tracking clients. If it has, the leader announces commits to it at once.
