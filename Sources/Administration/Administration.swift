@@ -55,7 +55,7 @@ extension Tool.Action {
     fileprivate var connectsToServers: Bool {
         switch self {
         case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot,
-            .recover:
+            .recover, .exportSnapshot, .checkRedis:
             false
         default: true
         }

@@ -12,7 +12,7 @@ package enum Tool {
         case transferLeader
         case health
         case bench
-        case importFile, exportFile
+        case importFile, exportFile, exportSnapshot, checkRedis
         case inspectLog, recover
         case takeSnapshot, fetchSnapshot, listSnapshots, showSnapshot, verifySnapshot
         case diffSnapshots, drawSnapshot, scheduleSnapshots, restoreSnapshot
@@ -47,7 +47,9 @@ package enum Tool {
             case .transferLeader: try TransferCommand.run(values)
             case .bench: try BenchCommand.run(values)
             case .importFile: try ImportOptions.run(values)
-            case .exportFile: try ExportCommand.run(TransferRequest(values), version: "kvctl \(Version.coracle)")
+            case .exportFile: try ExportOptions.run(values)
+            case .exportSnapshot: try SnapshotExport.run(values)
+            case .checkRedis: try RedisCheckCommand.run(values)
             case .inspectLog: try LogCommand.run(values)
             case .recover: try RecoverCommand.run(values)
             case .takeSnapshot: try SnapshotTake.run(values)
@@ -164,8 +166,7 @@ package enum Tool {
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // Options for importing and exporting RDB files.
-    static let rdbFile = Argument<String>("file", help: "Path of the Redis RDB file.")
-    static let replace = Flag("replace", help: "Overwrite existing keys (import) or an existing output file (export, diagram).")
+    static let replace = Flag("replace", help: "Overwrite existing keys (import) or an existing output file (diagram).")
     static let skipUnsupported = Flag(
         "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
@@ -322,14 +323,8 @@ package enum Tool {
                     seed,
                 ], action: .bench),
             ImportOptions.command,
-            ToolCommand(
-                "export", on: .server,
-                abstract: "Exports keys and functions to an RDB file for Redis 7.0 or later.",
-                discussion: """
-                    The cluster keeps serving writes, so the file is not a point-in-time snapshot: each key has a value that it \
-                    held at some time during the export. The file appears only once it is complete.
-                    """,
-                declares: [rdbFile, replace, database], action: .exportFile),
+            ExportOptions.command,
+            RedisCheckCommand.command,
             ToolCommand(
                 "transfer-leader", on: .server,
                 abstract: "Transfers leadership to another node without waiting for an election timeout.", declares: [to],
@@ -416,6 +411,7 @@ package enum Tool {
                             """,
                         declares: [diffKeys, firstSnapshot, secondSnapshot],
                         action: .diffSnapshots),
+                    SnapshotExport.command,
                     ToolCommand(
                         "diagram", on: .files, abstract: "Draws a snapshot as a space-time diagram (SVG).",
                         discussion: """

@@ -4,8 +4,8 @@ import Database
 /// A digest of an export's content. It is computed while writing and again from the finished file, so that an export never
 /// produces a file that can't be loaded.
 struct ExportDigest: Equatable {
-    private var keys = 0
-    private var libraries = 0
+    private(set) var keys = 0
+    private(set) var libraries = 0
     private var digest: UInt64 = 0
 
     init() {}

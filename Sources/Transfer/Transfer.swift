@@ -6,6 +6,7 @@
 // `LiveImport/` follows a running Redis.
 //
 // Start with `ImportCommand` and `ExportCommand`. `KeyspaceDifference` is independent of them.
+// `MirrorCommand` keeps a running Redis up to date.
 
 import Client
 

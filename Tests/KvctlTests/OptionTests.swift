@@ -35,6 +35,8 @@ import Administration
         "bench": Command("bench --clients 1 --requests 1", server: true, json: true),
         "import": Command("import DIR/one.rdb", server: true, json: true),
         "export": Command("export DIR/new.rdb", server: true, json: true),
+        "check-redis": Command("check-redis --config DIR/cluster.json", server: false, json: true),
+        "snapshot export": Command("snapshot export DIR DIR/new.rdb", server: false, json: true),
         "transfer-leader": Command("transfer-leader --to 2", server: true, json: false),
         "snapshot take": Command("snapshot take DIR/new", server: true, json: true),
         "snapshot fetch": Command("snapshot fetch 7 DIR/new", server: true, json: true),

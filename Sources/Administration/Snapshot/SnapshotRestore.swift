@@ -30,7 +30,7 @@ enum SnapshotRestore {
         return 0
     }
 
-    private static func restore(_ snapshot: SnapshotDirectory, _ values: Values) throws(Failure) -> Restoration {
+    static func restore(_ snapshot: SnapshotDirectory, _ values: Values) throws(Failure) -> Restoration {
         do throws(RestorationError) {
             let restoration = try Restoration(snapshot.manifest, snapshot.parts, allowsMissing: values[Tool.allowPartial])
             if restoration.machine.clusterVersion <= .newest { return restoration }

@@ -1,0 +1,61 @@
+import ArgumentParsing
+import Client
+import Node
+import Transfer
+
+/// The command line of `kvctl export`.
+enum ExportOptions {
+    private static let file: Argument<String> = Argument("file", isRequired: false, help: "Path of the Redis RDB file.")
+    private static let follow: Option<Address> = Option(
+        "follow", placeholder: "host:port", help: "Copy the data into this running Redis, and keep it up to date.")
+    private static let replace: Flag = Flag(
+        "replace", help: "Overwrite an existing file. With --follow: accept a Redis with data, and delete what Coracle lacks.")
+    private static let finish: Flag = Flag(
+        "finish", help: "With --follow: once the lag is zero, compare all keys and exit. SIGUSR1 does this for a running export.")
+    private static let skipComparison: Flag = Flag(
+        "skip-comparison", help: "With --follow: when finishing, exit as soon as the lag is zero.")
+
+    static let command: ToolCommand<Tool.Action> = ToolCommand(
+        "export", on: .server, abstract: "Exports keys and functions to an RDB file or a running Redis (7.0 or later).",
+        discussion: """
+            The cluster keeps serving writes, so the file is not a point-in-time snapshot: each key has a value that it \
+            held at some time during the export. The file appears only once it is complete.
+
+            With --follow, kvctl copies every key that changes. After a lost connection, it compares all keys and writes those \
+            that differ. To finish, stop the writers and send SIGUSR1. The exit code is 0 if both sides are then equal.
+
+                kvctl export --follow 10.0.0.9:6379 --replace
+            """,
+        declares: [file, replace, Tool.database, follow, finish, skipComparison] + Access.redisOptions, action: .exportFile)
+
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        if let target = values[ifGiven: follow] { return try follow(target, values) }
+        if values[finish] || values[skipComparison] { throw .usage("--finish and --skip-comparison require --follow") }
+        guard let path = values[ifGiven: file] else { throw .usage("give the path of an RDB file, or --follow HOST:PORT") }
+        let request: TransferRequest = TransferRequest(
+            path: path, database: values[ifGiven: Tool.database], replaces: values[replace], isJSON: values[Tool.json]
+        ) { () throws(Failure) in try Servers.connect(values) }
+        return try ExportCommand.run(request, version: "kvctl \(Version.coracle)")
+    }
+
+    private static func follow(_ target: Address, _ values: Values) throws(Failure) -> Int32 {
+        if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil {
+            throw .usage("--follow copies all databases into a running Redis, so it takes no file or --database")
+        }
+        let access: Access = try Access.redis(values)
+        var options = MirrorCommand.Options()
+        (options.replaces, options.finishes) = (values[replace], values[finish])
+        (options.compares, options.isJSON) = (!values[skipComparison], values[Tool.json])
+        let first: Address = try Servers.connect(values).address
+        let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []
+        // Without the permission to discover the other nodes, the given ones have to do.
+        var cluster: ClusterFile? = try? ClusterFile.chosen(values)
+        var command = MirrorCommand(options, first: first) {
+            cluster = cluster?.rediscovered()
+            return given + (cluster?.nodes.map(\.client) ?? []).filter { !given.contains($0) }
+        } connectTarget: { () throws(Failure) in
+            try Connection(to: target, access: access)
+        }
+        return try command.run()
+    }
+}

@@ -1,0 +1,128 @@
+import Base
+import Client
+import Commands
+import Database
+import Node
+import Transfer
+
+/// What would differ if Coracle replaced a Redis server.
+package struct RedisAssessment {
+    package struct Finding: Equatable {
+        /// Whether something that Redis does today would stop working.
+        package let isProblem: Bool
+        package let topic: String
+        package let name: String
+        package let text: String
+    }
+
+    /// Commands that Redis servers and Sentinels send to each other.
+    private static let replicationCommands: Set<String> = [
+        "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "restore-asking", "config|rewrite",
+    ]
+    private static let knownTypes: Set<String> = ["none", "string", "list", "set", "zset", "hash", "stream"]
+
+    package private(set) var findings: [Finding] = []
+    /// The number of different commands that Redis has run and Coracle has.
+    package private(set) var supportedCommands: Int = 0
+    let server: String
+    let keys: Int
+    let uptimeSeconds: Int
+    package let usedBytes: Int
+
+    /// The rules of docs/guides/operations.md, with Redis's `used_memory` as the estimate of Coracle's.
+    package var memoryBytes: Int { 2 * usedBytes + 256 << 20 }
+    package var diskBytes: Int { 8 * usedBytes + 1 << 30 }
+    package var problemCount: Int { findings.count(where: \.isProblem) }
+
+    package init(_ survey: RedisSurvey) {
+        let info: ServerInfo = survey.info
+        server = info["valkey_version"].map { "Valkey \($0)" } ?? "Redis \(info["redis_version"] ?? "?")"
+        (keys, uptimeSeconds, usedBytes) = (info.keyCount, info.number("uptime_in_seconds"), info.number("used_memory"))
+        checkCommands(info)
+        checkData(survey)
+        checkSettings(survey)
+        for refusal in survey.refusals { add("not checked", refusal.command, "Redis refused it: \(refusal.error)") }
+        if !info.fields.keys.contains(where: { $0.hasPrefix("cmdstat_") }) {
+            add("not checked", "commands", "INFO has no command statistics")
+        }
+        findings = findings.filter(\.isProblem) + findings.filter { !$0.isProblem }
+    }
+
+    private mutating func add(isProblem: Bool = false, _ topic: String, _ name: String, _ text: String) {
+        findings.append(Finding(isProblem: isProblem, topic: topic, name: name, text: text))
+    }
+
+    private static func isSupported(_ name: String) -> Bool {
+        let table: CommandTable = CommandTable.standard
+        let words: [[UInt8]] = name.split(separator: "|", maxSplits: 1).map { Array($0.utf8) }
+        guard var command = words.first?.withView({ table.find($0) }) else { return false }
+        if words.count > 1 && command.isContainer {
+            guard let subcommand = words[1].withView({ table.find($0, in: command) }) else { return false }
+            command = subcommand
+        }
+        return !command.definition.summary.hasPrefix("Not supported")
+    }
+
+    private mutating func checkCommands(_ info: ServerInfo) {
+        for field in info.fields.keys.sorted() where field.hasPrefix("cmdstat_") {
+            let (name, calls): (String, Int) = (field.dropFirst("cmdstat_".count).lowercased(), info.number("calls", in: field))
+            if calls == 0 { continue }
+            if RedisAssessment.isSupported(name) {
+                supportedCommands += 1
+            } else if RedisAssessment.replicationCommands.contains(name) || name.hasPrefix("cluster|") {
+                add("command", name, "not supported, but usually only manages Redis's replication (\(counted(calls, "call")))")
+            } else {
+                add(isProblem: true, "command", name, "not supported (\(counted(calls, "call")))")
+            }
+        }
+    }
+
+    private mutating func checkData(_ survey: RedisSurvey) {
+        let sampled: String = counted(survey.types.values.reduce(0, +), "sampled key")
+        for (type, count) in survey.types.sorted(by: { $0.key < $1.key }) where !RedisAssessment.knownTypes.contains(type) {
+            add(isProblem: true, "type", type, "can't be imported (\(grouped(Double(count))) of \(sampled))")
+        }
+        for (number, keys) in survey.info.databases where number >= Execution.databases {
+            add(isProblem: true, "database", "\(number)", "has \(counted(keys, "key")), but Coracle has only databases 0 to 15")
+        }
+        // Valkey lists its Lua engine as a module.
+        for module in survey.modules where module != "lua" {
+            add("module", module, "Coracle has no modules; this matters only if its commands or types are in use")
+        }
+        if survey.info.number("cluster_enabled") == 1 {
+            add("server", "cluster", "one shard of a Redis Cluster: check every master, and add up their sizes")
+        }
+        if survey.info["role"] == "slave" { add("server", "replica", "check the master too, which runs other commands") }
+    }
+
+    private mutating func checkSettings(_ survey: RedisSurvey) {
+        var seen: Set<String> = []
+        // The password is among the users.
+        for (name, value) in survey.parameters where name != "requirepass" {
+            guard let parameter = ParameterCheck(name: name, value: value), seen.insert(parameter.name).inserted else { continue }
+            let isNodeParameter: Bool = RedisDirectives.nodeParameters.contains(parameter.name) || name == "maxclients"
+            if parameter.isDefault || name == "protected-mode" || !parameter.isReplicated && !isNodeParameter { continue }
+            let words: [[UInt8]] = [parameter.name, value].map { Array($0.utf8) }
+            if let problem = parameter.problem {
+                add(isProblem: true, "setting", name, "Coracle refuses the value \(value): \(problem)")
+            } else {
+                let place: String = parameter.isReplicated ? "run: CONFIG SET" : "put in kvd.conf:"
+                add("setting", parameter.name, "not Coracle's default; \(place) \(RedisConfiguration.line(words))")
+            }
+        }
+        func value(_ name: String) -> String? { survey.parameters.first { $0.name == name }?.value }
+        if let appends = value("appendonly"), appends != "yes" || value("appendfsync") != "always" {
+            add("setting", "appendfsync", "Coracle fsyncs every write on a quorum, so writes have a higher latency")
+        }
+        for line in survey.users {
+            let name: String = String(decoding: line.split(separator: 0x20).dropFirst().first ?? [], as: UTF8.self)
+            if let problem = RedisConfiguration.problem(withUser: line) {
+                add(isProblem: true, "user", name, "Coracle refuses its rules: \(problem)")
+            } else if name != "default" || !line.split(separator: 0x20).contains(Array("nopass".utf8)[...]) {
+                let exception: String =
+                    line.split(separator: 0x20).allSatisfy(RedisConfiguration.isNeeded) ? "" : ", except alldbs"
+                add("user", name, "is not imported; create it with the rules that ACL LIST shows\(exception)")
+            }
+        }
+    }
+}

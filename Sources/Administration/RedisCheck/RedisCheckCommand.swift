@@ -1,0 +1,97 @@
+import ArgumentParsing
+import Client
+
+/// `kvctl check-redis`: reports what would differ after a migration, and converts a redis.conf.
+enum RedisCheckCommand {
+    private static let address: Argument<Address> = Argument(
+        "address", isRequired: false, help: "The Redis server, as host:port.")
+    private static let configuration: Option<String> = Option(
+        "config", placeholder: "file", help: "Convert this redis.conf into kvd.conf lines and commands.")
+
+    static let command: ToolCommand<Tool.Action> = ToolCommand(
+        "check-redis", abstract: "Reports what would differ if Coracle replaced a Redis server, and converts a redis.conf.",
+        discussion: """
+            Lists the commands, data types, databases, users and settings that the server uses and Coracle lacks, and the memory \
+            and disk that a node needs. It changes nothing on Redis, and needs no Coracle cluster. The exit code is 1 if it finds \
+            a problem.
+
+                kvctl check-redis 10.0.0.9:6379
+                kvctl check-redis --config /etc/redis/redis.conf
+            """,
+        declares: [address, configuration] + Access.redisOptions,
+        unusedOptions: [.rejected(Tool.server, "it connects only to Redis; give that address as the argument")]
+            + [Tool.data, Tool.raw, Tool.formatted, Tool.resp3].map { (option: any Declaration) in .ignored(option) }
+            + Access.options.map { .rejected($0, "it connects only to Redis; use the options that begin with --redis-") },
+        action: .checkRedis)
+
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        let (server, path): (Address?, String?) = (values[ifGiven: address], values[ifGiven: configuration])
+        if server == nil && path == nil { throw .usage("give the address of Redis, or --config with a redis.conf") }
+        var (converted, assessment): (RedisConfiguration?, RedisAssessment?) = (nil, nil)
+        if let path { converted = try read(path) }
+        if let server {
+            assessment = RedisAssessment(try RedisSurvey(try Connection(to: server, access: try Access.redis(values))))
+        }
+        if values[Tool.json] {
+            Console.output(
+                JSON.object([("server", assessment.map(json) ?? "null"), ("config", converted.map(json) ?? "null")]) + "\n")
+        } else {
+            Console.output([assessment.map(text), converted.map(text)].compactMap { $0 }.joined(separator: "\n"))
+        }
+        return assessment?.problemCount ?? 0 == 0 ? 0 : 1
+    }
+
+    private static func read(_ path: String) throws(Failure) -> RedisConfiguration {
+        let file: MappedFile = try MappedFile(path)
+        if file.view.count > RedisConfiguration.bytesMax {
+            throw Failure("'\(path)' exceeds the limit of \(byteSize(Int64(RedisConfiguration.bytesMax))) for a redis.conf")
+        }
+        return withExtendedLifetime(file) { RedisConfiguration(file.view.array) }
+    }
+
+    private static func text(_ assessment: RedisAssessment) -> String {
+        func size(_ bytes: Int) -> String { byteSize(Int64(bytes)) }
+        var text: String =
+            "\(printable(assessment.server)): \(counted(assessment.keys, "key")), \(size(assessment.usedBytes)) used\n"
+        text += "each Coracle node needs about \(size(assessment.memoryBytes)) of RAM and \(size(assessment.diskBytes)) of disk\n"
+        text += "Coracle has \(assessment.supportedCommands) of the commands that Redis has run since its start, "
+        text += "\(fixed(Double(assessment.uptimeSeconds) / 3600, 1)) h ago, or since CONFIG RESETSTAT\n\n"
+        let rows: [[String]] = assessment.findings.map { [$0.isProblem ? "problem" : "note", $0.topic, $0.name, $0.text] }
+        if !rows.isEmpty { text += TextTable(["LEVEL", "TOPIC", "NAME", "FINDING"], rows).text + "\n" }
+        return text + "\(counted(assessment.problemCount, "problem")) found\n"
+    }
+
+    private static func json(_ assessment: RedisAssessment) -> String {
+        let findings: [String] = assessment.findings.map {
+            JSON.object([
+                ("level", JSON.string($0.isProblem ? "problem" : "note")), ("topic", JSON.string($0.topic)),
+                ("name", JSON.string($0.name)), ("text", JSON.string($0.text)),
+            ])
+        }
+        return JSON.object([
+            ("version", JSON.string(assessment.server)), ("keys", "\(assessment.keys)"), ("usedBytes", "\(assessment.usedBytes)"),
+            ("nodeMemoryBytes", "\(assessment.memoryBytes)"), ("nodeDiskBytes", "\(assessment.diskBytes)"),
+            ("uptimeSeconds", "\(assessment.uptimeSeconds)"), ("supportedCommands", "\(assessment.supportedCommands)"),
+            ("problems", "\(assessment.problemCount)"), ("findings", JSON.list(findings)),
+        ])
+    }
+
+    private static func text(_ converted: RedisConfiguration) -> String {
+        let omitted: [String] = converted.omitted.map { "# line \($0.line), \($0.name): \($0.reason)" }
+        return [
+            ["# For each node's kvd.conf, which also needs id, cluster-id, data, peer-listen and peers:"] + converted.options,
+            ["# To run once on the cluster, in this order, as input for redis-cli:"] + converted.commands,
+            ["# Left out:"] + omitted,
+        ].filter { $0.count > 1 }.map { $0.joined(separator: "\n") + "\n" }.joined(separator: "\n")
+    }
+
+    private static func json(_ converted: RedisConfiguration) -> String {
+        let omitted: [String] = converted.omitted.map {
+            JSON.object([("line", "\($0.line)"), ("name", JSON.string($0.name)), ("reason", JSON.string($0.reason))])
+        }
+        return JSON.object([
+            ("options", JSON.list(converted.options.map(JSON.string))),
+            ("commands", JSON.list(converted.commands.map(JSON.string))), ("omitted", JSON.list(omitted)),
+        ])
+    }
+}

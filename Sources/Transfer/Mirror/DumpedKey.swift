@@ -1,0 +1,167 @@
+import Base
+import Database
+
+/// A key as DUMP and PEXPIRETIME return it.
+package struct DumpedKey {
+    /// What a comparison sees of a key.
+    private enum Content: Equatable {
+        case absent
+        /// A value that Coracle can't decode, such as a module's.
+        case unknown
+        case value(Digest)
+    }
+
+    private static let seed: UInt64 = 1
+
+    package let payload: [UInt8]
+    /// Unix time in milliseconds.
+    package let expiryTime: Int64?
+
+    package init(payload: [UInt8], expiryTime: Int64?) { (self.payload, self.expiryTime) = (payload, expiryTime) }
+
+    /// Whether two servers have the same key, whatever their encodings. Nil is a missing key.
+    ///
+    /// - Parameters:
+    ///   - horizon: keys and hash fields that expire by then count as missing, because either server may have removed them.
+    ///   - comparesFieldTTLs: false if one of the servers can't store them.
+    package static func areEqual(_ a: DumpedKey?, _ b: DumpedKey?, horizon: Int64, comparesFieldTTLs: Bool) -> Bool {
+        if let a, let b, a.expiryTime == b.expiryTime, a.payload.count > DumpPayload.footerBytes,
+            a.payload.dropLast(DumpPayload.footerBytes) == b.payload.dropLast(DumpPayload.footerBytes)
+        {
+            return true
+        }
+        let first: Content = a?.content(horizon, comparesFieldTTLs) ?? .absent
+        return first != .unknown && first == b?.content(horizon, comparesFieldTTLs) ?? .absent
+    }
+
+    private func withValue<Result>(_ body: (RDBValue) -> Result) -> Result? {
+        payload.withView { payload in
+            guard let (bytes, version) = DumpPayload.open(payload) else { return nil }
+            let reader = RDBReader(bytes)
+            return withExtendedLifetime(reader) {
+                (try? DumpPayload.value(reader, version: version, seed: DumpedKey.seed, limits: CollectionLimits())).map(body)
+            }
+        }
+    }
+
+    private func content(_ horizon: Int64, _ comparesFieldTTLs: Bool) -> Content {
+        if let expiryTime, expiryTime <= horizon { return .absent }
+        let content: Content? = withValue { value in
+            var digest = Digest()
+            switch value {
+            case .string(let bytes): digest = Digest(bytes, seed: DumpedKey.seed)
+            case .collection(let collection):
+                switch collection {
+                case let hash as HashValue:
+                    guard let sum = DumpedKey.digest(hash, horizon: comparesFieldTTLs ? horizon : nil) else { return .absent }
+                    digest = sum
+                case let set as SortedSetValue: digest = DumpedKey.digest(set)
+                case let stream as StreamValue: digest = DumpedKey.digest(stream)
+                default: digest = collection.digest(seed: DumpedKey.seed)
+                }
+                digest.append(UInt64(type(of: collection).type.rawValue))
+            }
+            digest.append(UInt64(bitPattern: expiryTime ?? -1))
+            return .value(digest)
+        }
+        return content ?? .unknown
+    }
+
+    private static func digest(_ element: PackedElement) -> Digest { element.withBytes { Digest($0, seed: seed) } }
+
+    /// Nil if all fields have expired.
+    private static func digest(_ hash: HashValue, horizon: Int64?) -> Digest? {
+        var sum: Digest?
+        hash.forEach { field, value in
+            var pair: Digest = digest(field)
+            pair.append(digest(value))
+            if let horizon, let expiryTime = field.withBytes({ hash.expiryTime(ofField: $0) }) {
+                if expiryTime <= horizon { return }
+                pair.append(UInt64(bitPattern: expiryTime))
+            }
+            pair.add(sum ?? Digest())
+            sum = pair
+        }
+        return sum
+    }
+
+    private static func digest(_ set: SortedSetValue) -> Digest {
+        var sum = Digest()
+        set.forEach { member, score in
+            var pair: Digest = digest(member)
+            // Some encodings turn -0 into 0.
+            pair.append(score == 0 ? 0 : score.bitPattern)
+            sum.add(pair)
+            return true
+        }
+        return sum
+    }
+
+    /// Leaves out how entries are split into nodes, and when consumers were last seen, which RDB version 10 stores only in part.
+    private static func digest(_ stream: StreamValue) -> Digest {
+        var total = Digest()
+        func append(_ id: StreamID) {
+            total.append(id.milliseconds)
+            total.append(id.sequence)
+        }
+        append(stream.position.lastID)
+        append(stream.position.maxDeletedID)
+        total.append(stream.position.entriesAdded)
+        stream.entries.forEach { entry in
+            append(entry.id)
+            entry.forEachField { field, value in
+                total.append(digest(field))
+                total.append(digest(value))
+            }
+            return true
+        }
+        stream.forEachGroup { group in
+            total.append(Digest(group.name, seed: seed))
+            append(group.lastID)
+            total.append(UInt64(bitPattern: group.entriesRead))
+            var consumers = Digest()
+            group.forEachConsumer { name, _ in consumers.add(Digest(name, seed: seed)) }
+            total.append(consumers)
+            group.forEachPending { id, pending in
+                append(id)
+                total.append(Digest(group.consumerName(pending.consumer), seed: seed))
+                total.append(UInt64(bitPattern: pending.deliveryTime))
+                total.append(UInt64(bitPattern: pending.deliveryCount))
+                return true
+            }
+        }
+        return total
+    }
+
+    /// For a hash with field TTLs: a payload without them, which every Redis and Valkey accepts, and the TTLs. Otherwise nil.
+    package func splitFieldTTLs() -> (payload: [UInt8], fields: [(name: [UInt8], expiryTime: Int64)])? {
+        if payload.first != RDBType.hashExpiries.byte { return nil }
+        return withValue { value -> (payload: [UInt8], fields: [(name: [UInt8], expiryTime: Int64)])? in
+            guard case .collection(let collection) = value, let hash = collection as? HashValue else { return nil }
+            var fields: [(name: [UInt8], expiryTime: Int64)] = []
+            hash.forEach { field, _ in
+                if let time = field.withBytes({ hash.expiryTime(ofField: $0) }) {
+                    fields.append((field.withBytes { $0.array }, time))
+                }
+            }
+            let buffer = ByteBuffer(capacity: payload.count)
+            RDBEncoder(buffer, keepsFieldExpiries: false).append(collection)
+            DumpPayload.appendFooter(to: buffer)
+            return (buffer.view.array, fields)
+        } ?? nil
+    }
+
+    /// The sources of the libraries in a FUNCTION DUMP payload; nil if it can't be read.
+    package static func libraries(in payload: [UInt8]) -> Set<[UInt8]>? {
+        payload.withView { payload in
+            guard let (body, _) = DumpPayload.open(payload) else { return nil }
+            let reader = RDBReader(body)
+            var sources: Set<[UInt8]> = []
+            while reader.remaining > 0 {
+                guard (try? reader.byte()) == RDBFormat.library, let source = try? reader.string() else { return nil }
+                sources.insert(source.array)
+            }
+            return sources
+        }
+    }
+}

@@ -1,0 +1,107 @@
+import Base
+import Client
+import RESP
+
+/// Why `kvctl export --follow` can't continue with its connections.
+enum MirrorError: Error {
+    /// A server failed or is not ready. The export reconnects and resyncs.
+    case interrupted(String)
+    /// Another attempt would fail too.
+    case fatal(Failure)
+
+    static func fatal(_ message: String) -> MirrorError { .fatal(Failure(message)) }
+
+    /// Classifies the failure of a connection.
+    init(_ failure: Failure) {
+        self = failure == .stopped || failure.message.contains("WRONGPASS") ? .fatal(failure) : .interrupted(failure.message)
+    }
+}
+
+/// A pipelined connection to Coracle or Redis.
+final class MirrorLink {
+    /// Error codes that waiting doesn't fix. All others, such as LOADING, BUSY, OOM and CLUSTERDOWN, may pass.
+    private static let fatalCodes: Set<Substring> = [
+        "ERR", "NOPERM", "NOAUTH", "WRONGPASS", "NOPROTO", "READONLY", "MOVED", "EXECABORT", "DENIED",
+    ]
+
+    /// The server's name in messages.
+    let name: String
+    /// Writes commands that the next `send` or `reply` sends.
+    let writer: CommandWriter
+    /// Gets the push messages that arrive before a reply.
+    var pushed: ([Reply]) -> Void = { _ in }
+    private let connection: Connection
+    private let timeout: Nanoseconds
+
+    init(_ kind: String, _ connection: Connection, timeout: Nanoseconds, stop: StopSignals) {
+        name = "\(kind) at \(connection.address)"
+        writer = CommandWriter(ByteBuffer(capacity: 64 << 10))
+        self.connection = connection
+        self.timeout = timeout
+        connection.stop = stop
+    }
+
+    func write(_ command: StaticString, key: [UInt8]) {
+        writer.begin(2)
+        writer.argument(command)
+        key.withView { writer.argument($0) }
+    }
+
+    func send() throws(MirrorError) {
+        if writer.buffer.isEmpty { return }
+        do throws(Failure) {
+            try connection.stop?.check()
+            try connection.send(writer.buffer, deadline: monotonicNow() + timeout)
+        } catch { throw MirrorError(error) }
+    }
+
+    /// The next reply, which may be an error.
+    func reply() throws(MirrorError) -> Reply {
+        try send()
+        let deadline: Instant = monotonicNow() + timeout
+        do throws(Failure) {
+            while true {
+                let reply: Reply = try connection.reply(deadline: deadline)
+                guard case .push(let message) = reply else { return reply }
+                pushed(message)
+            }
+        } catch { throw MirrorError(error) }
+    }
+
+    /// The next reply; throws if it is an error.
+    @discardableResult func result(of command: @autoclosure () -> String) throws(MirrorError) -> Reply {
+        let reply: Reply = try reply()
+        if reply.isError { throw refusal(of: command(), reply) }
+        return reply
+    }
+
+    func refusal(of command: String, _ reply: Reply) -> MirrorError {
+        let text: String = reply.text ?? "error"
+        let message: String = "\(name) refused \(command): \(printable(text))"
+        let isFatal: Bool = MirrorLink.fatalCodes.contains(text.prefix { $0 != " " }) && !text.hasPrefix("ERR max number")
+        return isFatal ? .fatal(message) : .interrupted(message)
+    }
+
+    /// Sends a command and returns its reply; throws if that is an error.
+    @discardableResult func ask(_ arguments: String...) throws(MirrorError) -> Reply {
+        writer.command(arguments)
+        return try result(of: arguments.joined(separator: " "))
+    }
+
+    /// Sends a command and returns its reply, which may be an error.
+    @discardableResult func attempt(_ arguments: String...) throws(MirrorError) -> Reply {
+        writer.command(arguments)
+        return try reply()
+    }
+
+    func info(_ section: String) throws(MirrorError) -> ServerInfo { ServerInfo(try ask("INFO", section).text ?? "") }
+
+    /// The server's clock as Unix time in milliseconds.
+    func time() throws(MirrorError) -> Int64 {
+        let parts: [Int64] = try ask("TIME").elements?.compactMap { $0.text.flatMap { Int64($0) } } ?? []
+        guard parts.count == 2, parts.allSatisfy({ (0..<1 << 40).contains($0) }) else {
+            throw .fatal("\(name) did not answer TIME with a time")
+        }
+        return parts[0] * 1000 + parts[1] / 1000
+    }
+}

@@ -1,0 +1,117 @@
+import Base
+import Client
+import Glibc
+
+/// Counts what `kvctl export --follow` does, and prints its state: as a progress line on a terminal, otherwise line by line.
+final class MirrorProgress {
+    /// Raw values are in the JSON output.
+    private enum State: String { case connecting, resyncing, following, comparing, finished }
+
+    /// Keys written to Redis, keys deleted there, and keys that a resync found equal.
+    var copied: Int = 0
+    var deleted: Int = 0
+    var equal: Int = 0
+    /// The number of keys in Coracle.
+    var keys: Int = 0
+    var scanned: (done: Int, total: Int) = (0, 0)
+    var dropsFieldTTLs: Bool = false
+
+    private let isJSON: Bool
+    private let hasBar: Bool
+    private var bar: ProgressBar
+    private var state: State = .connecting
+    private var resyncs: Int = 0
+    /// Redis has every write that was acknowledged before this time.
+    private var currentAsOf: Instant?
+    private var nextLine: Instant = .never
+    private var warnings: Set<String> = []
+    /// The reasons that were printed since the last connection. Each node has its own, and they recur with every attempt.
+    private var interruptions: [String] = []
+
+    init(isJSON: Bool) {
+        self.isJSON = isJSON
+        hasBar = !isJSON && isatty(STDERR_FILENO) == 1
+        bar = ProgressBar("export", isWanted: hasBar)
+    }
+
+    private var lagMilliseconds: UInt64? { currentAsOf.map { (monotonicNow() - $0).rawValue / 1_000_000 } }
+
+    // MARK: events
+
+    func beginResync(isComparison: Bool) {
+        scanned = (0, 0)
+        interruptions = []
+        if isComparison {
+            equal = 0
+            return enter(.comparing, "comparing all keys")
+        }
+        resyncs += 1
+        enter(.resyncing, "\(resyncs == 1 ? "copying" : "resyncing") \(counted(keys, "key"))")
+    }
+
+    func isCurrent(asOf time: Instant) {
+        currentAsOf = time
+        if state == .resyncing {
+            enter(.following, "in sync (\(counts)). To finish, stop the writers and run: kill -USR1 \(getpid())")
+        }
+    }
+
+    func reachedZeroLag() { enter(.comparing, "the lag is zero") }
+
+    func interrupted(_ reason: String) {
+        if interruptions.contains(reason) { return show() }
+        interruptions = interruptions.suffix(31) + [reason]
+        enter(.connecting, "reconnecting: \(reason)")
+    }
+
+    func warnOnce(_ text: String) {
+        if !warnings.insert(text).inserted { return }
+        bar.clear()
+        Console.error("warning: \(text)\n")
+    }
+
+    func finished(_ text: String, differences: Int, compared: Bool) {
+        state = .finished
+        print(text, [("differences", "\(differences)"), ("compared", "\(compared)"), ("droppedFieldTTLs", "\(dropsFieldTTLs)")])
+    }
+
+    // MARK: output
+
+    func show() {
+        if hasBar { return bar.show(status: status) }
+        if monotonicNow() >= nextLine { print(nil) }
+    }
+
+    func clear() { bar.clear() }
+
+    private func enter(_ next: State, _ message: String) {
+        state = next
+        print(message)
+    }
+
+    private var counts: String {
+        "\(grouped(Double(copied))) copied, \(grouped(Double(deleted))) deleted, \(grouped(Double(equal))) already equal"
+    }
+
+    private var percent: Int? {
+        state == .resyncing || state == .comparing ? min(100, scanned.done * 100 / max(1, scanned.total)) : nil
+    }
+
+    private var status: String {
+        state.rawValue + (percent.map { " \($0) %" } ?? "") + (lagMilliseconds.map { ", lag \(grouped(Double($0))) ms" } ?? "")
+            + ": " + counts
+    }
+
+    private func print(_ message: String?, _ more: [(String, String)] = []) {
+        nextLine = monotonicNow() + .milliseconds(isJSON ? 1000 : 10_000)
+        bar.clear()
+        if !isJSON { return Console.output((message ?? status) + "\n") }
+        let fields: [(String, String)] = [
+            ("state", JSON.string(state.rawValue)), ("message", message.map { JSON.string($0) } ?? "null"),
+            ("lagMilliseconds", lagMilliseconds.map { "\($0)" } ?? "null"), ("percent", percent.map { "\($0)" } ?? "null"),
+            ("keys", "\(keys)"), ("copied", "\(copied)"), ("deleted", "\(deleted)"), ("equal", "\(equal)"),
+            ("resyncs", "\(resyncs)"),
+        ]
+        Console.output(JSON.object(fields + more) + "\n")
+    }
+}

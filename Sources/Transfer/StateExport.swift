@@ -1,0 +1,40 @@
+import Base
+import Client
+import Database
+
+/// Writes a state that is in memory to an RDB file.
+package struct StateExport {
+    package let version: UInt16
+    package let keys: Int
+    package let libraries: Int
+
+    /// Publishes the file only after reading it back and decoding every value.
+    package init(_ machine: StateMachine, to file: NewFile, keepsFieldTTLs: Bool, tool: String, showsProgress: Bool)
+        throws(Failure)
+    {
+        let fields: [(name: String, value: String)] = [
+            ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(machine.time.milliseconds / 1000)"),
+            ("coracle-tool", tool),
+        ]
+        let format = RDBViewFormat(of: machine, auxiliaryFields: fields, keepsFieldExpiries: keepsFieldTTLs)
+        guard let view = machine.openView(as: format) else { unreachable("a restored state has no open views") }
+        let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }
+        var bar = ProgressBar("exporting", isWanted: showsProgress)
+        defer { bar.clear() }
+        let buffer = ByteBuffer(capacity: 2 * ExportCommand.writeBytes)
+        while !view.isComplete {
+            _ = view.encode(into: buffer, budgetBytes: ExportCommand.writeBytes)
+            try file.write(buffer.view)
+            buffer.truncate(to: 0)
+            bar.show(view.keysDone, of: view.keysTotal, keys: min(keys, view.keysDone))
+        }
+        var found = ExportDigest()
+        try file.finish { (content) throws(Failure) in
+            do throws(RDBFileError) { found = try ExportDigest(reading: content) } catch {
+                throw Failure("'\(file.path)' failed verification: \(error.text)")
+            }
+            if found.keys != keys { throw Failure("'\(file.path)' failed verification: it has \(found.keys) of \(keys) keys") }
+        }
+        (version, self.keys, libraries) = (format.version, keys, found.libraries)
+    }
+}

@@ -1,0 +1,95 @@
+import Administration
+import Base
+import Testing
+
+/// `kvctl check-redis`: the assessment of a server, and the conversion of a redis.conf.
+@Suite struct RedisCheckTests {
+    private static let secretHash: String = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"
+    private static let sample: String = """
+        # A comment.
+        bind 10.0.0.9 -::1
+        PORT 6380\r
+        maxmemory 1gb
+        hash-max-ziplist-entries 10
+        hash-max-listpack-entries 20
+        requirepass "secret"
+        user app on >secret ~app:* +get
+        user odd on >secret +nosuchcommand
+        masterauth secret
+        notify-keyspace-events ""
+        unixsocket '/run/my redis.sock'
+        client-output-buffer-limit normal 0 0 0
+        client-output-buffer-limit pubsub 16mb 4mb 30
+        maxmemory-policy sometimes
+        requirepass "secret
+        secret
+        """
+
+    private func convert(_ text: String) -> RedisConfiguration { RedisConfiguration(Array(text.utf8)) }
+
+    @Test func everyDirectiveIsConvertedOrExplained() {
+        let converted: RedisConfiguration = convert(RedisCheckTests.sample)
+        #expect(
+            converted.options == [
+                "listen 10.0.0.9:6380", "unix-socket \"/run/my redis.sock\"", "client-output-buffer-limit \"pubsub 16mb 4mb 30\"",
+            ])
+        #expect(
+            converted.commands == [
+                "CONFIG SET maxmemory 1gb", "CONFIG SET hash-max-listpack-entries 20", "CONFIG SET notify-keyspace-events \"\"",
+                "ACL SETUSER app reset on #\(RedisCheckTests.secretHash) ~app:* +get",
+                "ACL SETUSER default resetpass #\(RedisCheckTests.secretHash)",
+            ])
+        #expect(converted.omitted.map(\.line) == [2, 5, 9, 10, 13, 15, 16, 17])
+        #expect(converted.omitted[1].reason == "line 6 overrides it")
+        #expect(!"\(converted.omitted)".contains("secret"))
+    }
+
+    @Test func listenersKeepRedisDefaults() {
+        #expect(convert("").options == ["listen 0.0.0.0:6379"])
+        #expect(
+            convert("bind ::1\ntls-port 6380\ntls-ca-cert-file ca.crt").options == [
+                "listen [::1]:6380", "plain-listen [::1]:6379", "tls-ca-file ca.crt", "client-tls mutual",
+            ])
+        #expect(convert("port 0\ntls-port 1\ntls-auth-clients no").options == ["listen 0.0.0.0:1", "client-tls required"])
+    }
+
+    @Test func damagedFilesNeverYieldBrokenLines() {
+        var random = RandomGenerator(seed: 1)
+        for _ in 0..<200 {
+            var bytes: [UInt8] = Array(RedisCheckTests.sample.utf8)
+            for _ in 0..<12 {
+                let special: [UInt8] = Array("\"'\\ \n\0*#>(".utf8) + [UInt8(truncatingIfNeeded: random.next())]
+                bytes[Int(random.next() % UInt64(bytes.count))] = special[Int(random.next() % UInt64(special.count))]
+            }
+            let converted = RedisConfiguration(bytes)
+            #expect((converted.options + converted.commands).allSatisfy { $0.utf8.allSatisfy { $0 >= 0x20 } })
+        }
+    }
+
+    @Test func problemsAreToldFromNotes() {
+        var survey = RedisSurvey(
+            info: """
+                redis_version:8.0.0\r
+                used_memory:1073741824\r
+                cmdstat_get:calls=5,usec=1\r
+                cmdstat_client|list:calls=1,usec=1\r
+                cmdstat_client|nosuch:calls=1,usec=1\r
+                cmdstat_JSON.GET:calls=1200,usec=1\r
+                cmdstat_migrate:calls=0,usec=0,rejected_calls=1\r
+                cmdstat_psync:calls=1,usec=1\r
+                db16:keys=2,expires=0\r
+                """)
+        survey.modules = ["ReJSON"]
+        survey.types = ["string": 7, "ReJSON-RL": 3]
+        survey.parameters = [("maxmemory", "0"), ("maxmemory-policy", "allkeys-lrm"), ("requirepass", "x"), ("timeout", "5")]
+        survey.users = ["user default on nopass ~* &* alldbs +@all", "user app on +nosuch"].map { Array($0.utf8) }
+        survey.refusals = [("SCAN", "NOPERM")]
+        let assessment = RedisAssessment(survey)
+        #expect(
+            assessment.findings.filter(\.isProblem).map(\.name) == [
+                "json.get", "client|nosuch", "ReJSON-RL", "16", "maxmemory-policy", "app",
+            ])
+        #expect(assessment.findings.filter { !$0.isProblem }.map(\.name) == ["psync", "ReJSON", "timeout", "SCAN"])
+        #expect(assessment.supportedCommands == 2 && assessment.memoryBytes == 2304 << 20)
+    }
+}
