@@ -1,6 +1,7 @@
 import Base
 import Client
 import Glibc
+import RESP
 
 /// `kvctl export --follow HOST:PORT`: keeps a Redis server equal to the cluster (docs/guides/rolling-back.md).
 ///
@@ -88,7 +89,12 @@ package struct MirrorCommand {
         }
         if let clusterID, cluster != clusterID { throw .interrupted("\(node) now belongs to another cluster") }
         // The two would overwrite each other's keys. A user who may not ask gets no protection.
-        if let state = try watched.attempt("KV.IMPORT", "STATUS").elements?.dropFirst().first?.text, state != "inactive" {
+        let status: Reply = try watched.attempt("KV.IMPORT", "STATUS")
+        // ERR means that the cluster has no KV.IMPORT yet. After any other error, such as CLUSTERDOWN, the state is unknown.
+        if status.isError, let text = status.text, !text.hasPrefix("NOPERM"), !text.hasPrefix("ERR") {
+            throw watched.refusal(of: "KV.IMPORT STATUS", status)
+        }
+        if let state = status.elements?.dropFirst().first?.text, state != "inactive" {
             throw .fatal("the cluster has an unfinished import; complete it first with kvctl import --follow --cut-over")
         }
         let target: MirrorLink = try link("Redis", timeout: MirrorCommand.dataTimeout, connectTarget)
