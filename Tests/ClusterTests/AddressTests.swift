@@ -26,6 +26,16 @@ extension ClusterTests {
             }
         }
 
+        @Test func aNodeIsNotCountedForAnotherOneThatAnnouncesItsAddress() throws {
+            try TestCluster.run { cluster in
+                cluster[3].kill()
+                try cluster[3].start(["--announce", "127.0.0.1:\(cluster[1].clientPort)"])
+                try cluster.waitUntilReady()
+                let run: Run = try kvctl([cluster[1]], "health", "--all")
+                #expect(run.ending == .exited(1) && run.output.contains("2 of 3 nodes"), "\(run)")
+            }
+        }
+
         @Test func healthFailsWithoutAQuorumAndStatusDoesNot() throws {
             try TestCluster.run { cluster in
                 let healthy: Run = try kvctl([cluster[1]], "health")

@@ -100,7 +100,13 @@ package struct NodeStatus: Equatable, Sendable {
         do throws(Failure) {
             let connection = try Connection(to: client, timeout: timeout)
             try take(try connection.ask(["KV.STATUS"], deadline: deadline))
-            if let reported = number("id") { id = Int(reported) }
+            guard let reported = number("id").map(Int.init) else { return }
+            // Behind published ports, several nodes may announce the same address.
+            if id != 0 && reported != id {
+                fields = []
+                throw Failure("\(client) leads to node \(reported)")
+            }
+            id = reported
         } catch {
             state = .unreachable
             reason = error.message
