@@ -22,6 +22,14 @@ import Testing
         return machine
     }
 
+    @Test func anAddressTooLongToStoreDoesNotStopAChange() throws {
+        let host = String(repeating: "h", count: 255)
+        let cluster = try MiniCluster(3) { $0.server.listeners.announced.peer = ClientAddress(host: host, port: 7000) }
+        let leader = cluster.elect()
+        cluster.run(milliseconds: 500)
+        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[leader]) == ":4\r\n")
+    }
+
     @Test func aNewNodeCatchesUpAndBecomesAVoter() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()

@@ -114,7 +114,11 @@ struct MemberCommands: LocalCommandFamily {
     /// Starts a membership change; false after replying with an error.
     private func change(_ change: MembershipChange) -> Bool {
         var known: [NodeID: String] = [:]
-        for member in raft.configuration.members { known[member] = node.membership.address(of: member) }
+        for member in raft.configuration.members {
+            let address: String = node.membership.address(of: member)
+            // --peers and --peer-announce accept longer ones than the configuration can store.
+            if address.utf8.count <= Configuration.addressBytesMax { known[member] = address }
+        }
         switch replica.changeMembers(change, addresses: known) {
         case .appended:
             context.log(.notice, "\(Self.text(change)), requested by \(connection.address)")
