@@ -215,6 +215,7 @@ private struct Client {
         let client = Client(cluster, leader + 1, as: "old")
         #expect(client("KV.STATUS").contains("applied-index") && client("KV.SNAPSHOT TAKE CAUSAL").hasPrefix("$"))
         #expect(client("SET k 1") == "")
+        #expect(Client(cluster, leader + 1, as: "old")("KV.SNAPSHOT LOG 1") == "")
         cluster.silent = []
         #expect(client(milliseconds: 1500) == noAuth)
     }

@@ -146,7 +146,7 @@ final class CommandAdmission {
             return true
         }
         switch local {
-        case nil, .monitor, .clientTracking, .configSet, .aclLoad, .aclSave: return false
+        case nil, .monitor, .clientTracking, .configSet, .aclLoad, .aclSave, .snapshotLog: return false
         case .memberAdd, .memberRemove: return isCutOff && replica.raft.leader == nil
         case .memberList: return hasWaited || isCutOff
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotFetch, .snapshotAbort, .snapshotRemove: return isCutOff
