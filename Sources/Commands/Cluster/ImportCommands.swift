@@ -28,7 +28,8 @@ enum ImportCommands {
                     version: .fifth, body: .write(end, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.4.0", complexity: "O(1)",
-                    summary: "Lists the subcommands.", kind: .help, version: .fifth),
+                    summary: "Lists the subcommands.", kind: .help, version: .fifth,
+                    body: .read(help, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "status", arity: 2, [.admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
                     summary: "Returns the state of the import, and its position or error.",
@@ -38,6 +39,15 @@ enum ImportCommands {
 
     /// The part of a failed command's name, first argument and error that is reported.
     private static let reportedBytesMax: Int = 256
+
+    private static func help(_ execution: Execution) {
+        execution.replyHelp(
+            "KV.IMPORT",
+            [
+                "STATUS", "    Return the state of the live import.", "END", "    End the import, so that keys expire again.",
+                "BEGIN, APPLY", "    Used by 'kvctl import --follow'.",
+            ])
+    }
 
     private static func status(_ execution: Execution) {
         let (state, reply): (ImportState, ReplyWriter) = (execution.importState, execution.reply)
