@@ -49,7 +49,7 @@ import Testing
     }
 
     /// The reason why the connection's first command waits.
-    enum Wait: CaseIterable { case reply, selection, unknownCommand, pause, room }
+    enum Wait: CaseIterable { case reply, selection, report, pause, room }
 
     /// After any kind of wait, reading resumes when the node needs more input.
     @Test(arguments: Wait.allCases) func readingResumesForAnIncompleteCommandAfterAWait(_ wait: Wait) throws {
@@ -65,9 +65,9 @@ import Testing
         case .selection:
             begin += "MULTI\r\nSELECT 1\r\nEXEC\r\nPING\r\n"
             expected += "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+PONG\r\n"
-        case .unknownCommand:
-            begin += "NOSUCH\r\n"
-            expected += "-ERR unknown command 'NOSUCH', with args beginning with: \r\n"
+        case .report:
+            begin += "LATENCY LATEST\r\n"
+            expected += "*0\r\n"
         case .pause:
             cluster.isDiskRunning = true
             cluster.send("CLIENT PAUSE 50\r\n", other, machine)
