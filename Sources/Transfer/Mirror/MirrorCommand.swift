@@ -99,6 +99,7 @@ package struct MirrorCommand {
         }
         let target: MirrorLink = try link("Redis", timeout: MirrorCommand.dataTimeout, connectTarget)
         try MirrorTarget.check(target, mustBeEmpty: clusterID == nil && !options.replaces, progress)
+        if clusterID == nil, try watched.info("keyspace").keyCount == 0 { try MirrorTarget.requireNoKeys(target) }
         try MirrorTarget.checkWrites(target, identity: identity)
         try MirrorTarget.claim(target, identity: identity, progress, stop: stop)
         // Values need a connection of their own, because a tracking connection has the output limit of a subscriber.

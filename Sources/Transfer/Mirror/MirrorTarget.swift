@@ -29,6 +29,15 @@ enum MirrorTarget {
                 + "--replace makes it equal to Coracle, and deletes everything that Coracle doesn't have")
     }
 
+    /// For an export of an empty cluster, which is more likely a wrong --server than a wish to empty Redis.
+    static func requireNoKeys(_ link: MirrorLink) throws(MirrorError) {
+        let keys: Int = try link.info("keyspace").keyCount
+        if keys == 0 { return }
+        throw .fatal(
+            "the Coracle cluster has no keys, so the export would delete \(counted(keys, "key")) from \(link.name). "
+                + "Check --server. If you do want that, run FLUSHALL on Redis first")
+    }
+
     /// Tries a write without effect, so that a refusal shows even if no key differs yet.
     static func checkWrites(_ link: MirrorLink, identity: String) throws(MirrorError) {
         let reply: Reply = try link.attempt("UNLINK", namePrefix + identity)
