@@ -166,7 +166,7 @@ package enum Tool {
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // Options for importing and exporting RDB files.
-    static let replace = Flag("replace", help: "Overwrite existing keys (import) or an existing output file (diagram).")
+    static let replace = Flag("replace", help: "Overwrite existing keys or an existing output file.")
     static let skipUnsupported = Flag(
         "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))

@@ -21,6 +21,11 @@ extension Access {
         redisUser, redisPasswordFile, redisTLS, redisAuthorities, redisCertificate, redisKey, redisName,
     ]
 
+    /// A hint to append to an error reply from Redis; empty unless Redis asks for a password.
+    package static func redisAdvice(for error: String?) -> String {
+        error?.hasPrefix("NOAUTH") == true ? " (the password for Redis goes into --redis-password-file)" : ""
+    }
+
     package static func redis(_ values: Values) throws(Failure) -> Access {
         var access: Access = Access(serverName: values[ifGiven: redisName])
         let files: TLSFiles = TLSFiles(

@@ -53,7 +53,8 @@ package final class Connection {
                 return
             }
             if number < passwords.count && reply.text?.hasPrefix("WRONGPASS") == true { continue }
-            throw Failure("can't log in to \(address) as '\(user)': \(reply.text ?? "error")")
+            let option: String = other == nil ? "" : " with --redis-password-file"
+            throw Failure("can't log in to \(address) as '\(user)'\(option): \(reply.text ?? "error")")
         }
     }
 

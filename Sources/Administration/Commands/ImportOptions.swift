@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Client
+import Glibc
 import Transfer
 
 /// The command line of `kvctl import`.
@@ -42,6 +43,9 @@ enum ImportOptions {
         if values[compare] || values[cutOver] { throw .usage("--compare and --cut-over require --follow") }
         guard let path = values[ifGiven: file] else {
             throw .usage("give an RDB file, - for standard input, or --follow HOST:PORT")
+        }
+        if Address(argument: path) != nil && path.contains(":") && access(path, F_OK) != 0 {
+            throw Failure("there is no file '\(path)'. To import from a running Redis, use --follow \(path)")
         }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[Tool.replace], isJSON: values[Tool.json]

@@ -43,7 +43,15 @@ final class ImportTarget {
         }
         if fields[1].text == "failed" { progress.note("starting over after this error: \(fields[5].text ?? "")") }
         let reply: Reply = try ask(["KV.IMPORT", "BEGIN", "\(importer)", "\(generation)"])
-        guard !reply.isError, let text = reply.text else { throw Failure("can't start the import: \(reply.text ?? "error")") }
+        guard !reply.isError, let text = reply.text else {
+            // A command that is repeated after a cut-over must not lead the operator to flush production data.
+            let hasEnded: Bool = fields[1].text == "inactive" && generation > 0
+            let advice: String =
+                hasEnded
+                ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle"
+                : "Check --server"
+            throw Failure("can't start the import: \(reply.text ?? "error"). \(advice)")
+        }
         if fields[1].text == "inactive" { return nil }
         guard let positions = SourcePosition.decode(text) else {
             throw Failure("the stored position of the import has an unknown format; use the kvctl that started it")

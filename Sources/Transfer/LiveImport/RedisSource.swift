@@ -25,7 +25,7 @@ struct SourceInfo {
 
     init(_ reply: Reply?, from address: Address) throws(Failure) {
         guard let text = reply?.text, reply?.isError == false else {
-            throw Failure("\(address) refused INFO: \(reply?.text ?? "error")")
+            throw Failure("\(address) refused INFO: \(reply?.text ?? "error")\(Access.redisAdvice(for: reply?.text))")
         }
         for line in text.utf8.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { continue }

@@ -9,7 +9,9 @@ enum MirrorTarget {
     private static let idleSecondsMax: Int = 120
 
     static func check(_ link: MirrorLink, mustBeEmpty: Bool, _ progress: MirrorProgress) throws(MirrorError) {
-        let info: ServerInfo = try link.info("default")
+        let reply: Reply = try link.attempt("INFO", "default")
+        if reply.isError { throw link.refusal(of: "INFO" + Access.redisAdvice(for: reply.text), reply) }
+        let info: ServerInfo = ServerInfo(reply.text ?? "")
         if info["coracle_version"] != nil { throw .fatal("\(link.name) is a Coracle node; --follow takes the address of Redis") }
         if info.number("cluster_enabled") == 1 { throw .fatal("\(link.name) is in cluster mode, which is not supported") }
         if info["role"] != "master" { throw .fatal("\(link.name) is not a master; give the address of the master") }
