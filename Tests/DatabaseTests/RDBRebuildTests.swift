@@ -38,6 +38,10 @@ import Testing
         machine.run("xreadgroup group g 12 count 50 streams s >")
         machine.run("xreadgroup group g bob count 7 streams s >")
         machine.run("xclaim s g bob 0 20-5 21-5 retrycount 9")
+        machine.run("xadd s 252-1 last one")
+        machine.run("xclaim s g bob 0 252-1 force")
+        machine.run("xdel s 30-5 252-1")
+        machine.run("xtrim s minid 15")
         if isEmptied { machine.run("xtrim s maxlen 0") }
         guard let stream = Array("s".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
             Issue.record("expected a stream")
@@ -58,8 +62,7 @@ import Testing
             "xrange KEY - +", "xinfo groups KEY", "xpending KEY g", "xpending KEY g - + 1000", "xpending KEY g - + 1000 bob",
             "xlen KEY",
         ]
-        // Pending entries that were deleted are never delivered again, so they are not rebuilt.
-        for command in asked where !isEmptied || !command.hasPrefix("xpending") && !command.hasPrefix("xinfo") {
+        for command in asked {
             let replies = ["s", "copy"].map { machine.run(command.replacing("KEY", with: $0)) }
             #expect(replies[0] == replies[1], "\(command)")
         }

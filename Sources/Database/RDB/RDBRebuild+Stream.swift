@@ -5,7 +5,25 @@ import RESP
 extension RDBRebuild {
     /// Writes the commands that recreate a stream, except for the times at which its consumers were last seen.
     static func write(_ stream: StreamValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+        func command(_ name: StaticString, _ rest: String...) {
+            writer.begin(2 + rest.count)
+            writer.argument(name)
+            writer.argument(key)
+            for word in rest { writer.argument(text: word) }
+            commandWritten()
+        }
+        func text(_ id: StreamID) -> String { "\(id.milliseconds)-\(id.sequence)" }
+        let position: StreamValue.Position = stream.position
+        func setPosition(entriesAdded: Int64) {
+            command(
+                "XSETID", text(position.lastID), "ENTRIESADDED", "\(entriesAdded)", "MAXDELETEDID", text(position.maxDeletedID))
+        }
+
+        // XCLAIM ignores an ID without an entry, so a deleted message that is still pending gets a temporary one.
+        let placeholders: [StreamID] = deletedPendingIDs(of: stream)
+        var unwritten: ArraySlice<StreamID> = placeholders[...]
         stream.entries.forEach { entry in
+            while let id = unwritten.first, id < entry.id { command("XADD", text(unwritten.removeFirst()), "field", "value") }
             writer.begin(3 + 2 * entry.fieldCount)
             writer.argument("XADD")
             writer.argument(key)
@@ -17,29 +35,32 @@ extension RDBRebuild {
             commandWritten()
             return true
         }
-        let position = stream.position
-        if stream.count == 0 {
+        for id in unwritten { command("XADD", text(id), "field", "value") }
+        if stream.count == 0 && placeholders.isEmpty {
             // Adding an entry with MAXLEN 0 creates an empty stream.
-            writer.begin(7)
-            writer.argument("XADD")
-            writer.argument(key)
-            writer.argument("MAXLEN")
-            writer.argument("0")
-            max(position.lastID, StreamID(milliseconds: 0, sequence: 1)).withText { writer.argument($0) }
-            writer.argument("field")
-            writer.argument("value")
-            commandWritten()
+            command("XADD", "MAXLEN", "0", text(max(position.lastID, StreamID(milliseconds: 0, sequence: 1))), "field", "value")
         }
-        writer.begin(7)
-        writer.argument("XSETID")
-        writer.argument(key)
-        position.lastID.withText { writer.argument($0) }
-        writer.argument("ENTRIESADDED")
-        writer.argument(text: "\(Int64(clamping: position.entriesAdded))")
-        writer.argument("MAXDELETEDID")
-        position.maxDeletedID.withText { writer.argument($0) }
-        commandWritten()
+        let entriesAdded: Int64 = Int64(clamping: position.entriesAdded)
+        setPosition(entriesAdded: max(entriesAdded, Int64(stream.count + placeholders.count)))
         stream.forEachGroup { write($0, key: key, to: writer, commandWritten) }
+        if placeholders.isEmpty { return }
+
+        // XDEL raises the largest deleted ID, which XSETID can't reset to zero. So trim wherever the original may have been trimmed.
+        for id in placeholders where stream.count > 0 && id > position.firstID { command("XDEL", text(id)) }
+        command("XTRIM", "MAXLEN", "\(stream.count)")
+        setPosition(entriesAdded: entriesAdded)
+    }
+
+    /// The pending IDs whose entries were deleted, in order.
+    private static func deletedPendingIDs(of stream: StreamValue) -> [StreamID] {
+        var ids: Set<StreamID> = []
+        stream.forEachGroup { group in
+            group.forEachPending { id, _ in
+                if id <= stream.position.lastID && stream.entries.find(id) == nil { ids.insert(id) }
+                return true
+            }
+        }
+        return ids.ordered()
     }
 
     private static func write(_ group: StreamGroup, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
