@@ -66,7 +66,10 @@ final class LiveImport {
         // The heartbeat lets an idle importer notice that it was replaced.
         if !batch.commands.isEmpty || position != sentPosition || monotonicNow() >= nextHeartbeat { try send() }
         try target.drain()
-        for link in links { link.noteCommitted() }
+        for link in links {
+            link.noteCommitted()
+            link.checkForShutdown()
+        }
         if showsStatus { showStatus() }
     }
 

@@ -45,6 +45,8 @@ final class SourceLink {
     private var needsInput: Bool = true
     private var lastInput: Instant = Instant(nanoseconds: 0)
     private var committedOffset: Int64 = 0
+    private var isMasterStopping: Bool = false
+    private var lastShutdownCheck: Instant = Instant(nanoseconds: 0)
     private var nextAcknowledgement: Instant = Instant(nanoseconds: 0)
 
     init(_ master: RedisSource.Master, stored: [String: SourcePosition]?, _ source: RedisSource, _ progress: LiveImportProgress) {
@@ -85,7 +87,7 @@ final class SourceLink {
     /// Drops the connection and everything that was received after `position`.
     func reset() {
         (stream, control, fullSync, translator) = (nil, nil, nil, nil)
-        (parser, needsInput, committedOffset) = (ReplicationParser(), true, 0)
+        (parser, needsInput, committedOffset, isMasterStopping) = (ReplicationParser(), true, 0, false)
         input.removeAll()
         resets += 1
         retryTime = monotonicNow() + .milliseconds(250)
@@ -121,12 +123,24 @@ final class SourceLink {
 
     /// Reports only committed offsets, because WAIT on the master counts this replica. After a diskless sync, the master sends
     /// no commands before the first acknowledgement.
+    ///
+    /// It reports one byte less, because FAILOVER promotes the first replica that has caught up exactly. WAIT still ends, because it
+    /// adds a command to the stream. SHUTDOWN waits for the exact offset.
     private func acknowledge() {
         guard let stream, parser.isAtCommands, monotonicNow() >= nextAcknowledgement else { return }
         nextAcknowledgement = monotonicNow() + SourceLink.acknowledgementInterval
-        do throws(Failure) { try stream.send(["REPLCONF", "ACK", "\(committedOffset)"], deadline: RedisSource.deadline) } catch {
+        let offset: Int64 = isMasterStopping ? committedOffset : max(0, committedOffset - 1)
+        do throws(Failure) { try stream.send(["REPLCONF", "ACK", "\(offset)"], deadline: RedisSource.deadline) } catch {
             lost(error.message)
         }
+    }
+
+    /// Asks once a second while the stream is idle, which it is during a SHUTDOWN.
+    func checkForShutdown() {
+        guard isConnected, isFollowing, monotonicNow() >= max(lastInput, lastShutdownCheck) + .milliseconds(1000) else { return }
+        lastShutdownCheck = monotonicNow()
+        guard let info = try? SourceInfo(try ask(["INFO", "server"]), from: address) else { return }
+        isMasterStopping = !info["shutdown_in_milliseconds"].isEmpty
     }
 
     /// Sends commands on the second connection and returns their replies.
