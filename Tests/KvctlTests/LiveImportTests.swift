@@ -97,12 +97,20 @@ private func encoded(_ commands: String...) -> String {
     @Test(arguments: [
         ("XADD s NOMKSTREAM MAXLEN = 5 LIMIT 9 1-1 f v", "XADD s NOMKSTREAM MAXLEN = 5 1-1 f v"),
         ("XTRIM s MINID = 5-0 LIMIT 9", "XTRIM s MINID = 5-0"), ("XADD limit 1-1 limit 9", "XADD limit 1-1 limit 9"),
+        ("HPEXPIREAT h 9 FIELDS 1 a NX", "HPEXPIREAT h 9 NX FIELDS 1 a"),
+        ("HPEXPIREAT h 9 FIELDS 2 a NX", "HPEXPIREAT h 9 FIELDS 2 a NX"),
         ("JSON.SET a $ 1", "JSON.SET a $ 1"), ("FLUSHALL", "FLUSHALL"),
     ])
-    func commandsPassUnchangedExceptForTheLimitOfATrim(command: String, expected: String) throws {
+    func commandsChangeOnlyWhereCoracleWouldRefuseTheirForm(command: String, expected: String) throws {
         var replica: Replica = Replica()
         try replica.receive("+CONTINUE\r\n" + encoded(command))
         #expect(replica.commands == encoded("SELECT 2", expected))
+    }
+
+    @Test func sentinelsOwnMessagesAreLeftOut() throws {
+        var replica: Replica = Replica()
+        try replica.receive("+CONTINUE\r\n" + encoded("PUBLISH __sentinel__:hello a", "PUBLISH news b"))
+        #expect(replica.commands == encoded("SELECT 2", "PUBLISH news b"))
     }
 
     @Test func aShardNeverFlushesTheWholeCluster() throws {

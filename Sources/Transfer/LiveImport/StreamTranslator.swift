@@ -37,7 +37,7 @@ struct StreamTranslator {
         } else if shard.slots != nil && (name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb")) {
             // Here it would remove the keys of the other shards too.
             return false
-        } else if changesData(name) {
+        } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) {
             let target: ImportBatch = transaction ?? batch
             StreamTranslator.write(arguments, to: target.writer(in: current.database))
             if target.commands.count > StreamTranslator.transactionBytesMax {
@@ -58,7 +58,19 @@ struct StreamTranslator {
         return shard.providesFunctions || !name.equalsIgnoringCase("function")
     }
 
+    private static func isSentinelHello(_ arguments: Arguments) -> Bool {
+        arguments.count == 3 && arguments[0].equalsIgnoringCase("publish") && arguments[1].equals(ByteView("__sentinel__:hello"))
+    }
+
     private static func write(_ arguments: Arguments, to writer: CommandWriter) {
+        // Redis 8 accepts the condition of HEXPIRE after the fields, and replicates it there.
+        if arguments.count > 6, arguments[0].equalsIgnoringCase("hpexpireat"), arguments[3].equalsIgnoringCase("fields"),
+            parseInteger(arguments[4]) == Int64(arguments.count - 6)
+        {
+            writer.begin(arguments.count)
+            for index in [0, 1, 2, arguments.count - 1] + Array(3..<arguments.count - 1) { writer.argument(arguments[index]) }
+            return
+        }
         guard let limit = trimLimit(arguments) else { return writer.command(arguments) }
         writer.begin(arguments.count - 2)
         for index in 0..<arguments.count where index != limit && index != limit + 1 { writer.argument(arguments[index]) }
