@@ -110,6 +110,17 @@ import Transfer
         #expect(difference.json.contains("\"deadline\":1795273445678"))
     }
 
+    @Test func aTimeOnTheCommandLineNeedsAZone() {
+        for text in [
+            "1970-01-02T00:00:00Z", "1970-01-02 00:00:00.0+00:00", "1970-01-02T05:30:00+05:30", "1970-01-01T16:00:00-08:00",
+        ] {
+            #expect(Timestamp(argument: text)?.milliseconds == 86_400_000, "\(text)")
+        }
+        for text in ["1970-01-02T00:00:00", "1970-01-02T00:00:00+24:00", "1970-01-02", "+01:00", "-1:0", ""] {
+            #expect(Timestamp(argument: text) == nil, "\(text)")
+        }
+    }
+
     @Test func timesAreFormattedInUTC() {
         #expect(UTC.text(milliseconds: 0) == "1970-01-01 00:00:00.000" && UTC.text(milliseconds: -1) == "1969-12-31 23:59:59.999")
         #expect(UTC.name(milliseconds: 1_795_273_445_678) == "20261121T150405Z")

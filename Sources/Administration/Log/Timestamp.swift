@@ -3,8 +3,8 @@ import Base
 import Client
 import Glibc
 
-/// A UTC time on the command line: "2026-11-21T15:04:05.678Z". The fraction and the Z are optional, and a space may replace the
-/// T.
+/// A time on the command line: "2026-11-21T15:04:05.678Z" or "2026-11-21T16:04:05+01:00". The fraction is optional, and a space may
+/// replace the T. The zone is required, because a guess could restore the wrong point.
 package struct Timestamp: Equatable, Sendable, ArgumentValue {
     /// Unix time.
     package let milliseconds: Int64
@@ -13,7 +13,7 @@ package struct Timestamp: Equatable, Sendable, ArgumentValue {
 
     package init?(argument: String) {
         var text = String(argument.map { $0 == "T" ? " " : $0 })
-        if text.last == "Z" { text.removeLast() }
+        guard let offsetMinutes = Timestamp.removeZone(from: &text) else { return nil }
         if text.count == 19 { text += ".000" }
         while text.count > 20 && text.count < 23 { text += "0" }
         let numbers = text.split { "- :.".contains($0) }.compactMap { UInt16($0) }.map { Int32($0) }
@@ -21,15 +21,33 @@ package struct Timestamp: Equatable, Sendable, ArgumentValue {
         var fields = tm()
         (fields.tm_year, fields.tm_mon, fields.tm_mday) = (numbers[0] - 1900, numbers[1] - 1, numbers[2])
         (fields.tm_hour, fields.tm_min, fields.tm_sec) = (numbers[3], numbers[4], numbers[5])
-        milliseconds = Int64(timegm(&fields)) * 1000 + Int64(numbers[6])
+        let local: Int64 = Int64(timegm(&fields)) * 1000 + Int64(numbers[6])
         // timegm would accept February 30.
-        if UTC.text(milliseconds: milliseconds) != text { return nil }
+        if UTC.text(milliseconds: local) != text { return nil }
+        milliseconds = local - offsetMinutes * 60_000
+    }
+
+    /// Returns the zone's offset from UTC in minutes; nil if the text has no zone.
+    private static func removeZone(from text: inout String) -> Int64? {
+        if text.last == "Z" {
+            text.removeLast()
+            return 0
+        }
+        let zone: Substring = text.suffix(6)
+        let numbers: [Int64] = zone.dropFirst().split(separator: ":").compactMap { UInt8($0) }.map { Int64($0) }
+        guard zone.count == 6, zone.first == "+" || zone.first == "-", numbers.count == 2, numbers[0] < 24, numbers[1] < 60 else {
+            return nil
+        }
+        text.removeLast(6)
+        return (zone.first == "+" ? 1 : -1) * (numbers[0] * 60 + numbers[1])
     }
 
     /// Times are shown in milliseconds, so a point in the log includes its whole millisecond.
     var endOfMillisecond: WallTime { WallTime(microseconds: milliseconds * 1000 + 999) }
 
-    package static var expectation: String { "a time in UTC, as in 2026-11-21T15:04:05.678Z" }
+    package static var expectation: String {
+        "a time in UTC or with an offset, as in 2026-11-21T15:04:05.678Z or 2026-11-21T16:04:05+01:00"
+    }
 
     package var argumentText: String { String(UTC.text(milliseconds: milliseconds).map { $0 == " " ? "T" : $0 }) + "Z" }
 }
