@@ -49,6 +49,7 @@ package enum ShapeTable {
             ("kv.set-parameter", "Redis does not have it; sequences use it to set the encoding limits"),
             ("kv.import|apply", "Redis does not have it"), ("kv.import|begin", "Redis does not have it"),
             ("kv.import|end", "Redis does not have it"), ("kv.import|status", "Redis does not have it"),
+            ("kv.import|help", "Redis does not have it"),
             ("memory|usage", "returns implementation-specific sizes"),
             ("kv.once", "Redis does not have it"), ("kv.subscribe", "Redis does not have it"),
             ("object|help", "Coracle has its own help text"),

@@ -273,8 +273,7 @@ import Testing
         #expect(eval(machine, "return redis.call('bzpopmin','z',0)") == "*3|$1|z|$1|m|$1|1")
         #expect(eval(machine, "return redis.call('wait',1,0)") == ":0")
         #expect(eval(machine, "return redis.call('wait',1,-1)").hasPrefix("-ERR timeout is negative"))
-        let read = eval(machine, "return redis.call('xread','block',0,'streams','s','$')")
-        #expect(read.hasPrefix("-ERR xread command is not allowed with BLOCK"))
+        #expect(eval(machine, "return redis.call('xread','block',0,'streams','s','$')") == "$-1")
     }
 
     @Test func scriptsFollowTheRulesOfTheClusterVersion() {
