@@ -76,5 +76,7 @@ import Testing
         #expect(CommandTable.standard.semantics(at: .first) == 8_169_089_066_842_342_856)
         #expect(CommandTable.standard.semantics(at: .second) == 13_187_619_697_572_718_487)
         #expect(CommandTable.standard.semantics(at: .third) == 5_007_589_814_547_709_262)
+        #expect(CommandTable.standard.semantics(at: .fourth) == 12_219_590_053_894_540_003)
+        #expect(CommandTable.standard.semantics(at: .fifth) == 12_551_024_584_473_129_372)
     }
 }
