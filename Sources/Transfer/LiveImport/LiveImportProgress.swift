@@ -38,9 +38,9 @@ final class LiveImportProgress {
     }
 
     func status(_ state: String, _ detail: @autoclosure () -> String, _ fields: @autoclosure () -> Fields) {
-        let now: Instant = monotonicNow()
-        if now < nextStatus { return }
-        nextStatus = now + .milliseconds(hasBar ? 100 : isJSON ? 1000 : 5000)
+        if monotonicNow() < nextStatus { return }
+        // Measuring the lag can take long if a master hangs.
+        defer { nextStatus = monotonicNow() + .milliseconds(hasBar ? 100 : isJSON ? 1000 : 5000) }
         if hasBar { return bar.show(status: "\(state), \(detail())") }
         note("\(state), \(detail())", event: "status", [("state", JSON.string(state))] + fields())
     }

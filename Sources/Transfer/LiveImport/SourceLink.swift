@@ -137,9 +137,15 @@ final class SourceLink {
 
     /// Asks once a second while the stream is idle, which it is during a SHUTDOWN.
     func checkForShutdown() {
-        guard isConnected, isFollowing, monotonicNow() >= max(lastInput, lastShutdownCheck) + .milliseconds(1000) else { return }
+        guard isConnected, isFollowing, monotonicNow() >= max(lastInput, lastShutdownCheck) + .milliseconds(1000),
+            let connection = control.take()
+        else { return }
         lastShutdownCheck = monotonicNow()
-        guard let info = try? SourceInfo(try ask(["INFO", "server"]), from: address) else { return }
+        // A master that hangs must not hold up the other shards.
+        guard let reply = try? connection.ask(["INFO", "server"], deadline: lastShutdownCheck + .milliseconds(200)),
+            let info = try? SourceInfo(reply, from: address)
+        else { return }
+        control = connection
         isMasterStopping = !info["shutdown_in_milliseconds"].isEmpty
     }
 
