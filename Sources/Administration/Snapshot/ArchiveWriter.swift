@@ -90,7 +90,7 @@ final class ArchiveWriter {
     /// Whether a snapshot is later than the archive's last entry, although its index is not.
     private func isFromNewCluster(_ base: ArchiveRecovery.Base) -> Bool {
         guard let last, let time = last.time else { return false }
-        return base.index < last.index && base.time > time
+        return base.index <= last.index && base.time > time
     }
 
     func append(_ entries: [Entry]) throws(Failure) {
