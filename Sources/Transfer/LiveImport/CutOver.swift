@@ -70,7 +70,7 @@ struct CutOver {
         guard let nodes = reply.text, !reply.isError else {
             throw Failure("\(link.address) refused CLUSTER NODES: \(reply.text ?? "error")")
         }
-        // Only slots that are migrating or importing stand in brackets after a blank.
+        // CLUSTER NODES lists a migrating or importing slot in brackets.
         if nodes.split(separator: " ").contains(where: { $0.hasPrefix("[") && $0.dropFirst().first?.isNumber == true }) {
             throw Failure("Redis Cluster is moving slots on \(link.address). Finish the resharding, and run kvctl again")
         }
