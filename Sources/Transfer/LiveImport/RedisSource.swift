@@ -21,25 +21,22 @@ struct SourceShard: Equatable {
 
 /// A reply to INFO from Redis.
 struct SourceInfo {
-    private var fields: [Substring: Substring] = [:]
+    private let fields: ServerInfo
 
     init(_ reply: Reply?, from address: Address) throws(Failure) {
         guard let text = reply?.text, reply?.isError == false else {
             throw Failure("\(address) refused INFO: \(reply?.text ?? "error")\(Access.redisAdvice(for: reply?.text))")
         }
-        for line in text.utf8.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { continue }
-            fields[Substring(line[..<colon])] = Substring(line[line.index(after: colon)...])
-        }
+        fields = ServerInfo(text)
     }
 
-    subscript(name: Substring) -> String { fields[name].map(String.init) ?? "" }
+    subscript(name: String) -> String { fields[name] ?? "" }
     var isMaster: Bool { self["role"] == "master" }
     var id: String { self["master_replid"] }
     var offset: Int64 { Int64(self["master_repl_offset"]) ?? 0 }
 
     /// The number of keys in a database, including expired ones that Redis has not removed yet.
-    func keys(in database: Int) -> Int { Int(self["db\(database)"].dropFirst("keys=".count).prefix { $0 != "," }) ?? 0 }
+    func keys(in database: Int) -> Int { fields.number("keys", in: "db\(database)") }
 }
 
 /// Finds the current masters of the Redis that is being imported.
