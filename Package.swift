@@ -121,10 +121,15 @@ let package = Package(
         // Worker processes and port reservations for the test programs.
         library("Harness", path: "Simulations/Harness"),
 
+        // What clients must see. It depends on nothing, so it shares no code with the product.
+        library("ReferenceModel", path: "Simulations/ReferenceModel"),
         // Runs the real node on simulated machines.
         library(
             "Simulator", path: "Simulations/Simulator",
-            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
+            [
+                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring",
+                "ReferenceModel",
+            ]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
@@ -169,7 +174,10 @@ let package = Package(
         // multithreaded tests.
         tests(
             "SimulatorTests",
-            ["Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Scenarios", "Simulator"]),
+            [
+                "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
+                "Scenarios", "Simulator",
+            ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Client", "Transfer", "Administration"]),

@@ -28,6 +28,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case linearizability
         /// Every acknowledged increment or append happened once, every one of unknown outcome at most once.
         case exactlyOnce
+        /// Every reply and delivery is the one that the reference model gives for the committed log.
+        case model
         /// A transaction is atomic, and executes only if its watched keys are unchanged.
         case transaction
         /// A subscriber gets all messages of its channel, in log order.

@@ -30,7 +30,9 @@ import Testing
         "Transfer": ["Base", "Client", "Database", "Glibc", "RESP"],
         "Simulator": [
             "Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Restoring",
+            "ReferenceModel",
         ],
+        "ReferenceModel": [],
         "Differential": ["Base", "RESP", "Commands", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [
@@ -115,7 +117,9 @@ import Testing
 
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
-            LintTests.pure.map { "Sources/\($0)" } + ["Simulations/Simulator", "Simulations/Differential"])
+            LintTests.pure.map { "Sources/\($0)" } + [
+                "Simulations/Simulator", "Simulations/ReferenceModel", "Simulations/Differential",
+            ])
         #expect(files.count > 20, "the source files must be found")
         let found = files.flatMap { LintTests.violations($0, LintTests.bannedInPure) }
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")

@@ -50,6 +50,8 @@ final class Client {
         case user(UserStep)
         /// A command of a client that combines features (`MixedWorkload`).
         case mixed(MixedStep)
+        /// A command that is compared with the reference model (`ComposedWorkload`).
+        case composed
         /// After QUIT, the connection must close without another reply.
         case end
         /// KV.SNAPSHOT TAKE, which returns an id or says that too many snapshots are open.
@@ -86,6 +88,8 @@ final class Client {
         case aclUser
         /// Uses several features together.
         case mixed
+        /// Combines all features, and is compared with the reference model.
+        case composed
         /// Requests leadership transfers and membership changes.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.

@@ -38,6 +38,7 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.streaming.addClients()
         workloads.acl.addClients()
         workloads.mixed.addClients()
+        workloads.composed.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
@@ -105,6 +106,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .aclAdmin: workloads.acl.sendUserChanges(client) { client.send($0, $1, to: buffer) }
         case .aclUser: workloads.acl.sendAccess(client) { client.send($0, $1, to: buffer) }
         case .mixed: workloads.mixed.sendMixed(client) { client.send($0, $1, to: buffer) }
+        case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
             workloads.keys.sendKeyAudit(client, buffer)
@@ -133,6 +135,7 @@ final class ClientDriver: Component, ClientEndpoint {
     /// Sends the setup commands that client libraries send on a new connection.
     private func sendSetup(_ client: Client, _ buffer: ByteBuffer) {
         if case .scripted = client.role { return }
+        if case .composed = client.role { return }
         var usesRESP3 = client.random.chance(1, in: 3)
         if case .caching = client.role { usesRESP3 = true }
         if usesRESP3 { client.send(["HELLO", "3"], .setup, to: buffer) }
@@ -182,7 +185,13 @@ final class ClientDriver: Component, ClientEndpoint {
         if options.planted == .loseReply, client.waiting.count == 1, world.triggersPlantedBug() { return }
         if case .subscriber = client.role, try workloads.pubSub.takeMessage(reply, client) { return }
         if case .caching = client.role, workloads.caching.takeInvalidation(reply, client) { return }
-        try match(reply, client)
+        if case .composed = client.role {
+            let wasWaiting: Bool = !client.waiting.isEmpty
+            try workloads.composed.take(TypedReply(reply: reply, types: client.reader.types.view.array), client)
+            if !wasWaiting { return }
+        } else {
+            try match(reply, client)
+        }
         if let held = client.heldReply {
             client.heldReply = nil
             try match(held, client)
@@ -273,7 +282,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .end: throw Violation(.reply, "client \(client.index) gets \(reply) after the reply to QUIT")
         case .snapshot: try checkers.snapshots.takeSnapshotReply(reply, client)
         case .scripted: client.unshownReplies.append(reply)
-        case .any, .planted: break
+        case .any, .planted, .composed: break
         }
     }
 
@@ -305,6 +314,8 @@ final class ClientDriver: Component, ClientEndpoint {
             connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .subscriber, .aclAdmin: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
         case .consumer, .mixed: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
+        case .composed:
+            connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(15))))
         case .operator: connections.disconnect(client)
         case .snapshots:
             // Usually reconnect, so that another node takes the next snapshot.

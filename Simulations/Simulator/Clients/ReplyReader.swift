@@ -13,6 +13,8 @@ struct ReplyReader {
     }
 
     private let input = ByteBuffer(capacity: 512)
+    /// The first byte of each part of the last reply, depth first.
+    let types: ByteBuffer = ByteBuffer(capacity: 16)
 
     /// Appends bytes to the unread input.
     func append(_ view: ByteView) { input.append(view) }
@@ -23,7 +25,8 @@ struct ReplyReader {
     /// Takes the next whole reply out of the input.
     func next() -> Outcome {
         var cursor = Cursor(view: input.view)
-        let outcome = cursor.value(depth: 0)
+        types.removeAll()
+        let outcome = cursor.value(depth: 0, types)
         if case .reply = outcome { input.consume(cursor.offset) }
         return outcome
     }
@@ -46,11 +49,12 @@ struct ReplyReader {
             return nil
         }
 
-        mutating func value(depth: Int) -> Outcome {
+        mutating func value(depth: Int, _ types: ByteBuffer) -> Outcome {
             if depth > 8 { return .malformed("a reply is nested too deeply") }
             guard let line = line() else { return .incomplete }
             if line.isEmpty { return .malformed("an empty line") }
             let rest = line.dropFirst(1)
+            types.append(byte: line[0])
             switch line[0] {
             case UInt8(ascii: "+"): return .reply(.simple(rest.array))
             case UInt8(ascii: "-"): return .reply(.error(rest.array))
@@ -62,8 +66,8 @@ struct ReplyReader {
             case UInt8(ascii: ","), UInt8(ascii: "("): return .reply(.bulk(rest.array))
             case UInt8(ascii: "#"): return .reply(.integer(rest.count == 1 && rest[0] == UInt8(ascii: "t") ? 1 : 0))
             case UInt8(ascii: "$"), UInt8(ascii: "="): return bulk(decimal(rest))
-            case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: ">"): return array(decimal(rest), depth: depth)
-            case UInt8(ascii: "%"): return array(decimal(rest).map { $0 * 2 }, depth: depth)
+            case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: ">"): return array(decimal(rest), depth: depth, types)
+            case UInt8(ascii: "%"): return array(decimal(rest).map { $0 * 2 }, depth: depth, types)
             default: return .malformed("a reply begins with byte \(line[0])")
             }
         }
@@ -81,12 +85,12 @@ struct ReplyReader {
             return .reply(.bulk(bytes))
         }
 
-        private mutating func array(_ count: Int64?, depth: Int) -> Outcome {
+        private mutating func array(_ count: Int64?, depth: Int, _ types: ByteBuffer) -> Outcome {
             guard let count, count >= -1, count < 1 << 20 else { return .malformed("not a number of elements") }
             if count < 0 { return .reply(.null) }
             var elements: [Reply] = []
             for _ in 0..<count {
-                switch value(depth: depth + 1) {
+                switch value(depth: depth + 1, types) {
                 case .reply(let element): elements.append(element)
                 case let other: return other
                 }

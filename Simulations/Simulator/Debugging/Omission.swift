@@ -11,6 +11,11 @@ package struct Omission: Sendable {
     /// All kinds of clients, features and faults that can be removed.
     package static let all: [Omission] =
         features
+        + ComposedWorkload.featureTypes.dropFirst().map { $0.name }.map { name in
+            Omission(
+                name: name, isIn: { $0.composedClientCount > 0 && !$0.omittedFeatures.contains(name) },
+                apply: { $0.omittedFeatures.append(name) })
+        }
         + FaultKind.allCases.map { kind in
             Omission(
                 name: kind.rawValue, isIn: { $0.faultWeights.contains { $0.kind == kind } },
@@ -40,7 +45,7 @@ package struct Omission: Sendable {
         setting("coincidences", \.coincidesOneIn, 0), setting("logTriggers", \.logTriggeredOneIn, 0),
         setting("acl", \.aclUserCount, 0), setting("wrapping", \.wrapsGenerated, false),
         setting("slowConsumers", \.hasSlowConsumers, false), setting("mixed", \.mixedClientCount, 0),
-        setting("quitting", \.clientsQuit, false),
+        setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("otherClients", \.clientCount, 1),
     ]

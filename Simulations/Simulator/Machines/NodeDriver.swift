@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import Node
+import ReferenceModel
 import Storage
 
 /// Starts nodes, runs their turns and executes their effects. This is the simulated counterpart of `Server`.
@@ -161,6 +162,8 @@ final class NodeDriver: Component {
             machine.connections.append(link)
             let id = ConnectionID(UInt64(machine.connections.count))
             link.ends[1] = .server(machine: machine.index, generation: machine.generation, id: id)
+            link.clientID = ClientID(
+                node: UInt64(machine.id.rawValue), incarnation: node.incarnation.rawValue, connection: id.rawValue)
             let address = "client:\(link.number)"
             node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.

@@ -1,5 +1,6 @@
 import Base
 import Node
+import ReferenceModel
 
 /// A connection between two nodes, or between a client and a node: two pipes and their endpoints.
 final class Link {
@@ -39,6 +40,8 @@ final class Link {
     var delay: Nanoseconds
     /// The maximum number of bytes in flight in each pipe.
     var capacity: Int
+    /// How the log identifies a client connection, once the node has accepted it.
+    var clientID: ClientID?
     /// The client has sent QUIT.
     var hasQuit = false
     /// The ACL users that the client has tried to log in as (`ACLWorkload`).

@@ -94,7 +94,10 @@ package struct RunOptions: Sendable {
     var wrapsGenerated = false
     /// Clients that combine several features (`MixedWorkload`).
     var mixedClientCount = 0
-    var hasScripts: Bool { bankClientCount > 0 || wrapsGenerated || mixedClientCount > 0 }
+    /// Clients that combine all features (`ComposedWorkload`), and the names of the features that they leave out.
+    package var composedClientCount: Int = 0
+    var omittedFeatures: [String] = []
+    var hasScripts: Bool { bankClientCount > 0 || wrapsGenerated || mixedClientCount > 0 || composedClientCount > 0 }
     /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
     /// Whether a crashed process's last write may stay in the page cache until a power loss.
@@ -293,6 +296,9 @@ package struct RunOptions: Sendable {
         if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
         if planted == nil, allowsStress { drawDigestChecks() }
         if planted == nil, allowsStress, !statefulClients { drawMemoryLimits() }
+        if planted == nil, allowsStress, evictionPolicies.isEmpty, latencyBound == nil, statefulClients || seed % 4 != 0 {
+            composedClientCount = 3 + Int(seed % 3)
+        }
     }
 
     /// Draws the streaming clients, and how often faults coincide.

@@ -16,6 +16,8 @@ package struct RunStatistics: Equatable, Sendable {
     /// Generated commands (which have no model) that got a reply, and those whose reply was an error.
     package var drawn = 0
     package var drawnErrors = 0
+    /// Replies that were compared with the reference model.
+    package var compared: Int = 0
     /// Scans that completed while their collection was changing.
     package var scans = 0
     /// Elements delivered to blocked clients, those redelivered after a node crash, and clients seen leaving a wait queue.
@@ -92,6 +94,7 @@ package struct RunReport: Sendable {
             text += ", \(s.snapshots) snapshots (\(s.completeSnapshots) complete, \(s.strictSnapshots) strict, "
             text += "\(s.framesInFlight) frames in flight, \(s.restored) restored, \(s.resumed) resumed)"
         }
+        if s.compared > 0 { text += ", \(s.compared) compared with the model" }
         if s.scans > 0 { text += ", \(s.scans) scans" }
         if s.given > 0 { text += ", \(s.given) elements delivered (\(s.redelivered) redelivered)" }
         if s.transactions > 0 {
@@ -127,7 +130,7 @@ package struct RunReport: Sendable {
             ("completeSnapshots", UInt64(s.completeSnapshots)), ("strictSnapshots", UInt64(s.strictSnapshots)),
             ("framesInFlight", UInt64(s.framesInFlight)), ("restored", UInt64(s.restored)), ("ranOn", UInt64(s.resumed)),
             ("memberChanges", UInt64(s.memberChanges)),
-            ("stateFiles", s.stateFiles), ("installs", s.installs),
+            ("stateFiles", s.stateFiles), ("installs", s.installs), ("compared", UInt64(s.compared)),
         ]
         var text = "{\"ok\":\(violation == nil),\"hash\":\"\(hash)\""
         for (name, value) in numbers { text += ",\"\(name)\":\(value)" }

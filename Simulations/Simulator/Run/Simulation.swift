@@ -56,7 +56,8 @@ package final class Simulation {
         let mixed = MixedWorkload(world, connections: connections)
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning, blocking: blocking, bank: bank,
-            pubSub: pubSub, caching: caching, streaming: streaming, acl: acl, mixed: mixed)
+            pubSub: pubSub, caching: caching, streaming: streaming, acl: acl, mixed: mixed,
+            composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)
         crashes = CrashInjector(world, network: network, blocking: blocking)

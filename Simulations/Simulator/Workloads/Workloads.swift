@@ -11,4 +11,5 @@ struct Workloads {
     let streaming: StreamingWorkload
     let acl: ACLWorkload
     let mixed: MixedWorkload
+    let composed: ComposedWorkload
 }

@@ -1,0 +1,43 @@
+import Base
+import ReferenceModel
+
+/// A source of commands for the composed workload.
+protocol Feature: AnyObject {
+    /// Its name for `kvsim --without`.
+    static var name: String { get }
+
+    init(_ world: World)
+
+    /// A command that may also be nested in a transaction, a script or KV.ONCE; nil if the feature has none at the moment.
+    func drawCommand(_ draw: Draw) -> Words?
+
+    /// Commands that the client sends in a row. By default, one of `drawCommand`.
+    func drawStep(_ draw: Draw) -> [Words]
+}
+
+extension Feature {
+    func drawCommand(_ draw: Draw) -> Words? { nil }
+
+    func drawStep(_ draw: Draw) -> [Words] { drawCommand(draw).map { [$0] } ?? [] }
+}
+
+/// What a feature needs to draw commands for one client.
+struct Draw {
+    let client: Client
+    let conversation: Conversation
+    /// The latest state, so that commands can be aimed at what exists.
+    let model: Model
+    /// The run's features, each repeated by its weight.
+    let features: [any Feature]
+
+    func number(_ bounds: ClosedRange<Int>) -> Int { bounds.lowerBound + client.random.index(below: bounds.count) }
+
+    func oneIn(_ count: UInt64) -> Bool { client.random.chance(1, in: count) }
+
+    func choice<Element>(_ choices: [Element]) -> Element { client.random.choice(of: choices) }
+
+    /// A command of any feature, to be nested in another.
+    func anyCommand() -> Words {
+        while true { if let words = choice(features).drawCommand(self) { return words } }
+    }
+}

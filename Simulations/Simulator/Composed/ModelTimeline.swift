@@ -1,0 +1,79 @@
+import Base
+import Consensus
+import ReferenceModel
+
+/// Applies the committed log to the reference model, and keeps the model's recent states and its outputs.
+final class ModelTimeline: Component {
+    private var decoder: LogDecoder = LogDecoder()
+    /// The entries that leaders have appended and the model has not applied, by index. A node may drop an entry from memory
+    /// before it is seen committed.
+    private var proposed: [LogIndex: [Entry]] = [:]
+    private var recorded: (term: Term, through: LogIndex) = (.zero, .zero)
+    private var applied: LogIndex = .zero
+    /// The states from `firstVersion` on. Each entry with commands makes a version.
+    private var states: RingBuffer<Model> = RingBuffer()
+    private var firstVersion: Int = 0
+    private var inboxes: [ClientID: Inbox] = [:]
+    /// The state after every entry that any node knows to be committed.
+    private(set) var latest: Model = Model()
+
+    /// What the model has produced for one connection and its client has not received yet.
+    final class Inbox {
+        /// Each output with the version that produced it.
+        var outputs: [(output: Output, version: Int)] = []
+    }
+
+    override init(_ world: World) {
+        states.append(latest)
+        super.init(world)
+    }
+
+    var latestVersion: Int { firstVersion + states.count - 1 }
+
+    subscript(version: Int) -> Model { states[version - firstVersion] }
+
+    func inbox(of client: ClientID) -> Inbox {
+        if let inbox = inboxes[client] { return inbox }
+        let inbox: Inbox = Inbox()
+        inboxes[client] = inbox
+        return inbox
+    }
+
+    /// Drops the states that no unanswered command can refer to.
+    func forget(before version: Int) {
+        while firstVersion < version, states.popFirst() != nil { firstVersion += 1 }
+    }
+
+    /// Call after each turn of a node.
+    func observe(_ raft: Raft, committed: CommittedLog) throws(Violation) {
+        if raft.role == .leader, (raft.term, raft.lastIndex) != recorded {
+            let first: LogIndex = max((raft.term == recorded.term ? recorded.through : applied).next, raft.firstCachedIndex)
+            for entry in first > raft.lastIndex ? [] : raft.entries(from: first, through: raft.lastIndex) ?? [] {
+                if entry.index > applied { proposed[entry.index, default: []].append(entry) }
+            }
+            recorded = (raft.term, raft.lastIndex)
+        }
+        while applied < committed.lastIndex {
+            applied = applied.next
+            let term: Term? = committed.term(at: applied)
+            guard let entry = proposed.removeValue(forKey: applied)?.first(where: { $0.term == term }) else {
+                throw Violation(.committedEntryChanged, "entry \(applied) is committed, but no leader has appended it")
+            }
+            if entry.kind == .command { try apply(entry) }
+        }
+    }
+
+    private func apply(_ entry: Entry) throws(Violation) {
+        guard let decoded = try? decoder.decode(entry.payload, index: entry.index.rawValue, term: entry.term.rawValue) else {
+            throw Violation(.model, "entry \(entry.index) is malformed")
+        }
+        for case .internalCommand(let code, let arguments) in world.tracer == nil ? [] : decoded.items.map(\.content) {
+            note("model: entry \(entry.index) has internal command \(code) \(arguments.map(\.number))")
+        }
+        for (client, output) in latest.apply(decoded) {
+            note("model: entry \(entry.index) gives \(client.node).\(client.incarnation).\(client.connection) \(output)")
+            inbox(of: client).outputs.append((output, latestVersion + 1))
+        }
+        states.append(latest)
+    }
+}
