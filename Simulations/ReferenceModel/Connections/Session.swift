@@ -8,8 +8,13 @@ package struct Session: Sendable {
         case store(StoreOperation)
     }
 
-    package private(set) var database: Int = 0
-    package private(set) var usesRESP3: Bool = false
+    package internal(set) var database: Int = 0
+    package internal(set) var usesRESP3: Bool = false
+    package internal(set) var name: String = ""
+    /// The mode of CLIENT REPLY.
+    var replyMode: String = "ON"
+    /// After QUIT or a protocol error, the node ignores all input and closes the connection.
+    package internal(set) var isClosed: Bool = false
     package private(set) var userID: UInt64 = 0
     /// The commands since MULTI; nil outside a transaction.
     package private(set) var queued: [Words]?
@@ -19,19 +24,14 @@ package struct Session: Sendable {
 
     /// Takes the connection's next command.
     package mutating func route(_ words: Words) -> Route {
+        if let answer = answerAtOnce(words) { return .local(answer) }
         if let commands = queued { return route(words, after: commands) }
+        if let answer = answerSetting(words) { return .local(answer) }
         switch words[0] {
         case "MULTI":
             (queued, isTransactionFailed) = ([], false)
             return .local(.ok)
         case "EXEC", "DISCARD": return .local(.error("ERR \(words[0]) without MULTI"))
-        case "SELECT":
-            database = Int(words[1]) ?? database
-            return .local(.ok)
-        case "HELLO":
-            usesRESP3 = words[1] == "3"
-            return .local(.any)
-        case "ECHO": return .local(.text(words[1]))
         default: return store(.command(words))
         }
     }

@@ -120,6 +120,7 @@ final class ClientDriver: Component, ClientEndpoint {
         client.pushesBefore = workloads.blocking.pushCount
         if buffer.isEmpty { return }
         network.transmit(buffer.view.array, on: link, from: 0)
+        if link.halfClose != nil { network.endStream(link, from: 0, loses: false) }
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
         if case .mixed = client.role, client.random.chance(1, in: 4) {
@@ -359,5 +360,8 @@ final class ClientDriver: Component, ClientEndpoint {
         connections.schedule(client, after: client.random.exponential(mean: options.streamPause))
     }
 
-    func connectionEnded(_ link: Link, of client: Client) { connections.lost(client, link) }
+    func connectionEnded(_ link: Link, of client: Client) {
+        workloads.composed.noteEnd(of: link, client)
+        connections.lost(client, link)
+    }
 }

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Node
 import ReferenceModel
 
 /// Clients that combine all features on shared keys. Every reply is compared with the reference model.
@@ -9,6 +10,7 @@ final class ComposedWorkload: Component {
         [
             DataFeature.self,
             TransactionFeature.self,
+            ConnectionFeature.self,
         ]
     }
 
@@ -17,6 +19,11 @@ final class ComposedWorkload: Component {
     private var features: [any Feature] = []
     /// The current conversation of each client, by the client's index.
     private var conversations: [Int: Conversation] = [:]
+
+    /// The conditions of each machine's latest incarnation, by the machine's index.
+    private var conditions: [Int: NodeConditions] = [:]
+    /// A violation that was found where it could not be thrown.
+    private var violation: Violation?
 
     /// The model starts empty, so it can't follow a run that continues another one.
     private var isActive: Bool { options.composedClientCount > 0 && startingPoint == nil }
@@ -38,9 +45,23 @@ final class ComposedWorkload: Component {
         for index in 0..<(isActive ? options.composedClientCount : 0) { world.addClient(.composed, waitsForever: index % 2 == 0) }
     }
 
+    /// Call when a node has started or ended a turn, before its replies leave.
+    func observe(_ node: Node, on machine: Machine, at now: Instant) {
+        if !isActive { return }
+        if conditions[machine.index]?.generation != machine.generation {
+            conditions[machine.index] = NodeConditions(world, of: machine)
+        }
+        conditions[machine.index]?.observe(node, at: now)
+        guard conditions[machine.index]?.wasBusy(since: now) == true else { return }
+        for client in clients where client.link != nil && conversations[client.index]?.hasLostTrack == true {
+            connections.disconnect(client)
+        }
+    }
+
     /// Call after each turn of a node.
     func observe(_ raft: Raft, committed: CommittedLog) throws(Violation) {
         if !isActive { return }
+        if let violation { throw violation }
         let before: Int = timeline.latestVersion
         try timeline.observe(raft, committed: committed)
         if timeline.latestVersion / 64 == before / 64 { return }
@@ -50,13 +71,28 @@ final class ComposedWorkload: Component {
 
     /// Draws a client's next pipeline.
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if conversations[client.index]?.link !== link { conversations[client.index] = Conversation(link, timeline: timeline) }
+        if conversations[client.index]?.link !== link, let conditions = link.machines[1].flatMap({ conditions[$0] }) {
+            do { try conversations[client.index]?.end() } catch { violation = error }
+            conversations[client.index] = Conversation(link, timeline: timeline, conditions: conditions)
+        }
         guard let conversation = conversations[client.index] else { return }
         let draw: Draw = Draw(client: client, conversation: conversation, model: timeline.latest, features: features)
-        for words in drawBatch(draw) {
+        let batch: [Words] = drawBatch(draw)
+        for words in batch {
             conversation.sent(words)
-            client.send(words, .composed, to: buffer)
+            Batch.send(words, from: client, to: buffer)
         }
+        // A node closes a half-closed client that blocks, so only other clients can expect all their replies.
+        if phase == .safety, !link.hasQuit, draw.oneIn(60), batch.allSatisfy({ Batch.isPlain($0) || Batch.isSimple($0) }) {
+            (link.hasQuit, link.halfClose) = (true, .sent)
+        }
+        if link.hasQuit { client.waiting.append(.composed) }
+    }
+
+    /// The client has read to the end of its connection.
+    func noteEnd(of link: Link, _ client: Client) {
+        guard let conversation = conversations[client.index], conversation.link === link else { return }
+        do { try conversation.checkEnd() } catch { violation = error }
     }
 
     private func drawBatch(_ draw: Draw) -> [Words] {
@@ -65,9 +101,9 @@ final class ComposedWorkload: Component {
             return (draw.oneIn(2) ? [["HELLO", "3"]] : []) + [["SELECT", "\(draw.choice(Model.databases))"]]
         }
         if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
-        var batch: [Words] = []
-        for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch += draw.choice(features).drawStep(draw) }
-        return batch.isEmpty ? [draw.anyCommand()] : batch
+        var batch: Batch = Batch(after: draw.conversation.session)
+        for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(draw.choice(features).drawStep(draw)) }
+        return batch.commands.isEmpty ? [draw.anyCommand()] : batch.commands
     }
 
     /// Checks what a client has received, and removes the answered command from those that it waits for.
@@ -76,12 +112,7 @@ final class ComposedWorkload: Component {
         note(
             "client \(client.index), connection \(conversation.link.number): \(conversation.requests.first?.words ?? []) → \(received)"
         )
-        if world.isRefusal(received.reply) {
-            conversation.takeRefusal()
-        } else {
-            try conversation.take(received)
-            world.statistics.compared += 1
-        }
-        while client.waiting.count > conversation.requests.count { _ = client.waiting.popFirst() }
+        if try conversation.take(received) { world.statistics.compared += 1 }
+        while client.waiting.count > conversation.awaitedCount { _ = client.waiting.popFirst() }
     }
 }

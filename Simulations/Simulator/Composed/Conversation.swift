@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import ReferenceModel
 
 /// Compares the replies on one connection with the reference model.
@@ -11,41 +12,70 @@ final class Conversation {
         var words: Words
         /// The model's latest version when it was sent.
         var version: Int
+        /// Its node's clock and applied index at that time, and whether the node could already ask its peers about their logs.
+        var sentAt: Instant
+        var applied: LogIndex
+        var knowsProbes: Bool
     }
 
     let link: Link
+    let conditions: NodeConditions
     /// The state after the commands that have replies.
     private(set) var session: Session = Session()
     /// The commands without a reply.
     private(set) var requests: RingBuffer<Request> = RingBuffer()
-    private let timeline: ModelTimeline
+    let timeline: ModelTimeline
     /// The version that the last reply came from.
-    private var answeredVersion: Int = 0
+    private(set) var answeredVersion: Int = 0
 
-    init(_ link: Link, timeline: ModelTimeline) { (self.link, self.timeline) = (link, timeline) }
+    init(_ link: Link, timeline: ModelTimeline, conditions: NodeConditions) {
+        (self.link, self.timeline, self.conditions) = (link, timeline, conditions)
+    }
 
-    func sent(_ words: Words) { requests.append(Request(words: words, version: timeline.latestVersion)) }
+    func sent(_ words: Words) {
+        conditions.noteSent(words)
+        if words == ["QUIT"] || words == Session.protocolError { link.hasQuit = true }
+        requests.append(
+            Request(
+                words: words, version: timeline.latestVersion, sentAt: conditions.now, applied: conditions.applied,
+                knowsProbes: conditions.clusterVersion >= .fifth))
+    }
 
-    /// The next command was refused, so it must have no effect.
-    func takeRefusal() { if let request = requests.popFirst() { session.refuse(request.words) } }
-
-    /// Checks the reply to the next command.
-    func take(_ received: TypedReply) throws(Violation) {
-        guard let request = requests.popFirst(), let client = link.clientID else {
+    /// Checks the reply to the next command. Returns false if the command was refused, and so must have no effect.
+    @discardableResult func take(_ received: TypedReply) throws(Violation) -> Bool {
+        while let request = requests.first, session.isSilent(request.words) {
+            _ = requests.popFirst()
+            try take(nil, for: request)
+        }
+        guard !session.isClosed, let request = requests.popFirst() else {
             throw Violation(.reply, "connection \(link.number) gets a reply without a request: \(received.reply)")
         }
+        if let error = Conversation.refusal(in: received.reply) {
+            try checkRefusal(error, of: request)
+            session.refuse(request.words)
+            return false
+        }
+        try take(received, for: request)
+        try checkTiming(of: received.reply, to: request)
+        return true
+    }
+
+    /// - Parameter received: nil if CLIENT REPLY has suppressed the reply.
+    private func take(_ received: TypedReply?, for request: Request) throws(Violation) {
+        guard let client = link.clientID else { unreachable("a node has accepted a connection that it answers") }
         switch session.route(request.words) {
         case .local(let answer): try compare(received, with: answer, request)
         case .store(let operation):
             let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
             guard case (.executed(operation, let answer), let version)? = inbox.outputs.first else {
+                guard let received else { return try checkUnlogged(request) }
                 return try compareRead(received, operation, request, by: client, before: inbox.outputs.first)
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
             if let answer { return try compare(received, with: answer, request) }
             guard case (.unblocked(let answer), let version)? = inbox.outputs.first else {
-                throw mismatch(request, "gets \(received.reply), but it is still blocked in the model")
+                throw mismatch(request, "gets a reply, but it is still blocked in the model")
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
@@ -74,12 +104,12 @@ final class Conversation {
         throw mismatch(request, "gets \(received), but while it was in flight the model gave only \(answers)")
     }
 
-    private func compare(_ received: TypedReply, with answer: Answer, _ request: Request) throws(Violation) {
-        if received.matches(answer, usesRESP3: session.usesRESP3) { return }
+    private func compare(_ received: TypedReply?, with answer: Answer, _ request: Request) throws(Violation) {
+        guard let received, !received.matches(answer, usesRESP3: session.usesRESP3) else { return }
         throw mismatch(request, "gets \(received), but the model gives \(answer)")
     }
 
-    private func mismatch(_ request: Request, _ text: String) -> Violation {
+    func mismatch(_ request: Request, _ text: String) -> Violation {
         Violation(
             .model,
             "\(request.words.map { abbreviated(Array($0.utf8)) }.joined(separator: " ")) on connection \(link.number) \(text)")

@@ -21,6 +21,8 @@ final class ModelTimeline: Component {
     final class Inbox {
         /// Each output with the version that produced it.
         var outputs: [(output: Output, version: Int)] = []
+        /// Once the connection has ended: its commands that the log may still execute.
+        var remainder: ArraySlice<Words>?
     }
 
     override init(_ world: World) {
@@ -72,6 +74,7 @@ final class ModelTimeline: Component {
         }
         for (client, output) in latest.apply(decoded) {
             note("model: entry \(entry.index) gives \(client.node).\(client.incarnation).\(client.connection) \(output)")
+            try inbox(of: client).checkAfterEnd(output, of: client)
             inbox(of: client).outputs.append((output, latestVersion + 1))
         }
         states.append(latest)

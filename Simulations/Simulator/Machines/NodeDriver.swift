@@ -59,6 +59,7 @@ final class NodeDriver: Component {
             checkers.snapshots.attach(node, on: machine)
             machine.framesOfCut = machine.generation == 1 ? startingPoint?.frames.filter { $0.from == machine.id } ?? [] : []
             machine.node = node
+            workloads.composed.observe(node, on: machine, at: now.instant)
             if options.planted == nil { node.readsServed = [] }
         } catch {
             machine.effects.removeAll()
@@ -120,6 +121,7 @@ final class NodeDriver: Component {
         machine.inbox = consume inputs
         machine.framesOfCut = machine.framesOfCut.filter { !node.send($0.type, $0.payload, to: $0.to, into: &machine.effects) }
         node.handle(.turnEnded, now: now, into: &machine.effects)
+        workloads.composed.observe(node, on: machine, at: now.instant)
         try checkers.snapshots.observeChannels(machine)
         if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
@@ -180,6 +182,10 @@ final class NodeDriver: Component {
             node.handle(.peerDialFailed(to: peer, reason: reason), now: now, into: &machine.effects)
         case .bytes(let link, let side, let bytes):
             takeBytes(link, side: side, bytes, machine, node, now)
+        case .closed(let link, _) where link.halfClose != nil && !link.ends[0].isGone && link.pipes[1].endsAt == nil:
+            guard link.halfClose == .sent, case .server(_, _, let id) = link.ends[1] else { return }
+            link.halfClose = .reported
+            node.handle(.clientInputEnded(id), now: now, into: &machine.effects)
         case .closed(let link, let side):
             let end = link.ends[side]
             link.ends[side] = .gone
@@ -434,9 +440,12 @@ final class NodeDriver: Component {
     /// Closes a client connection at the node's request, and checks that the node had a reason.
     private func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
-        if !(link.hasQuit && afterOutput) && !machine.isStopping && !checkers.members.wasRemoved(machine)
-            && !hasReasonToClose(link, machine)
-        {
+        let isExplained: Bool = machine.isStopping || checkers.members.wasRemoved(machine) || hasReasonToClose(link, machine)
+        if link.hasQuit && afterOutput {
+            link.owesAllReplies =
+                !isExplained && link.pipes[1].endsAt == nil && !link.closesAfterOutput
+                && machine.closedForUnknown == machine.node?.clientsClosedForUnknownOutcome
+        } else if !isExplained {
             guard machine.closedForUnknown < machine.node?.clientsClosedForUnknownOutcome ?? 0 else {
                 throw Violation(
                     .droppedConnection,

@@ -42,8 +42,13 @@ final class Link {
     var capacity: Int
     /// How the log identifies a client connection, once the node has accepted it.
     var clientID: ClientID?
-    /// The client has sent QUIT.
+    /// The client has asked for the end of the connection: by QUIT, a protocol error or a half-close.
     var hasQuit = false
+    enum HalfClose { case sent, reported }
+    /// Set if the client has closed only its sending side.
+    var halfClose: HalfClose?
+    /// The node has closed the connection only because the client asked for it, and no output was lost.
+    var owesAllReplies: Bool = false
     /// The ACL users that the client has tried to log in as (`ACLWorkload`).
     var users: [Int] = []
     /// Whether the connection has accessed data. Until then, a node in trouble may answer AUTH from its local users

@@ -181,6 +181,7 @@ final class SimulatedNetwork: Component {
 
     /// Ends one direction of a connection. The other side gets the data up to some point and then sees the close.
     func endStream(_ link: Link, from side: Int, loses: Bool) {
+        if loses { link.owesAllReplies = false }
         if loses { link.pipes[side].cut(after: random.index(below: link.pipes[side].undelivered + 1)) }
         link.pipes[side].end(due: time + delay(of: link))
         scheduleArrival(link, side: side)
@@ -205,6 +206,7 @@ final class SimulatedNetwork: Component {
 
     /// Closes the end of a connection whose process has died.
     func abandon(_ link: Link, machine: Machine, losesPower: Bool) {
+        link.owesAllReplies = false
         for side in 0...1 where link.machines[side] == machine.index {
             if link.ends[side].isGone { continue }
             link.ends[side] = .gone

@@ -20,6 +20,8 @@ final class World {
     var phases: PhaseTracker
     /// Why the run had not settled at the last check, if the logs do not show the reason.
     var unsettledReason = ""
+    /// Whether a node has had a turn while its disk was full.
+    var hasHadFullDisk: Bool = false
     var machines: [Machine] = []
     private(set) var clients: [Client] = []
     private var plantedBugChances = 0

@@ -1,0 +1,52 @@
+import Base
+import ReferenceModel
+
+/// A pipeline that is being drawn. It leaves out the steps whose replies could not be checked.
+struct Batch {
+    private(set) var commands: [Words] = []
+    /// The session after these commands, if none is refused.
+    private var session: Session
+    private var operations: [StoreOperation.Content] = []
+
+    init(after session: Session) { self.session = session }
+
+    /// Whether it is a data command that never blocks.
+    static func isPlain(_ words: Words) -> Bool {
+        DataCommand.named(words[0]) != nil && !words[0].hasPrefix("B") && !words.contains("BLOCK")
+    }
+
+    /// Whether it is another command that gets exactly one reply and never waits for data.
+    static func isSimple(_ words: Words) -> Bool { ["MULTI", "EXEC", "PING", "ECHO", "SELECT", "WAIT"].contains(words[0]) }
+
+    mutating func add(_ step: [Words]) {
+        var next: Batch = self
+        for words in step {
+            guard case .store(let operation) = next.session.route(words) else { continue }
+            // After RESET, the client has left the model's databases.
+            if !Model.databases.contains(operation.database) { return }
+            // If only one of two equal operations reached the log, the log would not tell which.
+            if operations.contains(operation.content) { return }
+            next.operations.append(operation.content)
+        }
+        next.commands += step
+        self = next
+    }
+
+    /// Sends a command: usually as an array, sometimes inline.
+    static func send(_ words: Words, from client: Client, to buffer: ByteBuffer) {
+        if words == Session.protocolError {
+            buffer.append(text: client.random.choice(of: ["*1\r\n$x\r\n", "*x\r\n", "*1\r\n:1\r\n", "GET \"open\r\n"]))
+        } else if client.random.chance(1, in: 16), words.allSatisfy(isFitForInline) {
+            let quote: String = client.random.choice(of: ["", "\"", "'"])
+            buffer.append(text: words.map { quote + $0 + quote }.joined(separator: " "))
+            buffer.append(text: client.random.choice(of: ["\r\n", "\n", "\r\n\r\n"]))
+        } else {
+            return client.send(words, .composed, to: buffer)
+        }
+        client.waiting.append(.composed)
+    }
+
+    private static func isFitForInline(_ word: String) -> Bool {
+        (1...100).contains(word.utf8.count) && word.utf8.allSatisfy { (0x21...0x7E).contains($0) && !"\"'\\".utf8.contains($0) }
+    }
+}

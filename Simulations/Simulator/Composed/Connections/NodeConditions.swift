@@ -1,0 +1,117 @@
+import Base
+import Consensus
+import Database
+import Node
+import ReferenceModel
+
+/// What one incarnation of a node has been through, as far as it explains its refusals (docs/reference/errors.md) and delays.
+/// All times are on the node's monotonic clock.
+final class NodeConditions: Component {
+    private enum Condition: Int, CaseIterable {
+        case leaderless, longLeaderless, isolated, loading, busy
+    }
+
+    /// A CLIENT PAUSE that was acknowledged at `from`, and lasts at least until `until`.
+    private struct Pause {
+        var from: Instant
+        var until: Instant
+        var holdsReads: Bool
+    }
+
+    let machine: Machine
+    let generation: UInt64
+    /// The time of the node's last turn. Every reply so far was written by then.
+    private(set) var lastTurn: Instant = Instant(nanoseconds: 0)
+    private(set) var applied: LogIndex = .zero
+    private(set) var clusterVersion: ClusterVersion = .first
+    /// The last turn in which each condition held.
+    private var heldAt: [Instant?] = Condition.allCases.map { _ in nil }
+    private var leaderlessSince: Instant?
+    private var suspendedSince: Instant?
+    private var isLoading: Bool = true
+    private var wasDiskFull: Bool = false
+    private var grace: Nanoseconds = Nanoseconds(0)
+    private var busyThreshold: Nanoseconds = .milliseconds(5_000)
+    private var pause: Pause?
+    /// The CLIENT UNPAUSE commands without a reply, and when the last one got its reply.
+    private var unpauses: (open: Int, answeredAt: Instant) = (0, Instant(nanoseconds: 0))
+
+    init(_ world: World, of machine: Machine) {
+        (self.machine, generation) = (machine, machine.generation)
+        super.init(world)
+        guard let nodeOptions = machine.node?.options else { return }
+        grace = nodeOptions.noLeaderGrace
+        if let value = nodeOptions.parameters.last(where: { $0.name == "busy-reply-threshold" })?.value {
+            busyThreshold = .milliseconds(UInt64(value) ?? 0)
+        }
+    }
+
+    var now: Instant { machine.clock.now(at: time).instant }
+
+    /// Call at the node's start and at the end of each turn. A condition counts for a turn if it held before or after it.
+    func observe(_ node: Node, at now: Instant) {
+        (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
+        if !isHealthy { noteConditions() }
+        isLoading = node.raft.isResyncing || node.isDiverged || node.machine.isBlank
+        let hasLeader: Bool = node.raft.leader != nil && !node.raft.isResyncing && !node.isDiverged
+        leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
+        suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
+        if machine.disk.capacity != .max { (wasDiskFull, world.hasHadFullDisk) = (true, true) }
+        if !isHealthy { noteConditions() }
+    }
+
+    private var isHealthy: Bool { leaderlessSince == nil && suspendedSince == nil && !isLoading }
+
+    private func noteConditions() {
+        func note(_ condition: Condition, if holds: Bool) { if holds { heldAt[condition.rawValue] = lastTurn } }
+        note(.loading, if: isLoading)
+        if let leaderlessSince {
+            note(.leaderless, if: true)
+            note(.isolated, if: lastTurn - leaderlessSince >= .milliseconds(1_000))
+            note(.longLeaderless, if: lastTurn - leaderlessSince >= grace)
+        }
+        if let suspendedSince { note(.busy, if: lastTurn - suspendedSince >= busyThreshold) }
+    }
+
+    private func held(_ condition: Condition, since: Instant) -> Bool { heldAt[condition.rawValue].map { $0 >= since } ?? false }
+
+    // MARK: refusals
+
+    func wasBusy(since: Instant) -> Bool { held(.busy, since: since) }
+
+    /// Whether the node may have checked permissions against its own copy of the users (docs/internals/access.md).
+    func wasIsolated(since: Instant) -> Bool { held(.isolated, since: since) || held(.loading, since: since) || hasFullDisk }
+
+    private var hasFullDisk: Bool { wasDiskFull || machine.diskWasFullIn == generation }
+
+    /// Whether the documented cause of a temporary error has held since a command was sent.
+    func explains(_ error: String, since sentAt: Instant) -> Bool {
+        if error.hasPrefix("BUSY") { return wasBusy(since: sentAt) }
+        if error.hasPrefix("LOADING") { return held(.loading, since: sentAt) }
+        if error.hasPrefix("DISKFULL this node") { return hasFullDisk }
+        if error.hasPrefix("DISKFULL") { return world.hasHadFullDisk }
+        if error.hasPrefix("OOM") { return !options.evictionPolicies.isEmpty }
+        // A read also gives up when it has itself waited that long, or waits for an overdue script, and finds no leader.
+        return held(.longLeaderless, since: sentAt) || held(.leaderless, since: wasBusy(since: sentAt) ? sentAt : sentAt + grace)
+    }
+
+    func mayHaveRefused(since sentAt: Instant) -> Bool {
+        ["BUSY", "LOADING", "DISKFULL", "OOM", "CLUSTERDOWN"].contains { explains($0, since: sentAt) }
+    }
+
+    // MARK: CLIENT PAUSE
+
+    func noteSent(_ words: Words) {
+        if words == ["CLIENT", "UNPAUSE"] { (pause, unpauses.open) = (nil, unpauses.open + 1) }
+    }
+
+    /// Notes a reply that is not an error. Returns false if a pause should have held the command back.
+    func noteAnswered(_ words: Words, sentAt: Instant) -> Bool {
+        if words == ["CLIENT", "UNPAUSE"] { unpauses = (unpauses.open - 1, now) }
+        if words.starts(with: ["CLIENT", "PAUSE"]), unpauses.open == 0, unpauses.answeredAt < sentAt {
+            pause = Pause(from: now, until: sentAt + .milliseconds(UInt64(words[2]) ?? 0), holdsReads: words.last != "WRITE")
+        }
+        guard let pause, sentAt > pause.from, lastTurn < pause.until else { return true }
+        return pause.holdsReads ? words[0] == "CLIENT" : DataCommand.named(words[0])?.isWrite != true
+    }
+}
