@@ -9,10 +9,16 @@ package struct Model: Sendable {
 
     /// Who runs a command, and how.
     struct Caller {
+        enum Nesting: Equatable { case toplevel, transaction, script(isReadOnly: Bool) }
+
         var client: ClientID
         var database: Int
         var usesRESP3: Bool
         var userID: UInt64
+        /// What the command is directly nested in, apart from KV.ONCE.
+        var nesting: Nesting = .toplevel
+        /// The KV.ONCE that the command is nested in, at any depth.
+        var once: Once?
     }
 
     /// The last entry with commands that was applied.
@@ -21,6 +27,9 @@ package struct Model: Sendable {
     /// The replicated parameters that were set, by name.
     package private(set) var parameters: [String: String] = [:]
     package internal(set) var data: Databases = Databases()
+    package internal(set) var watches: Watches = Watches()
+    var onceReplies: [Once.ID: Once.Stored] = [:]
+    var scripts: Scripts = Scripts()
     /// What the current entry has produced so far.
     var outputs: [(client: ClientID, output: Output)] = []
 
@@ -36,7 +45,11 @@ package struct Model: Sendable {
                 let answer: Answer? = execute(operation, by: item.client, userID: userID)
                 outputs.append((item.client, .executed(operation, answer)))
             case .internalCommand(let code, let arguments): applyInternalCommand(code, arguments, from: item.client)
-            case .incarnationBegins, .other: break
+            case .incarnationBegins:
+                // The first item of the new incarnation runs before blocked clients are served.
+                endIncarnations(of: item.client.node, before: item.client.incarnation)
+                continue
+            case .other: break
             }
             settle()
         }
@@ -58,20 +71,41 @@ package struct Model: Sendable {
         return copy.execute(operation, by: client, userID: userID)
     }
 
-    func isReadOnly(_ words: Words) -> Bool { DataCommand.named(words[0])?.isWrite == false }
+    /// Whether a command may bypass the log in this state.
+    package func isReadOnly(_ words: Words) -> Bool {
+        DataCommand.named(words[0])?.isWrite == false || words == ["TIME"] || scripts.isReadOnly(words)
+    }
 
     /// Returns nil if the operation blocks.
     private mutating func execute(_ operation: StoreOperation, by client: ClientID, userID: UInt64) -> Answer? {
         var caller: Caller = Caller(client: client, database: operation.database, usesRESP3: operation.usesRESP3, userID: userID)
         switch operation.content {
         case .command(let words): return call(words, &caller)
-        case .transaction(let commands, _, _): return .array(commands.map { call($0, &caller) })
+        case .transaction(let commands, let watches, let onceID):
+            return executeTransaction(commands, watches: watches, onceID: onceID, &caller)
         }
     }
 
     /// Executes one command: on its own, in a transaction or in a script.
     mutating func call(_ words: Words, _ caller: inout Caller) -> Answer {
+        if case .script = caller.nesting, let error = Model.scriptError(of: words) { return error }
+        if caller.nesting == .script(isReadOnly: true), !isReadOnly(words), !Model.isLocal(words), words[0] != "SELECT" {
+            return .error("ERR Write commands are not allowed from read-only scripts")
+        }
+        defer { takeChanges() }
         switch words[0] {
+        case "PING": return .status("PONG")
+        case "ECHO": return .text(words[1])
+        case "TIME": return .array([.any, .any])
+        case "WATCH":
+            for key in words.dropFirst() { watches.add(key, in: caller.database, of: caller.client, data) }
+            return .ok
+        case "UNWATCH":
+            watches.remove { [client = caller.client] in $0 == client }
+            return .ok
+        case "KV.ONCE": return executeOnce(words, &caller)
+        case "SCRIPT", "FUNCTION": return scripts.manage(words)
+        case let name where Scripts.runCommands.contains(name): return runScript(words, caller)
         case "KV.SET-PARAMETER":
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
             return .ok
@@ -83,9 +117,42 @@ package struct Model: Sendable {
     }
 
     private mutating func applyInternalCommand(_ code: UInt8, _ arguments: [[UInt8]], from sender: ClientID) {
-        if code == 96 { clusterVersion = max(clusterVersion, arguments[0].number) }
+        func client(_ place: Int) -> ClientID {
+            ClientID(node: sender.node, incarnation: sender.incarnation, connection: arguments[place].number)
+        }
+        switch code {
+        case 1: disconnect(client(0))
+        case 20: endIncarnations(of: sender.node, before: sender.incarnation + 1)
+        case 32: watches.remove { $0 == client(0) }
+        case 79: scripts.cache(arguments[0].text)
+        case 96: clusterVersion = max(clusterVersion, arguments[0].number)
+        case 97: endIncarnations(of: arguments[0].number, before: .max)
+        default: break
+        }
     }
 
-    /// Acts on the key changes of the last item.
-    private mutating func settle() { data.changes = [] }
+    /// A connection was closed or reset.
+    private mutating func disconnect(_ client: ClientID) {
+        watches.remove { $0 == client }
+    }
+
+    /// A node has stopped, restarted or been removed.
+    private mutating func endIncarnations(of node: UInt64, before incarnation: UInt64) {
+        let isGone: (ClientID) -> Bool = { $0.node == node && $0.incarnation < incarnation }
+        watches.remove(where: isGone)
+    }
+
+    /// The name under which a user's KV.ONCE ids are kept.
+    func onceScope(of userID: UInt64) -> String { "\(userID)" }
+
+    /// Passes the key changes of the last command to the features that react to them.
+    mutating func takeChanges() {
+        for change in data.changes {
+            watches.note(change)
+        }
+        data.changes = []
+    }
+
+    /// Finishes an item, or the expiry at the end of an entry.
+    private mutating func settle() { takeChanges() }
 }

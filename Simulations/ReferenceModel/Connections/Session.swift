@@ -19,6 +19,8 @@ package struct Session: Sendable {
     /// The commands since MULTI; nil outside a transaction.
     package private(set) var queued: [Words]?
     private var isTransactionFailed: Bool = false
+    /// Whether it has sent WATCH since its last transaction.
+    package private(set) var isWatching: Bool = false
 
     package init() {}
 
@@ -32,25 +34,41 @@ package struct Session: Sendable {
             (queued, isTransactionFailed) = ([], false)
             return .local(.ok)
         case "EXEC", "DISCARD": return .local(.error("ERR \(words[0]) without MULTI"))
-        default: return store(.command(words))
+        default:
+            if words[0] == "WATCH" || words[0] == "UNWATCH" { isWatching = words[0] == "WATCH" }
+            return store(.command(words))
+        }
+    }
+
+    /// The store has executed the connection's operation. A SELECT in a transaction outlasts it.
+    package mutating func noteExecuted(_ operation: StoreOperation, _ answer: Answer?) {
+        guard case .transaction(let commands, _, _) = operation.content, case .array(let answers)? = answer else { return }
+        for (words, answer) in zip(commands, answers) where words[0] == "SELECT" && answer == .ok {
+            database = Int(words[1]) ?? database
         }
     }
 
     /// The node has refused the connection's next command without executing it.
     package mutating func refuse(_ words: Words) {
-        if words.last == "EXEC" { queued = nil } else { isTransactionFailed = true }
+        if words.last == "EXEC" && queued != nil { (queued, isWatching) = (nil, false) } else { isTransactionFailed = true }
     }
 
     private mutating func route(_ words: Words, after commands: [Words]) -> Route {
         switch words[0] {
         case "MULTI": return .local(.error("ERR MULTI calls can not be nested"))
+        case "WATCH": return .local(.error("ERR WATCH inside MULTI is not allowed"))
         case "DISCARD":
-            queued = nil
+            (queued, isWatching) = (nil, false)
             return .local(.ok)
-        case "EXEC":
-            queued = nil
+        case _ where words.last == "EXEC":
+            let (watches, onceID): (Bool, String?) = (isWatching, words[0] == "KV.ONCE" ? words[1] : nil)
+            (queued, isWatching) = (nil, false)
             if isTransactionFailed { return .local(.error("EXECABORT Transaction discarded because of previous errors")) }
-            return commands.isEmpty ? .local(.array([])) : store(.transaction(commands, watches: false, onceID: nil))
+            if onceID != nil && commands.contains(where: Model.isLocal) {
+                return .local(.error("EXECABORT Transaction discarded because of: ERR it contains a node-local command"))
+            }
+            if commands.isEmpty && !watches && onceID == nil { return .local(.array([])) }
+            return store(.transaction(commands, watches: watches, onceID: onceID))
         default:
             queued = commands + [words]
             return .local(.status("QUEUED"))

@@ -11,11 +11,15 @@ final class ComposedWorkload: Component {
             DataFeature.self,
             TransactionFeature.self,
             ConnectionFeature.self,
+            ScriptFeature.self,
+            OnceFeature.self,
         ]
     }
 
     let timeline: ModelTimeline
     private let connections: ClientConnections
+    /// The run's features, once each and repeated by their weights.
+    private var distinctFeatures: [any Feature] = []
     private var features: [any Feature] = []
     /// The current conversation of each client, by the client's index.
     private var conversations: [Int: Conversation] = [:]
@@ -36,7 +40,9 @@ final class ComposedWorkload: Component {
         for type in Self.featureTypes {
             let weight: Int = random.choice(of: features.isEmpty ? [2, 4, 8] : [0, 1, 1, 2, 4])
             if features.isEmpty || !options.omittedFeatures.contains(type.name) {
-                features += repeatElement(type.init(world), count: weight)
+                let feature: any Feature = type.init(world)
+                distinctFeatures.append(feature)
+                features += repeatElement(feature, count: weight)
             }
         }
     }
@@ -112,7 +118,14 @@ final class ComposedWorkload: Component {
         note(
             "client \(client.index), connection \(conversation.link.number): \(conversation.requests.first?.words ?? []) → \(received)"
         )
-        if try conversation.take(received) { world.statistics.compared += 1 }
+        let (words, wasWatching): (Words, Bool) = (conversation.requests.first?.words ?? [], conversation.session.isWatching)
+        if try conversation.take(received) {
+            for feature in distinctFeatures where !words.isEmpty { feature.noteReply(received.reply, to: words, client) }
+            world.statistics.compared += 1
+        } else if words.first == "WATCH" || wasWatching && (words.first == "UNWATCH" || words.last == "EXEC") {
+            // A refusal doesn't tell whether the node counts the connection as watching now.
+            return connections.disconnect(client)
+        }
         while client.waiting.count > conversation.awaitedCount { _ = client.waiting.popFirst() }
     }
 }

@@ -73,6 +73,7 @@ final class Conversation {
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
+            session.noteExecuted(operation, answer)
             if let answer { return try compare(received, with: answer, request) }
             guard case (.unblocked(let answer), let version)? = inbox.outputs.first else {
                 throw mismatch(request, "gets a reply, but it is still blocked in the model")
@@ -90,7 +91,7 @@ final class Conversation {
         var answers: [Answer] = []
         let last: Int = next.map { $0.version - 1 } ?? timeline.latestVersion
         for version in stride(from: max(request.version, answeredVersion), through: last, by: 1) {
-            guard let answer = timeline[version].read(operation, by: client, userID: session.userID) else { break }
+            guard let answer = timeline[version].read(operation, by: client, userID: session.userID) else { continue }
             if received.matches(answer, usesRESP3: session.usesRESP3) {
                 answeredVersion = version
                 return

@@ -13,9 +13,14 @@ protocol Feature: AnyObject {
 
     /// Commands that the client sends in a row. By default, one of `drawCommand`.
     func drawStep(_ draw: Draw) -> [Words]
+
+    /// Called for each reply that has passed the comparison with the model, whichever feature drew the command.
+    func noteReply(_ reply: Reply, to words: Words, _ client: Client)
 }
 
 extension Feature {
+    func noteReply(_ reply: Reply, to words: Words, _ client: Client) {}
+
     func drawCommand(_ draw: Draw) -> Words? { nil }
 
     func drawStep(_ draw: Draw) -> [Words] { drawCommand(draw).map { [$0] } ?? [] }
@@ -28,13 +33,20 @@ struct Draw {
     /// The latest state, so that commands can be aimed at what exists.
     let model: Model
     /// The run's features, each repeated by its weight.
-    let features: [any Feature]
+    private(set) var features: [any Feature]
 
     func number(_ bounds: ClosedRange<Int>) -> Int { bounds.lowerBound + client.random.index(below: bounds.count) }
 
     func oneIn(_ count: UInt64) -> Bool { client.random.chance(1, in: count) }
 
     func choice<Element>(_ choices: [Element]) -> Element { client.random.choice(of: choices) }
+
+    /// For a feature that nests commands but can't be nested in itself.
+    func without(_ feature: any Feature) -> Draw {
+        var copy: Draw = self
+        copy.features.removeAll { $0 === feature }
+        return copy
+    }
 
     /// A command of any feature, to be nested in another.
     func anyCommand() -> Words {

@@ -1,10 +1,55 @@
 import ReferenceModel
 
-/// MULTI blocks of any commands.
+/// WATCH, and MULTI blocks of any commands. Other steps and pauses come between a client's WATCH and its EXEC.
 final class TransactionFeature: Component, Feature {
     static let name: String = "multi"
 
     func drawStep(_ draw: Draw) -> [Words] {
-        [["MULTI"]] + (0..<draw.number(0...4)).map { _ in draw.anyCommand() } + [[draw.oneIn(10) ? "DISCARD" : "EXEC"]]
+        switch draw.number(0...11) {
+        case 0...2: [watch(draw)]
+        case 3: [watch(draw)] + Self.block(draw) + [["EXEC"]]
+        case 4:
+            draw.oneIn(2)
+                ? [["UNWATCH"]] : draw.oneIn(4) ? [[draw.choice(["EXEC", "DISCARD"])]] : Self.block(draw) + [["DISCARD"]]
+        case 5: Self.block(draw, selects: true) + [["EXEC"]]
+        default: Self.block(draw) + [["EXEC"]]
+        }
+    }
+
+    func noteReply(_ reply: Reply, to words: Words, _ client: Client) {
+        guard words.last == "EXEC", !reply.isError else { return }
+        world.statistics.transactions += 1
+        if reply == .null { world.statistics.lostWatches += 1 }
+    }
+
+    private func watch(_ draw: Draw) -> Words {
+        // Keys with a TTL are rare, and must be watched just before and after they expire.
+        let stored: [String: Databases.Stored] = draw.model.data.keys[draw.conversation.session.database] ?? [:]
+        let expiring: [String] = stored.filter { $0.value.expiryTime != nil }.keys.sorted()
+        if !expiring.isEmpty && draw.oneIn(3) { return ["WATCH", draw.choice(expiring)] }
+        return ["WATCH"] + (0..<draw.choice([1, 1, 2, 3])).map { _ in draw.anyKey() }
+    }
+
+    /// MULTI and the queued commands.
+    static func block(_ draw: Draw, selects: Bool = false) -> [Words] {
+        var commands: [Words] = (0..<draw.number(0...3)).map { _ in draw.anyCommand() }
+        func insert(_ words: Words) { commands.insert(words, at: draw.number(0...commands.count)) }
+        if selects { insert(["SELECT", "\(draw.choice(Model.databases))"]) }
+        if draw.oneIn(5) {
+            insert(
+                draw.choice([["NOSUCH"], ["GET"], ["MULTI"], ["WATCH", "string0"], ["UNWATCH"], ["PING"], ["ECHO", "text"]]))
+        }
+        return [["MULTI"]] + commands
+    }
+}
+
+extension Draw {
+    /// A key that other commands use.
+    func anyKey() -> String {
+        for _ in 0..<8 {
+            let words: Words = anyCommand()
+            if let key = DataCommand.named(words[0])?.keys(words).first { return key }
+        }
+        return "string0"
     }
 }

@@ -20,6 +20,8 @@ extension Conversation {
         guard case .error(let bytes) = reply else { return nil }
         let prefix: String.UTF8View = "EXECABORT Transaction discarded because of: ".utf8
         let text: String = String(decoding: bytes.dropFirst(bytes.starts(with: prefix) ? prefix.count : 0), as: UTF8.self)
+        // SCRIPT KILL gets this while a function runs, and FUNCTION KILL while a script runs.
+        if text.hasPrefix("BUSY"), text.hasSuffix(" KILL.") { return nil }
         return ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY ", "OOM "].contains(where: text.hasPrefix) ? text : nil
     }
 
