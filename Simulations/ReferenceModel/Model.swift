@@ -30,6 +30,7 @@ package struct Model: Sendable {
     package internal(set) var watches: Watches = Watches()
     var onceReplies: [Once.ID: Once.Stored] = [:]
     var scripts: Scripts = Scripts()
+    package private(set) var users: Users = Users()
     /// What the current entry has produced so far.
     var outputs: [(client: ClientID, output: Output)] = []
 
@@ -73,7 +74,7 @@ package struct Model: Sendable {
 
     /// Whether a command may bypass the log in this state.
     package func isReadOnly(_ words: Words) -> Bool {
-        DataCommand.named(words[0])?.isWrite == false || words == ["TIME"] || scripts.isReadOnly(words)
+        DataCommand.named(words[0])?.isWrite == false || words == ["TIME"] || scripts.isReadOnly(words) || Users.isReadOnly(words)
     }
 
     /// Returns nil if the operation blocks.
@@ -89,6 +90,7 @@ package struct Model: Sendable {
     /// Executes one command: on its own, in a transaction or in a script.
     mutating func call(_ words: Words, _ caller: inout Caller) -> Answer {
         if case .script = caller.nesting, let error = Model.scriptError(of: words) { return error }
+        if let error = permissionError(for: words, caller) { return error }
         if caller.nesting == .script(isReadOnly: true), !isReadOnly(words), !Model.isLocal(words), words[0] != "SELECT" {
             return .error("ERR Write commands are not allowed from read-only scripts")
         }
@@ -103,6 +105,7 @@ package struct Model: Sendable {
         case "UNWATCH":
             watches.remove { [client = caller.client] in $0 == client }
             return .ok
+        case "ACL": return users.execute(words)
         case "KV.ONCE": return executeOnce(words, &caller)
         case "SCRIPT", "FUNCTION": return scripts.manage(words)
         case let name where Scripts.runCommands.contains(name): return runScript(words, caller)
@@ -143,7 +146,7 @@ package struct Model: Sendable {
     }
 
     /// The name under which a user's KV.ONCE ids are kept.
-    func onceScope(of userID: UInt64) -> String { "\(userID)" }
+    func onceScope(of userID: UInt64) -> String { users[id: userID]?.name ?? "" }
 
     /// Passes the key changes of the last command to the features that react to them.
     mutating func takeChanges() {

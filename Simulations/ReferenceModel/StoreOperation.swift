@@ -23,6 +23,8 @@ package struct StoreOperation: Equatable, Sendable {
     package var content: Content
     package var database: Int
     package var usesRESP3: Bool
+    /// The model's id of the user that it runs as.
+    package var userID: UInt64 = 0
 }
 
 /// Something that a connection must receive.

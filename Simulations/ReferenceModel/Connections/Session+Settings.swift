@@ -23,7 +23,7 @@ extension Session {
     /// Answers the commands that are never queued in a transaction; nil for other commands.
     mutating func answerAtOnce(_ words: Words) -> Answer? {
         if replyMode == "SKIP" { replyMode = "ON" }
-        if let error = Session.syntaxError(words) {
+        if let error = Session.syntaxError(words) ?? Users.invalidRule(in: words) {
             refuse(words)
             return error
         }
@@ -52,6 +52,8 @@ extension Session {
         // The simulator checks the counts against the disks.
         case "WAIT": return .between(0...Int.max)
         case "WAITAOF": return .array([.integer(1), .between(0...Int.max)])
+        case "AUTH": return words.count == 3 ? .ok : .error("ERR AUTH <password> called without any password configured")
+        case "ACL": return words[1] == "WHOAMI" ? .text(userName) : words[1] == "LOG" ? .any : nil
         case "CLIENT": return client(words)
         default: return nil
         }

@@ -16,6 +16,7 @@ package struct Session: Sendable {
     /// After QUIT or a protocol error, the node ignores all input and closes the connection.
     package internal(set) var isClosed: Bool = false
     package private(set) var userID: UInt64 = 0
+    package private(set) var userName: String = "default"
     /// The commands since MULTI; nil outside a transaction.
     package private(set) var queued: [Words]?
     private var isTransactionFailed: Bool = false
@@ -26,6 +27,7 @@ package struct Session: Sendable {
 
     /// Takes the connection's next command.
     package mutating func route(_ words: Words) -> Route {
+        let words: Words = Users.loggedForm(of: words)
         if let answer = answerAtOnce(words) { return .local(answer) }
         if let commands = queued { return route(words, after: commands) }
         if let answer = answerSetting(words) { return .local(answer) }
@@ -48,6 +50,9 @@ package struct Session: Sendable {
         }
     }
 
+    /// The credentials in the connection's next command are right.
+    package mutating func logIn(_ name: String, id: UInt64) { (userName, userID) = (name, id) }
+
     /// The node has refused the connection's next command without executing it.
     package mutating func refuse(_ words: Words) {
         if words.last == "EXEC" && queued != nil { (queued, isWatching) = (nil, false) } else { isTransactionFailed = true }
@@ -63,10 +68,12 @@ package struct Session: Sendable {
         case _ where words.last == "EXEC":
             let (watches, onceID): (Bool, String?) = (isWatching, words[0] == "KV.ONCE" ? words[1] : nil)
             (queued, isWatching) = (nil, false)
-            if isTransactionFailed { return .local(.error("EXECABORT Transaction discarded because of previous errors")) }
+            var errors: [Answer] =
+                isTransactionFailed ? [.error("EXECABORT Transaction discarded because of previous errors")] : []
             if onceID != nil && commands.contains(where: Model.isLocal) {
-                return .local(.error("EXECABORT Transaction discarded because of: ERR it contains a node-local command"))
+                errors.append(.error("EXECABORT Transaction discarded because of: ERR it contains a node-local command"))
             }
+            if !errors.isEmpty { return .local(.oneOf(errors)) }
             if commands.isEmpty && !watches && onceID == nil { return .local(.array([])) }
             return store(.transaction(commands, watches: watches, onceID: onceID))
         default:
@@ -76,6 +83,6 @@ package struct Session: Sendable {
     }
 
     private func store(_ content: StoreOperation.Content) -> Route {
-        .store(StoreOperation(content: content, database: database, usesRESP3: usesRESP3))
+        .store(StoreOperation(content: content, database: database, usesRESP3: usesRESP3, userID: userID))
     }
 }

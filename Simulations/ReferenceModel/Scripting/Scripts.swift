@@ -36,6 +36,16 @@ package struct Scripts: Sendable {
     /// Whether the command runs the program with the flag `no-writes`.
     static func declaresNoWrites(_ words: Words) -> Bool { [reading.text, reading.sha1, "reading"].contains(words[1]) }
 
+    /// The calls that the program makes: `call` or `pcall`, and the command.
+    static func calls(in words: Words) -> [(function: String, words: Words)] {
+        var (rest, calls): (ArraySlice<String>, [(String, Words)]) = (words.dropFirst(4), [])
+        while let function = rest.popFirst(), let count = rest.popFirst().flatMap({ Int($0) }) {
+            calls.append((function, Array(rest.prefix(count))))
+            rest = rest.dropFirst(count)
+        }
+        return calls
+    }
+
     /// Whether a node may answer the command without the log. It must first cache a new source through the log.
     func isReadOnly(_ words: Words) -> Bool {
         if words[0] == "SCRIPT" { return words[1] == "EXISTS" || words[1] == "KILL" }
@@ -82,11 +92,9 @@ extension Model {
         // SELECT in a script lasts until the script ends.
         var caller: Caller = outer
         caller.nesting = .script(isReadOnly: words[0].hasSuffix("_RO") || Scripts.declaresNoWrites(words))
-        var (rest, answers, mayBeKilled): (ArraySlice<String>, [Answer], Bool) = (words.dropFirst(4), [], true)
+        var (answers, mayBeKilled): ([Answer], Bool) = ([], true)
         var failure: Answer?
-        while failure == nil, let function = rest.popFirst(), let count = rest.popFirst().flatMap({ Int($0) }) {
-            let command: Words = Array(rest.prefix(count))
-            rest = rest.dropFirst(count)
+        for (function, command) in Scripts.calls(in: words) where failure == nil {
             let answer: Answer = call(command, &caller)
             if answers.isEmpty && !answer.isError && DataCommand.named(command[0])?.isWrite == true { mayBeKilled = false }
             if answer.isError && function == "call" { failure = answer }

@@ -65,7 +65,7 @@ final class TurnObserver: Component {
             checkers.budgets.noteCommit()
             try checkers.members.observeMembers(machine, raft)
         }
-        try workloads.composed.observe(raft, committed: checkers.raft.committed)
+        try workloads.composed.observe(node, raft, committed: checkers.raft.committed)
         if options.planted == nil { try checkers.divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
             machine.seen.appliedIndex = node.machine.appliedIndex

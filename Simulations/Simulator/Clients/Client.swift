@@ -46,8 +46,6 @@ final class Client {
         case caching(CachingStep)
         /// A command of a streaming client.
         case streamed(StreamStep)
-        /// A command of an ACL client (`ACLWorkload`).
-        case user(UserStep)
         /// A command of a client that combines features (`MixedWorkload`).
         case mixed(MixedStep)
         /// A command that is compared with the reference model (`ComposedWorkload`).
@@ -83,9 +81,6 @@ final class Client {
         case caching
         /// Sends without waiting for replies.
         case streamer
-        /// The administrator creates and revokes ACL users, and the other clients log in as them.
-        case aclAdmin
-        case aclUser
         /// Uses several features together.
         case mixed
         /// Combines all features, and is compared with the reference model.
@@ -135,8 +130,6 @@ final class Client {
     var stream = StreamState()
     /// The key that it watches, and the value that it read.
     var watched: (key: String, value: Reply)?
-    /// The login state of an ACL client.
-    var login = LoginState()
     /// Its subscriptions by channel, and when it last sent UNSUBSCRIBE.
     var subscriptions: [Int: Int] = [:]
     var leftAt = Instant(nanoseconds: 0)

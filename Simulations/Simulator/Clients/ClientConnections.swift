@@ -65,7 +65,6 @@ final class ClientConnections: Component {
         client.bank.connectionIsLost()
         pubSub.endSubscriptions(client)
         client.cache.values.removeAll()
-        client.login = LoginState()
         client.watched = nil
         client.link = nil
         client.epoch += 1

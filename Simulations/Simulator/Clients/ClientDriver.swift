@@ -36,7 +36,6 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.pubSub.addClients()
         workloads.caching.addClients()
         workloads.streaming.addClients()
-        workloads.acl.addClients()
         workloads.mixed.addClients()
         workloads.composed.addClients()
     }
@@ -103,8 +102,6 @@ final class ClientDriver: Component, ClientEndpoint {
         case .subscriber: workloads.pubSub.sendSubscriptions(client) { client.send($0, $1, to: buffer) }
         case .caching: workloads.caching.sendCaching(client) { client.send($0, $1, to: buffer) }
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
-        case .aclAdmin: workloads.acl.sendUserChanges(client) { client.send($0, $1, to: buffer) }
-        case .aclUser: workloads.acl.sendAccess(client) { client.send($0, $1, to: buffer) }
         case .mixed: workloads.mixed.sendMixed(client) { client.send($0, $1, to: buffer) }
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
@@ -278,7 +275,6 @@ final class ClientDriver: Component, ClientEndpoint {
             }
         case .caching(let step): try workloads.caching.takeCaching(step, reply, client)
         case .streamed(let step): try workloads.streaming.takeStreamed(step, reply, client)
-        case .user(let step): try workloads.acl.takeUser(step, reply, client)
         case .mixed(let step): try workloads.mixed.takeMixed(step, reply, client)
         case .end: throw Violation(.reply, "client \(client.index) gets \(reply) after the reply to QUIT")
         case .snapshot: try checkers.snapshots.takeSnapshotReply(reply, client)
@@ -310,10 +306,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .bank, .publisher, .caching:
             // Keep these clients slow: everything that they store makes every digest more expensive.
             connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
-        case .aclUser:
-            if client.random.chance(1, in: 12) { connections.disconnect(client) }
-            connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
-        case .subscriber, .aclAdmin: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
+        case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
         case .consumer, .mixed: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .composed:
             connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(15))))

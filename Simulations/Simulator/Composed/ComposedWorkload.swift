@@ -13,6 +13,7 @@ final class ComposedWorkload: Component {
             ConnectionFeature.self,
             ScriptFeature.self,
             OnceFeature.self,
+            AccessFeature.self,
         ]
     }
 
@@ -65,11 +66,15 @@ final class ComposedWorkload: Component {
     }
 
     /// Call after each turn of a node.
-    func observe(_ raft: Raft, committed: CommittedLog) throws(Violation) {
+    func observe(_ node: Node, _ raft: Raft, committed: CommittedLog) throws(Violation) {
         if !isActive { return }
         if let violation { throw violation }
         let before: Int = timeline.latestVersion
         try timeline.observe(raft, committed: committed)
+        timeline.users.learnIDs(from: node)
+        if timeline.latest.users.changeCount > 0 {
+            for client in clients where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
+        }
         if timeline.latestVersion / 64 == before / 64 { return }
         let open: [Conversation] = conversations.values.filter { !$0.link.ends[0].isGone }
         timeline.forget(before: open.compactMap { $0.requests.first?.version }.min() ?? timeline.latestVersion)
@@ -95,6 +100,13 @@ final class ComposedWorkload: Component {
         if link.hasQuit { client.waiting.append(.composed) }
     }
 
+    func owns(_ link: Link) -> Bool { conversations.values.contains { $0.link === link } }
+
+    /// Whether a node may close the connection because of a user that its client has logged in as.
+    func mayCloseForUser(_ link: Link) -> Bool {
+        link.hasSentLogin && conversations.values.first { $0.link === link }?.mayBeClosedForUser != false
+    }
+
     /// The client has read to the end of its connection.
     func noteEnd(of link: Link, _ client: Client) {
         guard let conversation = conversations[client.index], conversation.link === link else { return }
@@ -109,7 +121,8 @@ final class ComposedWorkload: Component {
         if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
         var batch: Batch = Batch(after: draw.conversation.session)
         for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(draw.choice(features).drawStep(draw)) }
-        return batch.commands.isEmpty ? [draw.anyCommand()] : batch.commands
+        if batch.commands.isEmpty { batch.add([draw.anyCommand()]) }
+        return batch.commands.isEmpty ? [["PING"]] : batch.commands
     }
 
     /// Checks what a client has received, and removes the answered command from those that it waits for.
@@ -126,6 +139,7 @@ final class ComposedWorkload: Component {
             // A refusal doesn't tell whether the node counts the connection as watching now.
             return connections.disconnect(client)
         }
+        if conversation.isAbandoned { return connections.disconnect(client) }
         while client.waiting.count > conversation.awaitedCount { _ = client.waiting.popFirst() }
     }
 }

@@ -21,12 +21,16 @@ final class Conversation {
     let link: Link
     let conditions: NodeConditions
     /// The state after the commands that have replies.
-    private(set) var session: Session = Session()
+    var session: Session = Session()
     /// The commands without a reply.
     private(set) var requests: RingBuffer<Request> = RingBuffer()
     let timeline: ModelTimeline
     /// The version that the last reply came from.
     private(set) var answeredVersion: Int = 0
+
+    var login: LoginRecord = LoginRecord()
+    /// The replies no longer tell the connection's state, so the client must close it.
+    var isAbandoned: Bool = false
 
     init(_ link: Link, timeline: ModelTimeline, conditions: NodeConditions) {
         (self.link, self.timeline, self.conditions) = (link, timeline, conditions)
@@ -35,14 +39,29 @@ final class Conversation {
     func sent(_ words: Words) {
         conditions.noteSent(words)
         if words == ["QUIT"] || words == Session.protocolError { link.hasQuit = true }
+        if Conversation.credentials(in: words) != nil { link.hasSentLogin = true }
         requests.append(
             Request(
                 words: words, version: timeline.latestVersion, sentAt: conditions.now, applied: conditions.applied,
                 knowsProbes: conditions.clusterVersion >= .fifth))
     }
 
+    func dropRequest() { _ = requests.popFirst() }
+
+    /// Whether the connection's next operation in the log is this one.
+    func isNextInLog(_ operation: StoreOperation) -> Bool {
+        if let client = link.clientID, case .executed(operation, _)? = timeline.inbox(of: client).outputs.first?.output {
+            return true
+        }
+        return false
+    }
+
     /// Checks the reply to the next command. Returns false if the command was refused, and so must have no effect.
     @discardableResult func take(_ received: TypedReply) throws(Violation) -> Bool {
+        if login.stale != nil {
+            try takeAfterStaleLogin(received.reply)
+            return false
+        }
         while let request = requests.first, session.isSilent(request.words) {
             _ = requests.popFirst()
             try take(nil, for: request)
@@ -55,6 +74,7 @@ final class Conversation {
             session.refuse(request.words)
             return false
         }
+        if try takeAdmission(received.reply, to: request) { return false }
         try take(received, for: request)
         try checkTiming(of: received.reply, to: request)
         return true
@@ -110,9 +130,9 @@ final class Conversation {
         throw mismatch(request, "gets \(received), but the model gives \(answer)")
     }
 
-    func mismatch(_ request: Request, _ text: String) -> Violation {
+    func mismatch(_ request: Request, _ text: String, _ rule: Violation.Kind = .model) -> Violation {
         Violation(
-            .model,
+            rule,
             "\(request.words.map { abbreviated(Array($0.utf8)) }.joined(separator: " ")) on connection \(link.number) \(text)")
     }
 }

@@ -17,6 +17,8 @@ final class ModelTimeline: Component {
     /// The state after every entry that any node knows to be committed.
     private(set) var latest: Model = Model()
 
+    var users: UserHistory = UserHistory()
+
     /// What the model has produced for one connection and its client has not received yet.
     final class Inbox {
         /// Each output with the version that produced it.
@@ -66,9 +68,10 @@ final class ModelTimeline: Component {
     }
 
     private func apply(_ entry: Entry) throws(Violation) {
-        guard let decoded = try? decoder.decode(entry.payload, index: entry.index.rawValue, term: entry.term.rawValue) else {
+        guard var decoded = try? decoder.decode(entry.payload, index: entry.index.rawValue, term: entry.term.rawValue) else {
             throw Violation(.model, "entry \(entry.index) is malformed")
         }
+        users.translate(&decoded)
         for case .internalCommand(let code, let arguments) in world.tracer == nil ? [] : decoded.items.map(\.content) {
             note("model: entry \(entry.index) has internal command \(code) \(arguments.map(\.number))")
         }
@@ -77,6 +80,7 @@ final class ModelTimeline: Component {
             try inbox(of: client).checkAfterEnd(output, of: client)
             inbox(of: client).outputs.append((output, latestVersion + 1))
         }
+        users.record(latest)
         states.append(latest)
     }
 }

@@ -43,7 +43,7 @@ package struct Omission: Sendable {
         setting("bitRot", \.corruptsDisks, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
         setting("coincidences", \.coincidesOneIn, 0), setting("logTriggers", \.logTriggeredOneIn, 0),
-        setting("acl", \.aclUserCount, 0), setting("wrapping", \.wrapsGenerated, false),
+        setting("wrapping", \.wrapsGenerated, false),
         setting("slowConsumers", \.hasSlowConsumers, false), setting("mixed", \.mixedClientCount, 0),
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),

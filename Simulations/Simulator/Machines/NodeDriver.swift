@@ -169,7 +169,7 @@ final class NodeDriver: Component {
             let address = "client:\(link.number)"
             node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
-            if (options.planted != nil || options.faultWeights.isEmpty) && options.aclUserCount == 0 {
+            if options.planted != nil || options.faultWeights.isEmpty && !workloads.composed.owns(link) {
                 node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):
@@ -464,7 +464,7 @@ final class NodeDriver: Component {
         return switch link.use {
         case .waits: !link.asked.isEmpty
         case .subscribes: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
-        case .any: workloads.acl.mayBeClosed(link)
+        case .any: workloads.composed.mayCloseForUser(link)
         }
     }
 

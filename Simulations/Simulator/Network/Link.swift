@@ -44,16 +44,13 @@ final class Link {
     var clientID: ClientID?
     /// The client has asked for the end of the connection: by QUIT, a protocol error or a half-close.
     var hasQuit = false
+    /// The client has sent a user name and password.
+    var hasSentLogin: Bool = false
     enum HalfClose { case sent, reported }
     /// Set if the client has closed only its sending side.
     var halfClose: HalfClose?
     /// The node has closed the connection only because the client asked for it, and no output was lost.
     var owesAllReplies: Bool = false
-    /// The ACL users that the client has tried to log in as (`ACLWorkload`).
-    var users: [Int] = []
-    /// Whether the connection has accessed data. Until then, a node in trouble may answer AUTH from its local users
-    /// (docs/internals/access.md), and a node without users closes the connection.
-    var isAccepted = false
     /// The node wants to be notified when its output has been sent up to this offset.
     var awaitedOffset: Int?
     /// The node wants this connection closed once its output has been sent.

@@ -27,7 +27,7 @@ extension RunOptions {
         guard latencyBound == nil, random.chance(1, in: 6) else { return }
         // Eviction could remove the key by which a corrupted replica is recognized.
         if faultWeights.contains(where: { $0.kind == .corruptReplica }) { return }
-        (streamerCount, expiryClientCount, aclUserCount, mixedClientCount, scans) = (0, 0, 0, 0, false)
+        (streamerCount, expiryClientCount, mixedClientCount, scans) = (0, 0, 0, false)
         (producerCount, consumerCount, bankClientCount, subscriberCount, cachingClientCount, readOnlyCachingClientCount) = (
             0, 0, 0, 0, 0, 0
         )

@@ -18,7 +18,8 @@ extension RunOptions {
         if cachingClientCount == 0, random.chance(1, in: 8) { cachingClientCount = 1 }
         if cachingClientCount > 0 { readOnlyCachingClientCount = 4 }
         var extras = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
-        aclUserCount = extras.chance(1, in: 5) ? 3 : 0
+        // This draw is kept so that the later ones stay the same for each seed.
+        _ = extras.chance(1, in: 5)
         wrapsGenerated = extras.chance(1, in: 4)
         mixedClientCount = extras.chance(1, in: 6) ? 3 : 0
         clientsQuit = extras.chance(1, in: 3)
@@ -91,7 +92,7 @@ extension RunOptions {
     /// A sparse run has very little traffic, so the next command does not unblock something that is stuck, and logs diverge by
     /// more than they grow.
     private mutating func drawSparse(_ random: inout RandomGenerator) {
-        (streamerCount, expiryClientCount, aclUserCount, mixedClientCount, scans) = (0, 0, 0, 0, false)
+        (streamerCount, expiryClientCount, mixedClientCount, scans) = (0, 0, 0, false)
         (producerCount, consumerCount, bankClientCount, subscriberCount, cachingClientCount) = (0, 0, 0, 0, 0)
         (clientCount, thinkTime) = (8, .milliseconds(random.choice(of: [250, 500])))
         if !changesMembers { return }

@@ -88,8 +88,6 @@ package struct RunOptions: Sendable {
     package var cachingClientCount = 0
     /// Additional caching clients that never write. Their connections survive events that close those of writers.
     package var readOnlyCachingClientCount = 0
-    /// Clients that log in as ACL users that are being created and revoked.
-    var aclUserCount = 0
     /// Whether generated commands also run inside transactions and scripts.
     var wrapsGenerated = false
     /// Clients that combine several features (`MixedWorkload`).

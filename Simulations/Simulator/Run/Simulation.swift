@@ -51,12 +51,11 @@ package final class Simulation {
         let pubSub = PubSubWorkload(world)
         let caching = CachingWorkload(world)
         let streaming = StreamingWorkload(world)
-        let acl = ACLWorkload(world)
         connections = ClientConnections(world, network: network, keyWorkload: keyWorkload, pubSub: pubSub)
         let mixed = MixedWorkload(world, connections: connections)
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning, blocking: blocking, bank: bank,
-            pubSub: pubSub, caching: caching, streaming: streaming, acl: acl, mixed: mixed,
+            pubSub: pubSub, caching: caching, streaming: streaming, mixed: mixed,
             composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)

@@ -9,7 +9,6 @@ struct Workloads {
     let pubSub: PubSubWorkload
     let caching: CachingWorkload
     let streaming: StreamingWorkload
-    let acl: ACLWorkload
     let mixed: MixedWorkload
     let composed: ComposedWorkload
 }

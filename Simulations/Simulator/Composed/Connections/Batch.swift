@@ -8,7 +8,10 @@ struct Batch {
     private var session: Session
     private var operations: [StoreOperation.Content] = []
 
-    init(after session: Session) { self.session = session }
+    /// Whether its next command may run as another user than `default`.
+    private var mayBeRestricted: Bool
+
+    init(after session: Session) { (self.session, mayBeRestricted) = (session, session.userID != 0) }
 
     /// Whether it is a data command that never blocks.
     static func isPlain(_ words: Words) -> Bool {
@@ -21,6 +24,8 @@ struct Batch {
     mutating func add(_ step: [Words]) {
         var next: Batch = self
         for words in step {
+            if Conversation.credentials(in: words) != nil { next.mayBeRestricted = true }
+            if next.mayBeRestricted && !CommandNeeds.areKnown(words) { return }
             guard case .store(let operation) = next.session.route(words) else { continue }
             // After RESET, the client has left the model's databases.
             if !Model.databases.contains(operation.database) { return }

@@ -11,7 +11,8 @@ final class ConnectionFeature: Component, Feature {
     ]
 
     func drawStep(_ draw: Draw) -> [Words] {
-        switch draw.number(0...19) {
+        // A timed run allows no deliberate delays.
+        switch draw.number(0...(options.latencyBound == nil ? 19 : 13)) {
         case 0...1: return [["HELLO"] + draw.choice([[], ["2"], ["3"], ["4"], ["2", "SETNAME", draw.client.nextToken()]])]
         case 2...4: return [["SELECT", draw.choice(Model.databases.map(String.init) + ["16", "-1", "one"])]]
         case 5...6: return [draw.choice([["PING"], ["PING", draw.client.nextToken()], ["ECHO", draw.client.nextToken()]])]

@@ -4,6 +4,8 @@ import ReferenceModel
 
 /// The checks of a conversation that depend on its node: refusals, suppressed replies, delays and the end of the connection.
 extension Conversation {
+    static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
+
     /// The number of replies that the client waits for. The end of the connection counts as one if the client has asked for it.
     var awaitedCount: Int { requests.count + (link.hasQuit ? 1 : 0) }
 
@@ -18,7 +20,7 @@ extension Conversation {
     /// The temporary error in a reply; nil if there is none.
     static func refusal(in reply: Reply) -> String? {
         guard case .error(let bytes) = reply else { return nil }
-        let prefix: String.UTF8View = "EXECABORT Transaction discarded because of: ".utf8
+        let prefix: String.UTF8View = abortPrefix.utf8
         let text: String = String(decoding: bytes.dropFirst(bytes.starts(with: prefix) ? prefix.count : 0), as: UTF8.self)
         // SCRIPT KILL gets this while a function runs, and FUNCTION KILL while a script runs.
         if text.hasPrefix("BUSY"), text.hasSuffix(" KILL.") { return nil }
@@ -88,7 +90,7 @@ extension Conversation {
     /// The connection has ended, so the log may only execute some of its unanswered commands, in order.
     func end() throws(Violation) {
         guard let client = link.clientID else { return }
-        let sent: [Words] = session.isClosed ? [] : (session.queued ?? []) + pending
+        let sent: [Words] = session.isClosed ? [] : (session.queued ?? []) + pending.map(Users.loggedForm)
         let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
         inbox.remainder = sent.prefix { $0 != ["QUIT"] && $0 != Session.protocolError }
         for (output, _) in inbox.outputs { try inbox.checkAfterEnd(output, of: client) }

@@ -80,7 +80,9 @@ final class NodeConditions: Component {
     func wasBusy(since: Instant) -> Bool { held(.busy, since: since) }
 
     /// Whether the node may have checked permissions against its own copy of the users (docs/internals/access.md).
-    func wasIsolated(since: Instant) -> Bool { held(.isolated, since: since) || held(.loading, since: since) || hasFullDisk }
+    func wasIsolated(since: Instant) -> Bool {
+        held(.isolated, since: since) || held(.longLeaderless, since: since) || held(.loading, since: since) || hasFullDisk
+    }
 
     private var hasFullDisk: Bool { wasDiskFull || machine.diskWasFullIn == generation }
 
