@@ -69,6 +69,7 @@ package struct Model: Sendable {
             }
         guard commands.allSatisfy(isReadOnly) else { return nil }
         var copy: Model = self
+        copy.data.bypassesLog = true
         return copy.execute(operation, by: client, userID: userID)
     }
 
@@ -152,6 +153,7 @@ package struct Model: Sendable {
     mutating func takeChanges() {
         for change in data.changes {
             watches.note(change)
+            if change.kind == .flush || change.kind == .swap { watches.noteReplaced(change.database, data) }
         }
         data.changes = []
     }

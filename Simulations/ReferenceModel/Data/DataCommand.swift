@@ -1,21 +1,85 @@
-/// A command on keys and values.
+/// A command on keys and values. The model knows only the forms that the simulator sends, and does not check their syntax.
 package struct DataCommand: Sendable {
     package let isWrite: Bool
     /// The keys among a call's arguments.
     package let keys: @Sendable (Words) -> [String]
-    let body: @Sendable (inout Databases, _ database: Int, Words) -> Answer
+    let body: @Sendable (inout Databases, _ database: Int, Words) throws -> Answer
 
     /// - Parameter name: in upper case.
     package static func named(_ name: String) -> DataCommand? { table[name] }
 
-    private static let table: [String: DataCommand] = [
-        "GET": DataCommand(isWrite: false, keys: { [$0[1]] }) { data, database, words in
-            if case .string(let text) = data.keys[database]?[words[1]]?.value { .text(text) } else { .null }
+    private static let tables: [[String: DataCommand]] = [
+        family(reads: "GET MGET STRLEN", writes: "SET MSET GETDEL GETEX INCRBY APPEND SETRANGE") {
+            try $0.string($1, writes: $2)
         },
-        "SET": DataCommand(isWrite: true, keys: { [$0[1]] }) { data, database, words in
-            let expiryTime: Int? = words.count == 5 ? Int(words[4]).map { data.now + $0 } : nil
-            data.set(words[1], in: database, to: Databases.Stored(value: .string(words[2]), expiryTime: expiryTime), event: "set")
-            return .ok
+        family(reads: "LRANGE LLEN", writes: "LPUSH RPUSH LPOP RPOP LMPOP LMOVE RPOPLPUSH LSET LREM LTRIM") {
+            try $0.list($1, writes: $2)
         },
+        family(reads: "HGET HGETALL HLEN HPEXPIRETIME", writes: "HSET HDEL HPEXPIRE HPERSIST") { try $0.hash($1, writes: $2) },
+        family(reads: "SMEMBERS SISMEMBER SCARD", writes: "SADD SREM SUNIONSTORE") { try $0.set($1, writes: $2) },
+        family(reads: "ZRANGE ZSCORE ZCARD", writes: "ZADD ZREM ZPOPMIN ZPOPMAX ZMPOP ZRANGESTORE") {
+            try $0.sortedSet($1, writes: $2)
+        },
+        family(reads: "XRANGE XLEN XREAD XPENDING", writes: "XADD XDEL XTRIM XREADGROUP XGROUP XACK") {
+            try $0.stream($1, writes: $2)
+        },
+        family(
+            reads: "EXISTS TYPE PTTL PEXPIRETIME DBSIZE KEYS SCAN RANDOMKEY",
+            writes: "DEL UNLINK RENAME COPY MOVE PEXPIRE PEXPIREAT PERSIST FLUSHDB SWAPDB"
+        ) { data, words, _ in try data.generic(words) },
     ]
+
+    private static let table: [String: DataCommand] = Dictionary(uniqueKeysWithValues: tables.joined().map { ($0.key, $0.value) })
+
+    private static func family(
+        reads: String, writes: String, _ body: @escaping @Sendable (inout Databases, Words, _ writes: Bool) throws -> Answer
+    ) -> [String: DataCommand] {
+        var commands: [String: DataCommand] = [:]
+        for (names, isWrite) in [(reads, false), (writes, true)] {
+            for name in names.split(separator: " ") {
+                commands[String(name)] = DataCommand(isWrite: isWrite, keys: keys(of:)) { try body(&$0, $2, isWrite) }
+            }
+        }
+        return commands
+    }
+
+    @Sendable static func keys(of words: Words) -> [String] {
+        switch words[0] {
+        case "DBSIZE", "KEYS", "SCAN", "RANDOMKEY", "FLUSHDB", "SWAPDB": []
+        case "MGET", "DEL", "UNLINK", "EXISTS", "SUNIONSTORE": Array(words[1...])
+        case "MSET": words.pairs(from: 1).map(\.0)
+        case "LMOVE", "RPOPLPUSH", "RENAME", "COPY", "ZRANGESTORE": Array(words[1...2])
+        case "LMPOP", "ZMPOP": Array(words[2..<2 + words.number(1)])
+        case "XREAD", "XREADGROUP": Array(words.rest(after: "STREAMS").prefix(words.rest(after: "STREAMS").count / 2))
+        case "XGROUP": [words[2]]
+        default: Array(words.dropFirst().prefix(1))
+        }
+    }
+}
+
+extension Words {
+    func number(_ place: Int) -> Int { Int(self[place]) ?? 0 }
+
+    /// The arguments after a keyword; empty without the keyword.
+    func rest(after keyword: String) -> Words { Array(drop { $0 != keyword }.dropFirst()) }
+
+    func number(after keyword: String) -> Int? { rest(after: keyword).first.flatMap { Int($0) } }
+
+    func pairs(from start: Int) -> [(String, String)] {
+        stride(from: start, to: count - 1, by: 2).map { (self[$0], self[$0 + 1]) }
+    }
+}
+
+extension Array {
+    /// The elements from one index through another. Negative indexes count from the end.
+    func range(_ first: Int, _ last: Int) -> [Element] {
+        let (start, end): (Int, Int) = (first < 0 ? first + count : first, last < 0 ? last + count : last)
+        return Array(prefix(Swift.max(0, end + 1)).dropFirst(Swift.max(0, start)))
+    }
+
+    /// Removes up to `count` elements from one end, and returns them in that order.
+    mutating func pop(_ count: Int, atStart: Bool) -> [Element] {
+        defer { self = atStart ? Array(dropFirst(count)) : dropLast(count) }
+        return atStart ? Array(prefix(count)) : suffix(count).reversed()
+    }
 }

@@ -5,6 +5,8 @@ package struct Watches: Sendable {
         var name: String
         /// Whether the key existed at WATCH.
         var existed: Bool
+        /// When the key or the first of the fields that it had then expires.
+        var expiryTime: Int
     }
 
     /// The keys of each client whose watches are intact.
@@ -22,12 +24,14 @@ package struct Watches: Sendable {
         {
             return
         }
-        intact[client, default: []].append(Key(database: database, name: name, existed: data.isLive(name, in: database)))
+        let stored: Databases.Stored? = data.live(name, in: database)
+        intact[client, default: []].append(
+            Key(database: database, name: name, existed: stored != nil, expiryTime: stored?.firstExpiryTime ?? .max))
     }
 
     /// Whether the client watches keys, and none has changed or expired.
     func areIntact(of client: ClientID, _ data: Databases) -> Bool {
-        intact[client]?.allSatisfy { !$0.existed || data.isLive($0.name, in: $0.database) } ?? false
+        intact[client]?.allSatisfy { $0.expiryTime > data.now } ?? false
     }
 
     func exist(of client: ClientID) -> Bool { intact[client] != nil || broken.contains(client) }
@@ -41,7 +45,8 @@ package struct Watches: Sendable {
 
     /// The removal of a key that had already expired at WATCH is no change.
     mutating func note(_ change: Change) {
-        breakAll { $0.name == change.key && $0.database == change.database && ($0.existed || change.event != "expired") }
+        if change.kind != .value { return }
+        breakAll { $0.name == change.key && $0.database == change.database && ($0.existed || !change.isExpiry) }
     }
 
     /// Call when a database was flushed or swapped. A key that is absent before and after has not changed.
@@ -59,5 +64,5 @@ package struct Watches: Sendable {
 
 extension Databases {
     /// Whether a key exists and has not expired.
-    func isLive(_ key: String, in database: Int) -> Bool { keys[database]?[key].map { $0.expiryTime ?? .max > now } ?? false }
+    func isLive(_ key: String, in database: Int) -> Bool { live(key, in: database) != nil }
 }
