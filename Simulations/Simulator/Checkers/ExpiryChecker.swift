@@ -15,6 +15,8 @@ struct ExpiryChecker {
     }
 
     private var entries: [Entry] = []
+    /// The last acknowledged SET.
+    private var lastWrite: (sentAt: Instant, setAt: Instant)?
 
     var count: Int { entries.count }
 
@@ -36,7 +38,10 @@ struct ExpiryChecker {
     }
 
     /// The key was set.
-    mutating func acknowledged(_ number: Int, at time: Instant) { entries[number].setAt = time }
+    mutating func acknowledged(_ number: Int, at time: Instant) {
+        entries[number].setAt = time
+        lastWrite = (entries[number].sentAt, time)
+    }
 
     /// The key was certainly not set.
     mutating func refused(_ number: Int) { entries[number].mayExist = false }
@@ -44,13 +49,27 @@ struct ExpiryChecker {
     /// Whether the key's SET was acknowledged before `time`.
     func wasSet(_ number: Int, before time: Instant) -> Bool { entries[number].setAt.map { $0 < time } ?? false }
 
-    /// Checks a reply to PTTL: it must not exceed the key's TTL or an earlier reply from any node.
+    /// Checks a reply to PTTL: it must follow the real time, and not exceed the key's TTL or an earlier reply from any node.
     ///
     /// - Parameter clock: identifies the leader whose clock the reply uses; nil if that is unknown.
-    mutating func lifetime(_ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, clock: Int?) throws(Violation) {
+    mutating func lifetime(_ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, clock: Int?, slack: Nanoseconds?)
+        throws(Violation)
+    {
         let entry = entries[number]
         guard case .integer(let left) = reply, left != -1, left <= entry.lifetime.rawValue / 1_000_000 else {
             throw Violation(.expiry, "PTTL of \(abbreviated(name(number))) is answered with \(reply)")
+        }
+        if left >= 0, let slack, let setAt = entry.setAt {
+            let (span, margin): (Nanoseconds, Nanoseconds) = (
+                .milliseconds(UInt64(left)), Nanoseconds(slack.rawValue + 2_000_000)
+            )
+            let isTooShort: Bool = time + span + margin < entry.sentAt + entry.lifetime
+            if isTooShort || left > 1 && sentAt + span > setAt + entry.lifetime + margin {
+                throw Violation(
+                    .expiry,
+                    "\(abbreviated(name(number))) was set at \(seconds(setAt)) for \(entry.lifetime.rawValue / 1_000_000) ms, "
+                        + "and has \(left) ms left at \(seconds(time))")
+            }
         }
         guard left >= 0, let clock else { return }
         if let before = entry.left, before.clock == clock, before.at < sentAt, left > before.milliseconds {
@@ -73,6 +92,15 @@ struct ExpiryChecker {
         case .bulk(let bytes):
             if bytes != entry.value || !entry.mayExist {
                 throw Violation(.expiry, "\(name) holds \(abbreviated(bytes)), which was never written to it")
+            }
+            // The log's time decides whether a key exists, and every write advances it to its leader's clock.
+            if let slack, let setAt = entry.setAt, let write = lastWrite, write.setAt < sentAt,
+                write.sentAt > setAt + entry.lifetime + slack + .milliseconds(2)
+            {
+                throw Violation(
+                    .expiry,
+                    "\(name) was set before \(seconds(setAt)) for \(entry.lifetime.rawValue / 1_000_000) ms, and outlives a write "
+                        + "sent at \(seconds(write.sentAt))")
             }
             if let gone = entry.goneAt, gone < sentAt {
                 throw Violation(.expiry, "\(name) was gone at \(seconds(gone)) and is back at \(seconds(time))")

@@ -147,11 +147,14 @@ final class SnapshotChecker: Component {
             world.statistics.snapshots += 1
             if case .lastSnapshot = client.role { finalSnapshot.noteAccepted(SnapshotID(id)) }
             return
-        case .error where reply.isError("ERR 8 snapshots are open already"): return
+        case .error where reply.isError("ERR \(options.snapshots.recordingsMax) snapshots are open already"): return
+        case .error where reply.isError("ERR \(options.snapshots.openMax) snapshots are open already"): return
         // A suspended script cannot continue while there is no quorum.
         case .error where reply.isError("BUSY a script is running"): return
         // A resyncing node does not know the users yet.
         case .error where reply.isError("LOADING this node lost data"): return
+        // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
+        case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")

@@ -83,6 +83,7 @@ final class FaultInjector: Component {
         case .pauseNode: if let machine = world.drawRunningMachine() { pause(machine) }
         case .pauseLeader: if let machine = world.leader() ?? world.drawRunningMachine() { pause(machine) }
         case .wallJump, .drift: disturbClock(kind)
+        case .wallJumpAll, .suspendAll: skipTime(kind)
         case .slowDisk:
             let machine = world.faultRandom.choice(of: machines)
             machine.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
@@ -257,6 +258,22 @@ final class FaultInjector: Component {
             latestWallOffset = max(latestWallOffset, machine.clock.wallOffset)
         } else {
             machine.clock.setDrift(Int64(world.faultRandom.next(below: 100_000)) - 50_000, at: time)
+            machine.wakeAt = .never
+            world.scheduleWake(machine)
+        }
+    }
+
+    /// Moves the clocks of all machines forward by 2 seconds to 3 days, each order of magnitude as often as any other.
+    func skipTime(_ kind: FaultKind) {
+        // These clients don't expect KV.ONCE to forget an id, which it does after a day.
+        let staysWithinDay: Bool = options.bankClientCount + options.mixedClientCount > 0
+        let least: UInt64 = 2_000 << world.faultRandom.next(below: staysWithinDay ? 10 : 17)
+        let span: Nanoseconds = .milliseconds(least + world.faultRandom.next(below: least))
+        note("\(span.rawValue / 1_000_000) ms are skipped")
+        world.skippedTime = Nanoseconds(world.skippedTime.rawValue + span.rawValue)
+        latestWallOffset += Int64(span.rawValue / 1000)
+        for machine in machines {
+            if kind == .suspendAll { machine.clock.skip(span) } else { machine.clock.wallOffset += Int64(span.rawValue / 1000) }
             machine.wakeAt = .never
             world.scheduleWake(machine)
         }

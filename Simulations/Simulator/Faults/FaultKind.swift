@@ -27,6 +27,10 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case pauseNode, pauseLeader
     /// A machine's wall clock jumps.
     case wallJump
+    /// All wall clocks jump forward together, by up to days.
+    case wallJumpAll
+    /// The whole world is suspended for up to days, so the monotonic clocks jump too.
+    case suspendAll
     /// A machine's clocks run faster or slower than before.
     case drift
     case slowDisk, slowNetwork
@@ -76,8 +80,11 @@ package enum FaultKind: String, CaseIterable, Sendable {
 
     /// The faults that lose durable data (`ScriptedFaults`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .lostCopy]
+    /// The faults that skip time (`World.skippedTime`).
+    static let timeJumps: [FaultKind] = [.wallJumpAll, .suspendAll]
     /// The faults that any run may have.
     static let usual = allCases.filter {
-        !losses.contains($0) && !stress.contains($0) && $0 != .changeMembers && $0 != .deposeLeader && $0 != .corruptReplica
+        !(losses + timeJumps).contains($0) && !stress.contains($0) && $0 != .changeMembers && $0 != .deposeLeader
+            && $0 != .corruptReplica
     }
 }

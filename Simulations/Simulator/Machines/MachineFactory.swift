@@ -59,24 +59,13 @@ final class MachineFactory: Component {
     func nodeOptions(_ machine: Machine) -> NodeOptions {
         let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
         let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
-        var result = NodeOptions(
-            id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard,
-            release: machine.isUpgraded ? Self.nextRelease : Self.release)
+        var result: NodeOptions = options.node
+        (result.id, result.raft.id, result.clusterID) = (machine.id, machine.id, machine.identity.clusterID)
+        result.members = members.ordered { $0.id < $1.id }
+        result.release = machine.isUpgraded ? Self.nextRelease : Self.release
         // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
-        result.raft = options.raft
-        result.raft.id = machine.id
-        result.log = options.log
-        result.limits = options.limits
-        result.absenceTimeout = options.absenceTimeout
-        result.cachesWithoutLeader = options.cachesWithoutLeader
-        result.reverseDialTimeout = .milliseconds(1_000)
-        result.scriptSlice = options.scriptSlice
-        result.scriptQuota = options.scriptQuota
-        result.snapshots = options.snapshots
-        result.stateFiles = options.stateFiles
-        result.digestCheckInterval = options.digestCheckInterval
         return result
     }
 

@@ -53,6 +53,12 @@ package struct SimulatedClock: Sendable {
         return time
     }
 
+    /// Advances both clocks without any simulated time passing, as a suspended machine sees it.
+    mutating func skip(_ span: Nanoseconds) {
+        origin += span.rawValue
+        wallOffset += Int64(span.rawValue / 1000)
+    }
+
     /// Changes the drift from the simulated `time` on.
     package mutating func setDrift(_ partsPerMillion: Int64, at time: Instant) {
         check(partsPerMillion > -500_000 && partsPerMillion < 500_000, "a clock drifts by less than half")

@@ -34,7 +34,12 @@ final class PhaseController: Component {
             enter(.answering)
             for client in clients { client.pushesBefore = workloads.blocking.pushCount }
         case .answering:
-            if clients.allSatisfy(\.isRetired) { enter(.silent) }
+            if clients.allSatisfy(\.isRetired) {
+                enter(.silent)
+                if let jump = options.faultWeights.first(where: { FaultKind.timeJumps.contains($0.kind) }) {
+                    injector.skipTime(jump.kind)
+                }
+            }
             // A client without a timeout may be waiting at a removed node that cannot learn of its removal.
             if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
                 try checkers.members.stopOrphanedNodes()
@@ -43,7 +48,9 @@ final class PhaseController: Component {
         case .silent:
             try checkers.members.stopOrphanedNodes()
             // A node that was asked to stop just before the healing may still be stopping or restarting.
-            if time >= workloads.expiry.expiries.lastEnd + expirySlack && checkers.members.allMembersAreRunning {
+            if workloads.expiry.haveAllExpired, checkers.members.allMembersAreRunning,
+                world.phases.hasLasted(Self.silenceMin, at: time)
+            {
                 for machine in machines where machine.isUp {
                     connections.connect(world.addClient(.auditor(machine: machine.index), waitsForever: true))
                 }
@@ -64,8 +71,8 @@ final class PhaseController: Component {
         world.phases.enter(next, at: time)
     }
 
-    /// A margin for expiry. Wall clocks agree after the healing, but differed before it.
-    private var expirySlack: Nanoseconds { .milliseconds(200) }
+    /// The time that the nodes get to act on a jump of time without any request.
+    private static let silenceMin: Nanoseconds = .milliseconds(300)
 
     /// Whether the run is deadlocked or livelocked. A lagging node may take long to catch up with tiny batches and slow disks, so
     /// the main bound is on the time without any progress.

@@ -3,17 +3,14 @@ import Database
 
 extension RunOptions {
     /// Half of the runs compare digests often, which must never raise an alarm by itself. Some of those also corrupt replicas.
-    mutating func drawDigestChecks() {
-        var random = RandomGenerator(seed: seed ^ 0x6469_6765_7374)
-        guard latencyBound == nil, random.chance(1, in: 2) else { return }
-        digestCheckInterval = .milliseconds(random.choice(of: [200, 1_000]))
+    mutating func drawCorruption(_ random: inout RandomGenerator) {
+        guard let interval = node.digestCheckInterval, interval <= .milliseconds(1_000) else { return }
         // A repair needs a majority for one digest, so all voters must come back in the end, and their number must be odd.
         let losesVoters = corruptsDisks || changesMembers || faultWeights.contains { FaultKind.losses.contains($0.kind) }
         guard nodeCount >= 3, nodeCount % 2 == 1, !losesVoters, !faultWeights.isEmpty, random.chance(1, in: 2) else { return }
         faultWeights.append((.corruptReplica, max(1, faultWeights.reduce(0) { $0 + $1.weight } / 3)))
         // The snapshot checks would reject replicas that differ.
         takesSnapshots = false
-        stateFiles.retryDelay = min(stateFiles.retryDelay, .milliseconds(500))
     }
 
     /// About one run in seven has memory limits. It has only clients whose checkers still hold when writes are refused and keys
@@ -22,8 +19,7 @@ extension RunOptions {
     /// The limits move around the size of the data, so that refusals and evictions start and stop all the time. Replica digests
     /// show whether all nodes decide alike, the history shows whether a refused write had an effect, and `Node.leftover` shows
     /// whether eviction finishes.
-    mutating func drawMemoryLimits() {
-        var random = RandomGenerator(seed: seed ^ 0x6D65_6D6F_7279)
+    mutating func drawMemoryLimits(_ random: inout RandomGenerator) {
         guard latencyBound == nil, random.chance(1, in: 6) else { return }
         // Eviction could remove the key by which a corrupted replica is recognized.
         if faultWeights.contains(where: { $0.kind == .corruptReplica }) { return }

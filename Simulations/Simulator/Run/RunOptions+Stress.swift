@@ -9,7 +9,6 @@ extension RunOptions {
     mutating func drawStress(keepsDuration: Bool) {
         var random = RandomGenerator(seed: seed ^ 0x6861_7273_68)
         let degree = random.index(below: 4)
-        if seed % 5 == 0 { raft.spareCacheBytesMax = 500 }
         sendsPTTL = true
         watchesInSteps = seed % 4 != 0
         wakesSpuriously = random.chance(1, in: 2)
@@ -27,16 +26,15 @@ extension RunOptions {
         changesMembersAtElection = changesMembers && extras.chance(1, in: 2)
         var late = RandomGenerator(seed: seed ^ 0x6C61_7465)
         hasSlowConsumers = late.chance(1, in: 2)
-        cachesWithoutLeader = .milliseconds(late.choice(of: [20, 20, 1_000]))
         if faultWeights.isEmpty, late.chance(2, in: 3) { drawTimed(&late) }
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawHighChurn(&random)
-            absenceTimeout = .milliseconds(extras.choice(of: [50, 200]))
+            node.absenceTimeout = .milliseconds(extras.choice(of: [50, 200]))
             // In these runs, nodes are declared absent and install state files while client connections stay open.
             if extras.chance(1, in: 4) {
                 drawStatefulClients(extras.choice(of: [.blocking, [.subscribers, .caching]]))
-                (absenceTimeout, readOnlyCachingClientCount) = (.milliseconds(50), 4)
+                (node.absenceTimeout, readOnlyCachingClientCount) = (.milliseconds(50), 4)
             }
             // A high-churn run's timeouts are a quarter as long, so the run can be shorter.
             if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
@@ -49,23 +47,25 @@ extension RunOptions {
         if changesMembers {
             faultWeights += [(.bareQuorum, weight), (extras.choice(of: [.bareQuorum, .divergeLeader]), weight)]
         }
-        if stateFiles.logBytesMin <= 1 << 16, extras.chance(1, in: 3) { faultWeights.append((.bareQuorum, weight)) }
+        if node.stateFiles.logBytesMin <= 1 << 16, extras.chance(1, in: 3) { faultWeights.append((.bareQuorum, weight)) }
         let isSparse = extras.chance(1, in: changesMembers ? 3 : 12)
         if isSparse { drawSparse(&extras) }
         disk.failedReadsOneIn = extras.choice(of: [0, 0, 0, 40])
-        // The retry must come before the run counts as stuck.
-        if disk.failedReadsOneIn > 0 { stateFiles.retryDelay = min(stateFiles.retryDelay, .milliseconds(500)) }
         // Make logs diverge in the runs that compact them most often.
-        if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.divergeLeader, 4 * weight)) }
-        if isSparse || degree >= 2 && stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .divergeLeader }) {
+        if node.stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.divergeLeader, 4 * weight)) }
+        if isSparse
+            || degree >= 2 && node.stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .divergeLeader })
+        {
             // Turn a burst of writes into many entries, with no limit holding it back.
             let usual = NodeLimits()
-            (limits.batchBytesMax, limits.entryBytesMax) = (64, 64)
-            (limits.clientProposalsMax, limits.proposalBytesMax) = (usual.clientProposalsMax, usual.proposalBytesMax)
-            (limits.proposalWindowBytes, limits.unfragmentedBytesMax) = (usual.proposalWindowBytes, usual.unfragmentedBytesMax)
-            raft.uncommittedBytesMax = 64 << 20
+            (node.limits.batchBytesMax, node.limits.entryBytesMax) = (64, 64)
+            (node.limits.clientProposalsMax, node.limits.proposalBytesMax) = (usual.clientProposalsMax, usual.proposalBytesMax)
+            (node.limits.proposalWindowBytes, node.limits.unfragmentedBytesMax) = (
+                usual.proposalWindowBytes, usual.unfragmentedBytesMax
+            )
+            node.raft.uncommittedBytesMax = 64 << 20
             // Sent one by one, with a new segment for every third, hundreds of entries would exceed `stallBound` on a slow disk.
-            raft.appendBytesMax = max(raft.appendBytesMax, 4096)
+            node.raft.appendBytesMax = max(node.raft.appendBytesMax, 4096)
         }
     }
 
@@ -74,10 +74,10 @@ extension RunOptions {
     private mutating func drawTimed(_ random: inout RandomGenerator) {
         latencyBound = .milliseconds(50)
         hasSlowDisk = random.chance(1, in: 2)
-        raft = RaftOptions(id: raft.id)
-        (raft.electionTimeoutMin, raft.electionTimeoutMax) = (.milliseconds(1_000), .milliseconds(1_500))
-        raft.heartbeatInterval = .milliseconds(400)
-        (limits, stateFiles, log) = (NodeLimits(), StateFileOptions(), LogOptions(segmentBytes: 256 * 4096))
+        node = NodeOptions.template
+        (node.raft.electionTimeoutMin, node.raft.electionTimeoutMax) = (.milliseconds(1_000), .milliseconds(1_500))
+        node.raft.heartbeatInterval = .milliseconds(400)
+        node.log.segmentBytes = 256 * 4096
         let quick = Nanoseconds.microseconds(50)...Nanoseconds.microseconds(200)
         (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
         (writesInline, lateOneIn, capacity) = (writesInline && !hasSlowDisk, 1 << 60, 1 << 20)
@@ -103,10 +103,10 @@ extension RunOptions {
     /// A high-churn run has short timeouts and a few kinds of short faults. It produces dozens of leaders, diverging logs, and nodes that
     /// lag behind the compacted log.
     private mutating func drawHighChurn(_ random: inout RandomGenerator) {
-        raft.electionTimeoutMin = .milliseconds(60)
-        raft.electionTimeoutMax = .milliseconds(120)
-        raft.heartbeatInterval = .milliseconds(25)
-        raft.inFlightMax = random.choice(of: [1, 2, 8, 32])
+        node.raft.electionTimeoutMin = .milliseconds(60)
+        node.raft.electionTimeoutMax = .milliseconds(120)
+        node.raft.heartbeatInterval = .milliseconds(25)
+        node.raft.inFlightMax = random.choice(of: [1, 2, 8, 32])
         // The network must be fast enough for these timeouts once the faults have healed.
         if delay.lowerBound > .milliseconds(1) { delay = .microseconds(500)...Nanoseconds.microseconds(1_500) }
         disk.stallFactor = 4
@@ -124,24 +124,24 @@ extension RunOptions {
             ]
         faultWeights = kinds.map { ($0, 1) } + (changesMembers ? [(.changeMembers, 3)] : [])
         if !changesMembers, random.chance(1, in: 4) { faultWeights.append((.emptyDisk, 1)) }
-        raft.cacheBytesMax = random.choice(of: [1, 2_000, 64 << 20])
+        node.raft.cacheBytesMax = random.choice(of: [1, 2_000, 64 << 20])
         writesInline = writesInline && random.chance(1, in: 2)
         snapshotInterval = max(snapshotInterval, .milliseconds(100))
         streamPause = max(streamPause, .milliseconds(10))
-        if limits.unfragmentedBytesMax > 64 || random.chance(1, in: 3) {
+        if node.limits.unfragmentedBytesMax > 64 || random.chance(1, in: 3) {
             largeValueBytes = 12_000
-            limits.fragmentBytesMax = max(limits.fragmentBytesMax, 5_000)
+            node.limits.fragmentBytesMax = max(node.limits.fragmentBytesMax, 5_000)
             capacity = max(capacity, 1 << 16)
         }
-        stateFiles = RunOptions.drawStateFiles(&random)
+        node.stateFiles = StateFileOptions(drawnFrom: &random)
         // A state file must be able to complete between two faults.
-        stateFiles.busyTurnBytes = max(stateFiles.busyTurnBytes, 1_000)
-        stateFiles.idleTurnBytes = max(stateFiles.idleTurnBytes, 4_000)
-        stateFiles.busyBytesPerSecond = 32 << 20
-        stateFiles.fetchChunkBytes = 4096
+        node.stateFiles.busyTurnBytes = max(node.stateFiles.busyTurnBytes, 1_000)
+        node.stateFiles.idleTurnBytes = max(node.stateFiles.idleTurnBytes, 4_000)
+        node.stateFiles.busyBytesPerSecond = 32 << 20
+        node.stateFiles.fetchChunkBytes = 4096
         if random.chance(1, in: 2) { return }
-        stateFiles.logBytesMin = random.choice(of: [1 << 12, 1 << 14, 1 << 16])
-        stateFiles.tailBytes = 0
-        log.segmentBytes = random.choice(of: [4, 8]) * 4096
+        node.stateFiles.logBytesMin = random.choice(of: [1 << 12, 1 << 14, 1 << 16])
+        node.stateFiles.tailBytes = 0
+        node.log.segmentBytes = random.choice(of: [4, 8]) * 4096
     }
 }

@@ -17,6 +17,7 @@ struct StatefulClientKinds: OptionSet {
 
 /// The configuration of a run, drawn from its seed. Rare code paths are enabled at random, so many seeds cover their
 /// combinations.
+@dynamicMemberLookup
 package struct RunOptions: Sendable {
     package var seed: UInt64
     /// Selects a different sequence of random events with the same options. 0 is the default sequence.
@@ -32,12 +33,8 @@ package struct RunOptions: Sendable {
     package var phaseBound = Nanoseconds.milliseconds(240_000)
 
     // The machines.
-    package var raft: RaftOptions
-    package var log: LogOptions
-    package var limits = NodeLimits()
-    package var stateFiles = StateFileOptions()
-    /// How often replicas compare digests; nil for never.
-    package var digestCheckInterval: Nanoseconds?
+    /// The options of all nodes (`NodeOptions+Drawn`). Its fields can also be used as fields of the run: `options.raft`.
+    package var node: NodeOptions = NodeOptions.template
     /// Whether clients send SAVE and BGSAVE.
     package var asksForSaves = false
     package var disk: SimulatedDisk.Speed
@@ -114,14 +111,6 @@ package struct RunOptions: Sendable {
     package var streamPause = Nanoseconds.milliseconds(5)
     /// One in this many commands of a worker is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
-    /// The number of instructions that a script runs in one turn.
-    package var scriptSlice = NodeOptions.defaultScriptSlice
-    /// The number of instructions after which a script waits for a log entry that lets it continue.
-    package var scriptQuota = NodeOptions.defaultScriptQuota
-    /// How long a node may have no link to the leader before it is declared absent and its blocked clients are skipped.
-    package var absenceTimeout = Nanoseconds.milliseconds(2_000)
-    /// How long a node may have no leader before it invalidates its clients' caches.
-    var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
     /// Whether some consumers have slow connections with a tiny window.
     var hasSlowConsumers = false
     /// For a timed run: the latency bound for replies and messages, and whether one disk at a time is slower than the bound.
@@ -158,10 +147,9 @@ package struct RunOptions: Sendable {
     /// Whether the driver also reports the closing of peer links that the node closed itself.
     package var reportsOwnCloses: Bool
 
-    /// Whether snapshots are taken, their mean interval, and the nodes' limits for held replies and recorded channels.
+    /// Whether snapshots are taken, and their mean interval.
     package var takesSnapshots: Bool
     package var snapshotInterval: Nanoseconds
-    package var snapshots: SnapshotOptions
     /// Whether new clusters are started from some of the snapshots.
     package var continuesFromCuts = true
 
@@ -170,6 +158,11 @@ package struct RunOptions: Sendable {
 
     /// A deliberate bug that a checker must find.
     package var planted: PlantedFault?
+
+    package subscript<Value>(dynamicMember path: WritableKeyPath<NodeOptions, Value>) -> Value {
+        get { node[keyPath: path] }
+        set { node[keyPath: path] = newValue }
+    }
 
     /// Draws the options of a run. An argument overrides its option without changing the other draws.
     ///
@@ -190,30 +183,7 @@ package struct RunOptions: Sendable {
         self.duration = duration ?? drawnDuration
         let base = random.choice(of: [30, 100, 100, 500, 4000] as [UInt64])
         delay = .microseconds(base)...Nanoseconds.microseconds(base * 3)
-        raft = RunOptions.drawRaft(&random)
-        // A follower could not keep up with one entry per append over a slow network.
-        if base > 500 { raft.appendBytesMax = max(raft.appendBytesMax, 1 << 16) }
-        log = LogOptions(
-            segmentBytes: random.choice(of: [4, 8, 16, 64, 256]) * 4096, spareSegments: 1 + random.index(below: 2),
-            recycledSegmentsMax: 2 + random.index(below: 3),
-            frameBytesMax: random.choice(of: [4096, 8192, 1 << 16, 4 << 20]))
-        limits.batchBytesMax = random.choice(of: [64, 1024, 1 << 20, 1 << 20])
-        limits.clientProposalsMax = random.choice(of: [2, 10_000, 10_000])
-        limits.proposalBytesMax = random.choice(of: [512, 64 << 20, 64 << 20])
-        // A separate generator leaves the other draws unchanged. The same holds for the generators below.
-        var pieces = RandomGenerator(seed: seed ^ 0x7069_6563_6573)
-        limits.unfragmentedBytesMax = pieces.choice(of: [16, 64, 1 << 20])
-        limits.proposalWindowBytes = pieces.choice(of: [200, 1000, 16 << 20])
-        limits.fragmentBytesMax = pieces.choice(of: [16, 100, 256 << 10])
-        limits.fragmentWindowBytes = pieces.choice(of: [2_000, 20_000, 512 << 10])
-        // Backpressure limits for clients whose input or replies are queued.
-        var flow = RandomGenerator(seed: seed ^ 0x666C_6F77)
-        limits.clientAheadBytesMax = flow.choice(of: [10, 200, 1 << 20])
-        limits.clientWaitingBytesMax = flow.choice(of: [0, 100, 1 << 20])
-        limits.clientOutputBytesMax = flow.choice(of: [100, 256 << 20, 256 << 20])
         disk = RunOptions.drawDisk(&random)
-        // A follower could not keep up either if the leader read entries one by one from a slow disk.
-        if disk.read.lowerBound > .milliseconds(1) { raft.appendBytesMax = max(raft.appendBytesMax, 1 << 16) }
         writesInline = random.chance(1, in: 2)
         turn = .microseconds(2)...Nanoseconds.microseconds(random.choice(of: [20, 200]))
         driftMax = random.choice(of: [0, 200, 20_000])
@@ -230,78 +200,86 @@ package struct RunOptions: Sendable {
         random.permute(&uses)
         collections = Array(uses.prefix(1 + random.index(below: 3)))
         generatorCount = random.choice(of: [1, 1, 2])
-        // Scans.
-        var scanning = RandomGenerator(seed: seed ^ 0x7363_616E_7321)
-        scans = scanning.chance(1, in: 3) || planted == .hideScanned
+        scans = random.chance(1, in: 3)
         replyTimeout = .milliseconds(random.choice(of: [200, 1000]))...Nanoseconds.milliseconds(3_000)
         faultInterval = .milliseconds(random.choice(of: [60, 150, 400, 1_000]))
         faultDuration = .milliseconds(random.choice(of: [100, 400, 1_200]))
         faultWeights = RunOptions.drawWeights(&random)
+        corruptsDisks = random.chance(1, in: 10)
+        reportsOwnCloses = random.chance(1, in: 2)
+        asksForSaves = random.chance(1, in: 4)
+        filesLostOneIn = random.choice(of: [0, 0, 3, 20])
+        takesSnapshots = random.chance(1, in: 2)
+        snapshotInterval = .milliseconds(random.choice(of: [20, 100, 400]))
+        // The nodes have a sequence of their own, so that a new option of theirs does not change the rest of a run.
+        var nodeRandom: RandomGenerator = Randomness(seed: seed).generator(for: .options, of: 1)
+        node.draw(&nodeRandom)
         if faultWeights.contains(where: { $0.kind == .figure8 && $0.weight > 2 }) {
             // The scripted scenarios need leader changes between single entries, and clients that keep the leaders busy.
             let quick = min(base, 500)
             delay = .microseconds(quick)...Nanoseconds.microseconds(quick * 3)
-            raft.appendBytesMax = random.choice(of: [1, 1, 1, 200])
+            node.raft.appendBytesMax = random.choice(of: [1, 1, 1, 200])
             self.duration = duration ?? .milliseconds(10_000)
             if self.nodeCount == 1 { self.nodeCount = nodeCount ?? 3 }
             thinkTime = min(thinkTime, .milliseconds(20))
             clientCount = max(clientCount, 5)
             faultInterval = min(faultInterval, .milliseconds(150))
         }
-        // Data loss.
-        var losing = RandomGenerator(seed: seed ^ 0x6C6F_7373_6573)
-        if !faultWeights.isEmpty, losing.chance(1, in: 2) {
-            faultWeights += FaultKind.losses.map { ($0, losing.choice(of: [0, 1, 1, 2])) }.filter { $0.1 > 0 }
+        if !faultWeights.isEmpty, random.chance(1, in: 2) {
+            faultWeights += FaultKind.losses.map { ($0, random.choice(of: [0, 1, 1, 2])) }.filter { $0.1 > 0 }
         }
-        if planted == .trustForgetful {
-            self.nodeCount = nodeCount ?? 3
-            faultWeights = [(.lostCopy, 4), (.emptyDisk, 1), (.crashNode, 1)]
-        }
-        if planted == .trustOwnClock { faultWeights = [(.wallJump, 2), (.crashNode, 1)] }
-        corruptsDisks = random.chance(1, in: 10) || planted == .trimTooFar
-        reportsOwnCloses = random.chance(1, in: 2)
-        // Scripts.
-        var scripting = RandomGenerator(seed: seed ^ 0x7363_7269_7074)
-        scriptSlice = planted == .readWithinScript ? 50 : scripting.choice(of: [50, 50, 1_000, 100_000])
-        scriptQuota = scriptSlice * 5
-        if random.chance(2, in: 3) || planted?.needsStateFiles == true { stateFiles = RunOptions.drawStateFiles(&random) }
-        asksForSaves = random.chance(1, in: 4)
-        // Files that are corrupt when written.
-        var losingFiles = RandomGenerator(seed: seed ^ 0x6C6F_7369_6E67)
-        filesLostOneIn = planted == .trustUnread ? 2 : planted == nil ? losingFiles.choice(of: [0, 0, 3, 20]) : 0
-        // If a retry would come later than `stallBound`, the run must not need one.
-        if stateFiles.retryDelay >= stallBound { filesLostOneIn = 0 }
-        var snapshotRandom = Randomness(seed: seed).generator(for: .snapshots)
-        let drawsSnapshots = snapshotRandom.chance(1, in: 2)
-        let plantsInCuts = planted?.isInSnapshots == true || planted?.isInRestoring == true
-        takesSnapshots = drawsSnapshots || plantsInCuts
-        // Other planted bugs must be found directly, not through their consequences in a restored cluster.
-        continuesFromCuts = planted?.isInRestoring ?? true
-        snapshotInterval = .milliseconds(snapshotRandom.choice(of: [20, 100, 400]))
-        snapshots = RunOptions.drawSnapshots(&snapshotRandom)
+        if let planted { favour(planted, nodeCount: nodeCount, &random) }
         // A run with a planted bug has stateful clients only if it needs them, so that the intended checker finds the bug.
         let needed = planted?.statefulClients ?? []
         if planted == nil ? statefulClients || seed % 3 == 0 : !needed.isEmpty { drawStatefulClients(needed) }
-        // Membership changes.
-        var joining = RandomGenerator(seed: seed ^ 0x6A6F_696E_696E_67)
-        let changes = !faultWeights.isEmpty && joining.chance(1, in: 4)
-        if planted == nil ? changes : planted?.needsMembershipChanges == true { drawChanges() }
-        // Such a bug does harm only in a short window.
-        if planted?.needsMembershipChanges == true { faultInterval = .milliseconds(50) }
-        // Streaming clients would find a planted bug before the intended checker does.
-        if planted == nil { drawStreams() }
-        mixesReleases = planted == nil && joining.chance(1, in: 4)
+        if planted == nil {
+            if random.chance(1, in: 4), !faultWeights.isEmpty { drawChanges() }
+            drawStreams(&random)
+            mixesReleases = random.chance(1, in: 4)
+        }
         if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
-        if planted == nil, allowsStress { drawDigestChecks() }
-        if planted == nil, allowsStress, !statefulClients { drawMemoryLimits() }
+        if planted == nil, allowsStress { drawCorruption(&random) }
+        if planted == nil, allowsStress, !statefulClients { drawMemoryLimits(&random) }
         if planted == nil, allowsStress, evictionPolicies.isEmpty, latencyBound == nil, statefulClients || seed % 4 != 0 {
             composedClientCount = 3 + Int(seed % 3)
         }
+        constrainNodeOptions()
+        if planted == nil, allowsStress { drawTimeJumps(&random) }
+    }
+
+    /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.
+    private mutating func favour(_ planted: PlantedFault, nodeCount: Int?, _ random: inout RandomGenerator) {
+        filesLostOneIn = planted == .trustUnread ? 2 : 0
+        continuesFromCuts = planted.isInRestoring
+        if planted.isInSnapshots || planted.isInRestoring { takesSnapshots = true }
+        if planted.needsStateFiles { node.stateFiles = StateFileOptions(drawnFrom: &random) }
+        if planted.needsMembershipChanges {
+            drawChanges()
+            faultInterval = .milliseconds(50)
+        }
+        switch planted {
+        case .hideScanned: scans = true
+        case .trimTooFar: corruptsDisks = true
+        case .readWithinScript: (node.scriptSlice, node.scriptQuota) = (50, 250)
+        case .trustOwnClock: faultWeights = [(.wallJump, 2), (.crashNode, 1)]
+        case .trustForgetful:
+            (self.nodeCount, faultWeights) = (nodeCount ?? 3, [(.lostCopy, 4), (.emptyDisk, 1), (.crashNode, 1)])
+        default: break
+        }
+    }
+
+    /// One run in three has a few jumps of time among its faults, and one more when the cluster is quiet.
+    private mutating func drawTimeJumps(_ random: inout RandomGenerator) {
+        guard random.chance(1, in: 3), latencyBound == nil else { return }
+        let faults: UInt64 = max(duration.rawValue / faultInterval.rawValue, 3)
+        let total: UInt64 = faultWeights.reduce(0) { $0 + $1.weight }
+        // About three per run.
+        faultWeights = faultWeights.map { ($0.kind, $0.weight * faults) }
+        faultWeights.append((random.choice(of: [.suspendAll, .suspendAll, .wallJumpAll]), max(3 * total, 1)))
     }
 
     /// Draws the streaming clients, and how often faults coincide.
-    private mutating func drawStreams() {
-        var random = RandomGenerator(seed: seed ^ 0x7374_7265_616D)
+    private mutating func drawStreams(_ random: inout RandomGenerator) {
         streamerCount = random.choice(of: [0, 2, 3])
         streamDepth = random.choice(of: [4, 16, 64])
         streamPause = .milliseconds(random.choice(of: [2, 5, 20]))
@@ -337,48 +315,7 @@ package struct RunOptions: Sendable {
         }
         if random.chance(1, in: 3) || needed.contains(.subscribers) { subscriberCount = random.choice(of: [1, 3]) }
         transactionsOneIn = random.choice(of: [0, 4, 20])
-        absenceTimeout = .milliseconds(random.choice(of: [500, 2_000]))
         if random.chance(1, in: 3) || needed.contains(.caching) { cachingClientCount = random.choice(of: [1, 3]) }
-    }
-
-    private static func drawSnapshots(_ random: inout RandomGenerator) -> SnapshotOptions {
-        var options = SnapshotOptions(node: NodeID(1), incarnation: Incarnation(1))
-        options.holdMax = .milliseconds(random.choice(of: [5, 200, 200]))
-        options.channelBytesMax = random.choice(of: [2_000, 64 << 20, 64 << 20])
-        options.endedMax = random.choice(of: [1, 3, 64])
-        return options
-    }
-
-    /// Frequent log compaction, with state files of a few chunks that are encoded in tiny steps or all at once.
-    static func drawStateFiles(_ random: inout RandomGenerator) -> StateFileOptions {
-        var result = StateFileOptions()
-        result.logBytesMin = random.choice(of: [1 << 15, 1 << 17, 1 << 19, 1 << 20])
-        result.tailBytes = random.choice(of: [0, 1 << 14, 1 << 17])
-        result.busyTurnBytes = random.choice(of: [64, 1000, 16 << 10])
-        result.idleTurnBytes = random.choice(of: [200, 4000, 128 << 10])
-        result.busyBytesPerSecond = random.choice(of: [100_000, 1 << 20, 32 << 20])
-        result.chunkBytes = random.choice(of: [4096, 8192, 1 << 16])
-        result.operationsMax = random.choice(of: [1, 4])
-        result.fetchChunkBytes = random.choice(of: [4096, 16384, 1 << 18])
-        result.fetchRequestsMax = random.choice(of: [1, 4])
-        result.retryDelay = .milliseconds(random.choice(of: [50, 500]))
-        return result
-    }
-
-    private static func drawRaft(_ random: inout RandomGenerator) -> RaftOptions {
-        var raft = RaftOptions(id: NodeID(1))
-        if random.chance(1, in: 3) {
-            raft.electionTimeoutMin = .milliseconds(random.choice(of: [60, 120, 400]))
-            raft.electionTimeoutMax = Nanoseconds(raft.electionTimeoutMin.rawValue * random.choice(of: [2, 3]))
-            raft.heartbeatInterval = Nanoseconds(raft.electionTimeoutMin.rawValue / 5)
-        }
-        raft.inFlightMax = random.choice(of: [1, 1, 2, 8])
-        raft.appendBytesMax = random.choice(of: [1, 1, 200, 4096, 1 << 20])
-        raft.thrifty = random.chance(1, in: 2)
-        raft.thriftyBatchFrames = random.choice(of: [2, 4, 10])
-        raft.cacheBytesMax = random.choice(of: [1, 2000, 64 << 20, 64 << 20])
-        raft.uncommittedBytesMax = random.choice(of: [300, 64 << 20, 64 << 20])
-        return raft
     }
 
     private static func drawDisk(_ random: inout RandomGenerator) -> SimulatedDisk.Speed {

@@ -15,6 +15,8 @@ final class World {
     var queue = EventQueue<Event>()
     /// The current simulated time.
     var time = Instant(nanoseconds: 1_000_000_000)
+    /// How far `FaultKind.timeJumps` have moved all clocks forward. It is not part of `time`, so it is not counted as simulated.
+    var skippedTime: Nanoseconds = Nanoseconds(0)
     var trace: TraceHash
     var statistics = RunStatistics()
     var phases: PhaseTracker
@@ -65,10 +67,10 @@ final class World {
         return client
     }
 
-    /// How much wall clocks may differ; nil if they jump in this run.
+    /// How much wall clocks may differ from each other and from `time`; nil if they jump in this run.
     var wallSlack: Nanoseconds? {
         if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }
-        return .microseconds(options.wallOffsetMax)
+        return Nanoseconds(options.wallOffsetMax * 1000 + skippedTime.rawValue)
     }
 
     /// Whether the reply means that the command, or the whole transaction, was definitely not executed.

@@ -8,9 +8,10 @@ extension RunOptions {
     static func plain(nodes: Int) -> RunOptions {
         var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000), allowsStress: false)
         options.isScripted = true
-        options.raft = RaftOptions(id: NodeID(1))
-        options.log = LogOptions(segmentBytes: 64 * 4096)
-        options.limits = NodeLimits()
+        options.node = NodeOptions.template
+        options.log.segmentBytes = 64 * 4096
+        (options.absenceTimeout, options.reverseDialTimeout) = (.milliseconds(2_000), .milliseconds(1_000))
+        options.digestCheckInterval = nil
         let write = Nanoseconds.microseconds(200)
         options.disk = SimulatedDisk.Speed(write: write...write, create: write...write, read: write...write)
         options.writesInline = false
@@ -26,8 +27,6 @@ extension RunOptions {
         options.filesLostOneIn = 0
         options.takesSnapshots = false
         options.reportsOwnCloses = false
-        options.scriptSlice = NodeOptions.defaultScriptSlice
-        options.scriptQuota = NodeOptions.defaultScriptQuota
         return options
     }
 

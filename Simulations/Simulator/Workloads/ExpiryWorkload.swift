@@ -11,26 +11,39 @@ final class ExpiryWorkload: Component {
         super.init(world)
     }
 
+    /// The real time, which includes the time for which the world was suspended. All times of `expiries` are of this kind.
+    private var realTime: Instant { time + world.skippedTime }
+
+    /// How much the log's time may differ from the real time; nil if wall clocks jump in this run.
+    private var slack: Nanoseconds? {
+        options.faultWeights.contains { $0.kind == .wallJump || $0.kind == .wallJumpAll }
+            ? nil : .microseconds(options.wallOffsetMax)
+    }
+
+    /// Whether the TTL of every key has ended, with a margin for the differences between wall clocks.
+    var haveAllExpired: Bool { realTime >= expiries.lastEnd + .milliseconds(200) }
+
     func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {
         if expiries.count == 0 || client.random.chance(1, in: 3) {
             let value = Array(client.nextToken().utf8)
             let lifetime = client.random.duration(in: .milliseconds(20)...Nanoseconds.milliseconds(1_500)).rawValue / 1_000_000
-            let number = expiries.set(value: value, lifetime: .milliseconds(lifetime), at: time)
+            let number = expiries.set(value: value, lifetime: .milliseconds(lifetime), at: realTime)
             let words = [Array("SET".utf8), expiries.name(number), value, Array("PX".utf8), Array(String(lifetime).utf8)]
             client.send(words, .expirySet(number), to: buffer)
         } else {
             let number = max(0, expiries.count - 1 - client.random.index(below: 5))
             if options.sendsPTTL {
-                let expectation = Client.Expectation.lifetime(number, sentAt: time, elections: Int(world.statistics.elections))
+                let expectation = Client.Expectation.lifetime(
+                    number, sentAt: realTime, elections: Int(world.statistics.elections))
                 client.send([Array("PTTL".utf8), expiries.name(number)], expectation, to: buffer)
             }
-            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: time), to: buffer)
+            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: realTime), to: buffer)
         }
     }
 
     func sendExpiryAudit(_ client: Client, _ buffer: ByteBuffer) {
         for number in 0..<expiries.count {
-            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: time), to: buffer)
+            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: realTime), to: buffer)
         }
     }
 
@@ -64,7 +77,7 @@ final class ExpiryWorkload: Component {
 
     func takeExpirySet(_ number: Int, _ reply: Reply) throws(Violation) {
         if reply == .ok {
-            expiries.acknowledged(number, at: time)
+            expiries.acknowledged(number, at: realTime)
         } else if world.isRefusal(reply) {
             expiries.refused(number)
         } else {
@@ -75,14 +88,14 @@ final class ExpiryWorkload: Component {
     func takeExpiryGet(_ number: Int, _ reply: Reply, sentAt: Instant, _ client: Client) throws(Violation) {
         if world.isRefusal(reply) { return }
         let seen = options.planted == .expireEarly && world.triggersPlantedBug() ? .null : reply
-        try expiries.read(number, seen, sentAt: sentAt, at: time, slack: world.wallSlack)
+        try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack)
         if reply == .null { try checkExpired(number, sentAt: sentAt, client) }
     }
 
     func takePTTL(_ number: Int, _ reply: Reply, sentAt: Instant, elections: Int) throws(Violation) {
         if world.isRefusal(reply) { return }
         // A different leader uses a different clock.
-        let isOneClock = phase == .safety && world.wallSlack != nil && elections == world.statistics.elections
-        try expiries.lifetime(number, reply, sentAt: sentAt, at: time, clock: isOneClock ? elections : nil)
+        let isOneClock = phase == .safety && slack != nil && elections == world.statistics.elections
+        try expiries.lifetime(number, reply, sentAt: sentAt, at: realTime, clock: isOneClock ? elections : nil, slack: slack)
     }
 }
