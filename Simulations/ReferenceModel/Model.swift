@@ -19,6 +19,8 @@ package struct Model: Sendable {
         var nesting: Nesting = .toplevel
         /// The KV.ONCE that the command is nested in, at any depth.
         var once: Once?
+        /// Set by a command that blocks. Its answer is then meaningless.
+        var isBlocked: Bool = false
     }
 
     /// The last entry with commands that was applied.
@@ -31,6 +33,7 @@ package struct Model: Sendable {
     var onceReplies: [Once.ID: Once.Stored] = [:]
     var scripts: Scripts = Scripts()
     package private(set) var users: Users = Users()
+    package internal(set) var blocking: Blocking = Blocking()
     /// What the current entry has produced so far.
     var outputs: [(client: ClientID, output: Output)] = []
 
@@ -40,7 +43,9 @@ package struct Model: Sendable {
     package mutating func apply(_ entry: LogEntry) -> [(client: ClientID, output: Output)] {
         index = entry.index
         data.now = max(data.now, entry.time / 1000)
+        blocking.events = []
         for item in entry.items {
+            blocking.lastItems[item.client.node] = (item.client.incarnation, item.number)
             switch item.content {
             case .operation(let operation, let userID):
                 let answer: Answer? = execute(operation, by: item.client, userID: userID)
@@ -50,10 +55,12 @@ package struct Model: Sendable {
                 // The first item of the new incarnation runs before blocked clients are served.
                 endIncarnations(of: item.client.node, before: item.client.incarnation)
                 continue
+            case .fragment: continue
             case .other: break
             }
             settle()
         }
+        timeOutWaiters()
         data.removeExpired()
         settle()
         defer { outputs = [] }
@@ -75,14 +82,17 @@ package struct Model: Sendable {
 
     /// Whether a command may bypass the log in this state.
     package func isReadOnly(_ words: Words) -> Bool {
-        DataCommand.named(words[0])?.isWrite == false || words == ["TIME"] || scripts.isReadOnly(words) || Users.isReadOnly(words)
+        DataCommand.named(words[0])?.isWrite == false && Wait(words) == nil || words == ["TIME"] || scripts.isReadOnly(words)
+            || Users.isReadOnly(words)
     }
 
     /// Returns nil if the operation blocks.
     private mutating func execute(_ operation: StoreOperation, by client: ClientID, userID: UInt64) -> Answer? {
         var caller: Caller = Caller(client: client, database: operation.database, usesRESP3: operation.usesRESP3, userID: userID)
         switch operation.content {
-        case .command(let words): return call(words, &caller)
+        case .command(let words):
+            let answer: Answer = call(words, &caller)
+            return caller.isBlocked ? nil : answer
         case .transaction(let commands, let watches, let onceID):
             return executeTransaction(commands, watches: watches, onceID: onceID, &caller)
         }
@@ -116,7 +126,10 @@ package struct Model: Sendable {
         case "SELECT":
             caller.database = Int(words[1]) ?? caller.database
             return .ok
-        default: return data.execute(words, in: caller.database)
+        case "CLIENT" where words[1] == "UNBLOCK": return unblockClient(words, caller)
+        default:
+            if caller.nesting == .toplevel, let wait = Wait(words) { return executeBlocking(words, wait, &caller) }
+            return data.execute(words, in: caller.database)
         }
     }
 
@@ -126,6 +139,9 @@ package struct Model: Sendable {
         }
         switch code {
         case 1: disconnect(client(0))
+        case 16: blocking.end(as: .confirmed) { delivery in arguments.contains { $0.number == delivery.id } }
+        case 18: markAbsent(arguments.map(\.number))
+        case 19: markPresent(sender.node)
         case 20: endIncarnations(of: sender.node, before: sender.incarnation + 1)
         case 32: watches.remove { $0 == client(0) }
         case 79: scripts.cache(arguments[0].text)
@@ -137,12 +153,15 @@ package struct Model: Sendable {
 
     /// A connection was closed or reset.
     private mutating func disconnect(_ client: ClientID) {
+        removeBlockedClients(as: .requeued) { $0 == client }
         watches.remove { $0 == client }
     }
 
     /// A node has stopped, restarted or been removed.
     private mutating func endIncarnations(of node: UInt64, before incarnation: UInt64) {
         let isGone: (ClientID) -> Bool = { $0.node == node && $0.incarnation < incarnation }
+        removeBlockedClients(as: .requeuedAfterStop, where: isGone)
+        markPresent(node)
         watches.remove(where: isGone)
     }
 
@@ -152,12 +171,15 @@ package struct Model: Sendable {
     /// Passes the key changes of the last command to the features that react to them.
     mutating func takeChanges() {
         for change in data.changes {
-            watches.note(change)
-            if change.kind == .flush || change.kind == .swap { watches.noteReplaced(change.database, data) }
+            watches.note(change, data)
+            blocking.note(change)
         }
         data.changes = []
     }
 
     /// Finishes an item, or the expiry at the end of an entry.
-    private mutating func settle() { takeChanges() }
+    private mutating func settle() {
+        takeChanges()
+        serveWaiters()
+    }
 }

@@ -30,7 +30,7 @@ struct Request {
     var nodes: Int?
     var duration: Nanoseconds?
     var fault: Fault?
-    /// Whether every run has stateful clients (blocking, bank, pub/sub or caching clients).
+    /// Whether every run has stateful clients (composed, pub/sub or caching clients).
     var statefulClients: Bool
     /// Whether the runs have no faults and very little traffic.
     var isQuiet: Bool

@@ -27,6 +27,7 @@ package struct DataCommand: Sendable {
             reads: "EXISTS TYPE PTTL PEXPIRETIME DBSIZE KEYS SCAN RANDOMKEY",
             writes: "DEL UNLINK RENAME COPY MOVE PEXPIRE PEXPIREAT PERSIST FLUSHDB SWAPDB"
         ) { data, words, _ in try data.generic(words) },
+        blocking,
     ]
 
     private static let table: [String: DataCommand] = Dictionary(uniqueKeysWithValues: tables.joined().map { ($0.key, $0.value) })

@@ -58,6 +58,7 @@ package struct LogDecoder: Sendable {
     }
 
     private static func content(of item: RawItem) throws(Malformed) -> LogEntry.Item.Content {
+        if item.kind == 1 || item.kind == 2 { return .fragment }
         if item.kind == 5 {
             return .internalCommand(code: item.arguments[0].first ?? 0, item.arguments.dropFirst().map(Array.init))
         }

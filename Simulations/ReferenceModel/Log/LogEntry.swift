@@ -7,7 +7,9 @@ package struct LogEntry: Sendable {
             case internalCommand(code: UInt8, [[UInt8]])
             /// The first item of a node's new incarnation follows.
             case incarnationBegins
-            /// An operation outside the model's databases, or a fragment that is not the last.
+            /// A fragment that is not the last.
+            case fragment
+            /// An operation outside the model's databases.
             case other
         }
 

@@ -63,7 +63,7 @@ extension Model {
         caller.once = once
         defer { caller.once = nil }
         let answer: Answer = call(inner, &caller)
-        store(answer, for: once)
+        if !caller.isBlocked { store(answer, for: once) }
         return answer
     }
 
@@ -77,12 +77,18 @@ extension Model {
 
     /// The reply if the id is in use; nil if the request is to be executed.
     private func repeatedAnswer(to once: Once) -> Answer? {
-        guard let stored = storedReply(for: once.id) else { return nil }
+        guard let stored = storedReply(for: once.id) else {
+            let blocked: Once? = blocking.waiters.compactMap(\.caller.once).first { $0.id == once.id }
+            if blocked == nil || blocked?.request == once.request { return nil }
+            return .error("ERR this id was given to another command, which waits for data")
+        }
         return stored.request == once.request
             ? stored.answer : .error("ERR this id was given to another command, which was executed")
     }
 
+    /// Stores a reply. Other attempts with the same id that are blocked get it too.
     mutating func store(_ answer: Answer, for once: Once, wasAbortedByWatch: Bool = false) {
+        answerWaiters(with: answer) { $0.caller.once?.id == once.id }
         onceReplies[once.id] = Once.Stored(
             request: once.request, answer: answer, expiryTime: data.now + Once.lifetime, wasAbortedByWatch: wasAbortedByWatch)
     }

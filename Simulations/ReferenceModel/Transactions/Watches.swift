@@ -29,7 +29,7 @@ package struct Watches: Sendable {
             Key(database: database, name: name, existed: stored != nil, expiryTime: stored?.firstExpiryTime ?? .max))
     }
 
-    /// Whether the client watches keys, and none has changed or expired.
+    /// Whether the client watches keys, and none has changed, expired or lost a hash field to expiry.
     func areIntact(of client: ClientID, _ data: Databases) -> Bool {
         intact[client]?.allSatisfy { $0.expiryTime > data.now } ?? false
     }
@@ -43,15 +43,12 @@ package struct Watches: Sendable {
         }
     }
 
-    /// The removal of a key that had already expired at WATCH is no change.
-    mutating func note(_ change: Change) {
-        if change.kind != .value { return }
-        breakAll { $0.name == change.key && $0.database == change.database && ($0.existed || !change.isExpiry) }
-    }
-
-    /// Call when a database was flushed or swapped. A key that is absent before and after has not changed.
-    mutating func noteReplaced(_ database: Int, _ data: Databases) {
-        breakAll { $0.database == database && ($0.existed || data.isLive($0.name, in: database)) }
+    /// Call after the command that made the change. A key that was absent or expired before and after it has not changed.
+    mutating func note(_ change: Change, _ data: Databases) {
+        breakAll { key in
+            let isTouched: Bool = change.kind == .value ? key.name == change.key : change.kind == .flush || change.kind == .swap
+            return isTouched && key.database == change.database && (key.existed || data.live(key.name, in: key.database) != nil)
+        }
     }
 
     private mutating func breakAll(where isChanged: (Key) -> Bool) {
@@ -60,9 +57,4 @@ package struct Watches: Sendable {
             broken.insert(client)
         }
     }
-}
-
-extension Databases {
-    /// Whether a key exists and has not expired.
-    func isLive(_ key: String, in database: Int) -> Bool { live(key, in: database) != nil }
 }

@@ -136,8 +136,7 @@ final class BudgetChecker: Component {
         guard let bound = options.latencyBound, let machine = client.link?.machines[1],
             isTimed(machines[machine], since: client.sentAt)
         else { return }
-        if case .consumer = client.role { return }
-        if time - client.sentAt <= bound { return }
+        guard let allowedWait = client.allowedWait, time > client.sentAt + allowedWait + bound else { return }
         throw Violation(
             .latency,
             "client \(client.index) at node \(machines[machine].id) has waited since \(seconds(client.sentAt)) for its replies")

@@ -23,7 +23,6 @@ final class TurnObserver: Component {
         #if Mutants
             if options.planted == .scriptClock { MutantSwitch.nodeClock = machine.clock.now(at: time).wall }
         #endif
-        if let violation = workloads.blocking.deliveryViolation { throw violation }
         let raft = node.raft
         if node.invalidFilesWritten > 0 {
             throw Violation(
@@ -65,7 +64,7 @@ final class TurnObserver: Component {
             checkers.budgets.noteCommit()
             try checkers.members.observeMembers(machine, raft)
         }
-        try workloads.composed.observe(node, raft, committed: checkers.raft.committed)
+        try workloads.composed.observe(node, raft, on: machine, committed: checkers.raft.committed)
         if options.planted == nil { try checkers.divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
             machine.seen.appliedIndex = node.machine.appliedIndex
@@ -74,7 +73,6 @@ final class TurnObserver: Component {
             checkers.members.noteApplied(raft)
             try workloads.expiry.observeTime(machine, node)
             if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }
-            try workloads.blocking.observeWaiting(machine, node)
         }
         noteResyncProgress(machine, node, isResyncing: raft.isResyncing)
         try checkers.state.noticeStateFile(machine, node)

@@ -32,12 +32,6 @@ final class Client {
         case queued
         /// EXEC of a transaction with these operations of the history.
         case transaction([Int])
-        /// A push of these elements. With `arePoppedAtOnce`, the same transaction pops them again.
-        case pushes([Int], arePoppedAtOnce: Bool)
-        /// A blocking command with its timeout (0 for none) and, for a move, the index of its source key.
-        case take(milliseconds: Int, sentAt: Instant, source: Int?)
-        /// A step of a bank client (`BankWorkload`).
-        case bank(BankStep)
         /// EXEC of the transaction that publishes a message.
         case published(Int)
         /// A subscriber's PING.
@@ -46,8 +40,6 @@ final class Client {
         case caching(CachingStep)
         /// A command of a streaming client.
         case streamed(StreamStep)
-        /// A command of a client that combines features (`MixedWorkload`).
-        case mixed(MixedStep)
         /// A command that is compared with the reference model (`ComposedWorkload`).
         case composed
         /// After QUIT, the connection must close without another reply.
@@ -69,11 +61,6 @@ final class Client {
         case generator
         /// Scans a collection while changing it.
         case scanner
-        /// Producers push elements, and consumers block on them.
-        case producer
-        case consumer
-        /// Transfers amounts between accounts in transactions.
-        case bank
         /// Publishers publish messages, and subscribers receive them.
         case publisher
         case subscriber
@@ -81,8 +68,6 @@ final class Client {
         case caching
         /// Sends without waiting for replies.
         case streamer
-        /// Uses several features together.
-        case mixed
         /// Combines all features, and is compared with the reference model.
         case composed
         /// Requests leadership transfers and membership changes.
@@ -122,14 +107,10 @@ final class Client {
     var batchesSinceHeal = 0
     /// When the last batch was sent.
     var sentAt = Instant(nanoseconds: 0)
-    /// The number of pushes when it sent its last batch, or when the faults healed.
-    var pushesBefore = 0
-    /// The state of a bank client.
-    var bank = BankState()
+    /// In a timed run, how long the commands of its last batch may block; nil for no limit.
+    var allowedWait: Nanoseconds? = Nanoseconds(0)
     /// The state of a streaming client.
     var stream = StreamState()
-    /// The key that it watches, and the value that it read.
-    var watched: (key: String, value: Reply)?
     /// Its subscriptions by channel, and when it last sent UNSUBSCRIBE.
     var subscriptions: [Int: Int] = [:]
     var leftAt = Instant(nanoseconds: 0)
@@ -173,6 +154,5 @@ final class Client {
     func send(_ words: [[UInt8]], _ expectation: Expectation, to buffer: ByteBuffer) {
         appendRequest(words, to: buffer)
         waiting.append(expectation)
-        if let link, link.use == .waits { link.asked.append(expectation) }
     }
 }

@@ -62,10 +62,8 @@ final class ClientConnections: Component {
             default: break
             }
         }
-        client.bank.connectionIsLost()
         pubSub.endSubscriptions(client)
         client.cache.values.removeAll()
-        client.watched = nil
         client.link = nil
         client.epoch += 1
     }

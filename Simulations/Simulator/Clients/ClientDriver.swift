@@ -31,12 +31,9 @@ final class ClientDriver: Component, ClientEndpoint {
         world.addClient(.operator, waitsForever: false)
         if options.takesSnapshots { world.addClient(.snapshots, waitsForever: false) }
         workloads.scanning.addClients()
-        workloads.blocking.addClients()
-        workloads.bank.addClients()
         workloads.pubSub.addClients()
         workloads.caching.addClients()
         workloads.streaming.addClients()
-        workloads.mixed.addClients()
         workloads.composed.addClients()
     }
 
@@ -74,10 +71,10 @@ final class ClientDriver: Component, ClientEndpoint {
         client.connection = connectionCount
         client.reader = ReplyReader()
         client.heldReply = nil
-        if case .consumer = client.role {
+        if case .composed = client.role {
             link.use = .waits
             // Its replies are sent a few bytes at a time, so connections break and nodes crash in the middle of a reply.
-            if options.hasSlowConsumers, client.index % 3 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
+            if options.hasSlowConsumers, client.index % 4 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
         }
         if case .subscriber = client.role { link.use = .subscribes }
         note("client \(client.index) connects to node \(machine.id), connection \(link.number)")
@@ -95,14 +92,10 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: workloads.expiry.sendExpiry(client, buffer)
         case .generator: workloads.generated.sendGenerated(client, buffer)
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
-        case .producer: workloads.blocking.sendPushes(client) { client.send($0, $1, to: buffer) }
-        case .consumer: workloads.blocking.sendBlockingPops(client) { client.send($0, $1, to: buffer) }
-        case .bank: workloads.bank.sendBank(client) { client.send($0, $1, to: buffer) }
         case .publisher: workloads.pubSub.sendMessages(client) { client.send($0, $1, to: buffer) }
         case .subscriber: workloads.pubSub.sendSubscriptions(client) { client.send($0, $1, to: buffer) }
         case .caching: workloads.caching.sendCaching(client) { client.send($0, $1, to: buffer) }
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
-        case .mixed: workloads.mixed.sendMixed(client) { client.send($0, $1, to: buffer) }
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
@@ -114,13 +107,12 @@ final class ClientDriver: Component, ClientEndpoint {
         case .scripted: return connections.sendScripted(client)
         }
         client.sentAt = time
-        client.pushesBefore = workloads.blocking.pushCount
         if buffer.isEmpty { return }
         network.transmit(buffer.view.array, on: link, from: 0)
         if link.halfClose != nil { network.endStream(link, from: 0, loses: false) }
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
-        if case .mixed = client.role, client.random.chance(1, in: 4) {
+        if case .composed = client.role, phase == .safety, client.random.chance(1, in: 12) {
             // Disconnect while the commands are in progress.
             connections.schedule(
                 client,
@@ -145,11 +137,7 @@ final class ClientDriver: Component, ClientEndpoint {
         if case .generator = client.role { client.send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, to: buffer) }
         switch client.role {
         case .scanner: client.send("SELECT \(ScanWorkload.scannedDatabase)", .setup, to: buffer)
-        case .mixed: client.send("SELECT \(MixedWorkload.database)", .setup, to: buffer)
-        case .producer, .bank, .publisher, .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
-        case .consumer:
-            client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
-            workloads.blocking.sendGroups { client.send($0, $1, to: buffer) }
+        case .publisher, .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
         case .caching:
             client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
             workloads.caching.sendTracking(client) { client.send($0, $1, to: buffer) }
@@ -218,7 +206,6 @@ final class ClientDriver: Component, ClientEndpoint {
         case .setup:
             // CLIENT TRACKING needs a confirmed login, which needs a leader (docs/internals/access.md).
             if case .caching = client.role, world.isRefusal(reply) { return connections.disconnect(client) }
-            if case .mixed = client.role, world.isRefusal(reply) { return connections.disconnect(client) }
             if case .error = reply {
                 throw Violation(.reply, "a setup command of client \(client.index) is answered with \(reply)")
             }
@@ -264,10 +251,6 @@ final class ClientDriver: Component, ClientEndpoint {
                 throw Violation(.transaction, "a transaction of \(numbers.count) commands is answered with \(reply)")
             }
             for (number, reply) in zip(numbers, replies) { try takeOperation(number, reply, client) }
-        case .pushes(let numbers, let arePoppedAtOnce):
-            try workloads.blocking.takePushReply(numbers, arePoppedAtOnce: arePoppedAtOnce, reply)
-        case .take(let milliseconds, let sentAt, _): try workloads.blocking.takePopReply(milliseconds, sentAt: sentAt, reply)
-        case .bank(let step): try workloads.bank.takeBank(step, reply, client)
         case .published(let number): try workloads.pubSub.takePublished(number, reply)
         case .pong(let token):
             if reply != .bulk(token) && reply != .array([.text("pong"), .bulk(token)]) {
@@ -275,7 +258,6 @@ final class ClientDriver: Component, ClientEndpoint {
             }
         case .caching(let step): try workloads.caching.takeCaching(step, reply, client)
         case .streamed(let step): try workloads.streaming.takeStreamed(step, reply, client)
-        case .mixed(let step): try workloads.mixed.takeMixed(step, reply, client)
         case .end: throw Violation(.reply, "client \(client.index) gets \(reply) after the reply to QUIT")
         case .snapshot: try checkers.snapshots.takeSnapshotReply(reply, client)
         case .scripted: client.unshownReplies.append(reply)
@@ -302,12 +284,11 @@ final class ClientDriver: Component, ClientEndpoint {
             connections.schedule(client, after: pause)
         case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .scanner: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
-        case .generator, .producer: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
-        case .bank, .publisher, .caching:
+        case .generator: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
+        case .publisher, .caching:
             // Keep these clients slow: everything that they store makes every digest more expensive.
             connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
         case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
-        case .consumer, .mixed: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .composed:
             connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(15))))
         case .operator: connections.disconnect(client)
@@ -320,11 +301,9 @@ final class ClientDriver: Component, ClientEndpoint {
         }
     }
 
-    /// Whether a client may stop. A producer continues while any consumer is active.
+    /// Whether a client may stop.
     private func mayRetire(_ client: Client) -> Bool {
         switch client.role {
-        case .producer: clients.allSatisfy { if case .consumer = $0.role { $0.isRetired } else { true } }
-        case .bank: client.bank.isIdle
         // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
         case .subscriber: client.subscriberName == nil || !client.subscriptions.isEmpty
         default: true

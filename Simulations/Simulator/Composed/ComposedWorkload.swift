@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Node
 import ReferenceModel
 
@@ -14,10 +15,12 @@ final class ComposedWorkload: Component {
             ScriptFeature.self,
             OnceFeature.self,
             AccessFeature.self,
+            BlockingFeature.self,
         ]
     }
 
     let timeline: ModelTimeline
+    let blocking: BlockingChecker
     private let connections: ClientConnections
     /// The run's features, once each and repeated by their weights.
     private var distinctFeatures: [any Feature] = []
@@ -36,10 +39,12 @@ final class ComposedWorkload: Component {
     init(_ world: World, connections: ClientConnections) {
         self.connections = connections
         timeline = ModelTimeline(world)
+        blocking = BlockingChecker(world, timeline: timeline)
         super.init(world)
         var random: RandomGenerator = world.randomness.generator(for: .features)
         for type in Self.featureTypes {
-            let weight: Int = random.choice(of: features.isEmpty ? [2, 4, 8] : [0, 1, 1, 2, 4])
+            var weight: Int = random.choice(of: features.isEmpty ? [2, 4, 8] : [0, 1, 1, 2, 4])
+            if options.favouredFeatures.contains(type.name) { weight = 8 }
             if features.isEmpty || !options.omittedFeatures.contains(type.name) {
                 let feature: any Feature = type.init(world)
                 distinctFeatures.append(feature)
@@ -66,7 +71,7 @@ final class ComposedWorkload: Component {
     }
 
     /// Call after each turn of a node.
-    func observe(_ node: Node, _ raft: Raft, committed: CommittedLog) throws(Violation) {
+    func observe(_ node: Node, _ raft: Raft, on machine: Machine, committed: CommittedLog) throws(Violation) {
         if !isActive { return }
         if let violation { throw violation }
         let before: Int = timeline.latestVersion
@@ -75,6 +80,7 @@ final class ComposedWorkload: Component {
         if timeline.latest.users.changeCount > 0 {
             for client in clients where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
         }
+        try blocking.observe(node, on: machine)
         if timeline.latestVersion / 64 == before / 64 { return }
         let open: [Conversation] = conversations.values.filter { !$0.link.ends[0].isGone }
         timeline.forget(before: open.compactMap { $0.requests.first?.version }.min() ?? timeline.latestVersion)
@@ -91,8 +97,10 @@ final class ComposedWorkload: Component {
         let batch: [Words] = drawBatch(draw)
         for words in batch {
             conversation.sent(words)
-            Batch.send(words, from: client, to: buffer)
+            let losesID: Bool = options.planted == .sendAgainPlain && words[0] == "KV.ONCE" && world.triggersPlantedBug()
+            Batch.send(losesID ? Array(words.dropFirst(2)) : words, from: client, to: buffer)
         }
+        if options.latencyBound != nil { client.allowedWait = Batch.longestWait(of: batch) }
         // A node closes a half-closed client that blocks, so only other clients can expect all their replies.
         if phase == .safety, !link.hasQuit, draw.oneIn(60), batch.allSatisfy({ Batch.isPlain($0) || Batch.isSimple($0) }) {
             (link.hasQuit, link.halfClose) = (true, .sent)
@@ -111,6 +119,33 @@ final class ComposedWorkload: Component {
     func noteEnd(of link: Link, _ client: Client) {
         guard let conversation = conversations[client.index], conversation.link === link else { return }
         do { try conversation.checkEnd() } catch { violation = error }
+    }
+
+    /// Call after the healing. A client that is rightly blocked without a timeout gives up, because no push may ever come.
+    func releaseBlockedClients() {
+        for waiter in timeline.latest.blocking.waiters where waiter.wait.timeout == 0 {
+            if let client = clients.first(where: { $0.link?.clientID == waiter.client }) { connections.disconnect(client) }
+        }
+    }
+
+    /// Whether the cluster has cleaned up after the clients. All nodes must have applied the whole log.
+    func isSettled() throws(Violation) -> Bool {
+        if !isActive { return true }
+        if let leftover = blocking.leftover {
+            world.unsettledReason = leftover
+            return false
+        }
+        for node in machines.compactMap(\.node) { try blocking.compareSystemKeys(of: node) }
+        return true
+    }
+
+    /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.
+    private func replyWithinScript(to words: Words, in database: Int) -> TypedReply? {
+        guard words.count == 2, words[0] == "GET", let node = machines.compactMap(\.node).first(where: \.machine.isSuspended),
+            let entry = Array(words[1].utf8).withView({ node.machine.execution.keyspace(at: Int64(database))?.find($0) }),
+            entry.type == .string
+        else { return nil }
+        return TypedReply(reply: .bulk(node.machine.execution.text(of: entry).array), types: [UInt8(ascii: "$")])
     }
 
     private func drawBatch(_ draw: Draw) -> [Words] {
@@ -132,7 +167,9 @@ final class ComposedWorkload: Component {
             "client \(client.index), connection \(conversation.link.number): \(conversation.requests.first?.words ?? []) → \(received)"
         )
         let (words, wasWatching): (Words, Bool) = (conversation.requests.first?.words ?? [], conversation.session.isWatching)
-        if try conversation.take(received) {
+        let isPlanted: Bool = options.planted == .readWithinScript && conversation.session.queued == nil
+        if try conversation.take((isPlanted ? replyWithinScript(to: words, in: conversation.session.database) : nil) ?? received)
+        {
             for feature in distinctFeatures where !words.isEmpty { feature.noteReply(received.reply, to: words, client) }
             world.statistics.compared += 1
         } else if words.first == "WATCH" || wasWatching && (words.first == "UNWATCH" || words.last == "EXEC") {

@@ -43,6 +43,10 @@ final class ModelTimeline: Component {
         return inbox
     }
 
+    func identifyDelivery(of entry: UInt64, to client: ClientID, as id: UInt64) {
+        latest.identifyDelivery(of: entry, to: client, as: id)
+    }
+
     /// Drops the states that no unanswered command can refer to.
     func forget(before version: Int) {
         while firstVersion < version, states.popFirst() != nil { firstVersion += 1 }

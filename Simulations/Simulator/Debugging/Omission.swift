@@ -26,8 +26,9 @@ package struct Omission: Sendable {
     package static func named(_ name: String) -> Omission? { all.first { $0.name == (olderNames[name] ?? name) } }
 
     private static let olderNames: [String: String] = [
-        "bankers": "bank", "listeners": "subscribers", "keepers": "caching", "waiters": "blocking", "rot": "bitRot",
-        "ambushes": "logTriggers", "guests": "acl", "slowWaiters": "slowConsumers", "jugglers": "mixed",
+        "bankers": "multi", "bank": "multi", "mixed": "once", "listeners": "subscribers", "keepers": "caching",
+        "waiters": "blocking", "rot": "bitRot",
+        "ambushes": "logTriggers", "guests": "acl", "slowWaiters": "slowConsumers", "jugglers": "once",
         "huntLeaders": "failEachLeader", "forgottenCopy": "lostCopy", "bareMajority": "bareQuorum", "exileLeader": "deposeLeader",
         "strandLeader": "divergeLeader", "strandCandidate": "isolateCandidate", "relayLeadership": "repeatTransfers",
     ]
@@ -35,16 +36,15 @@ package struct Omission: Sendable {
     private static let features: [Omission] = [
         setting("snapshots", \.takesSnapshots, false), setting("generators", \.generatorCount, 0),
         setting("streams", \.streamerCount, 0), setting("scans", \.scans, false), setting("expiry", \.expiryClientCount, 0),
-        setting("bank", \.bankClientCount, 0), setting("subscribers", \.subscriberCount, 0),
+        setting("subscribers", \.subscriberCount, 0),
         setting("caching", \.cachingClientCount, 0),
-        Omission(name: "blocking", isIn: { $0.consumerCount > 0 }, apply: { ($0.producerCount, $0.consumerCount) = (0, 0) }),
         setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin),
         setting("bitRot", \.corruptsDisks, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
         setting("coincidences", \.coincidesOneIn, 0), setting("logTriggers", \.logTriggeredOneIn, 0),
         setting("wrapping", \.wrapsGenerated, false),
-        setting("slowConsumers", \.hasSlowConsumers, false), setting("mixed", \.mixedClientCount, 0),
+        setting("slowConsumers", \.hasSlowConsumers, false),
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("otherClients", \.clientCount, 1),

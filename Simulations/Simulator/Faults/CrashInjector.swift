@@ -5,11 +5,9 @@ import Storage
 /// Crashes machines, schedules their restarts, and damages their disks while they are down.
 final class CrashInjector: Component {
     private let network: SimulatedNetwork
-    private let blocking: BlockingWorkload
 
-    init(_ world: World, network: SimulatedNetwork, blocking: BlockingWorkload) {
+    init(_ world: World, network: SimulatedNetwork) {
         self.network = network
-        self.blocking = blocking
         super.init(world)
     }
 
@@ -74,7 +72,6 @@ final class CrashInjector: Component {
             world.statistics.stateFiles += node.stateFilesWritten
             world.statistics.installs += node.stateFilesInstalled
         }
-        blocking.noteEndOfIncarnation(machine)
         machine.node = nil
         machine.digestCache = nil
         machine.crashPoint = nil

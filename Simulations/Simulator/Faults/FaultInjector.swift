@@ -265,9 +265,7 @@ final class FaultInjector: Component {
 
     /// Moves the clocks of all machines forward by 2 seconds to 3 days, each order of magnitude as often as any other.
     func skipTime(_ kind: FaultKind) {
-        // These clients don't expect KV.ONCE to forget an id, which it does after a day.
-        let staysWithinDay: Bool = options.bankClientCount + options.mixedClientCount > 0
-        let least: UInt64 = 2_000 << world.faultRandom.next(below: staysWithinDay ? 10 : 17)
+        let least: UInt64 = 2_000 << world.faultRandom.next(below: 17)
         let span: Nanoseconds = .milliseconds(least + world.faultRandom.next(below: least))
         note("\(span.rawValue / 1_000_000) ms are skipped")
         world.skippedTime = Nanoseconds(world.skippedTime.rawValue + span.rawValue)

@@ -134,11 +134,21 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// Whether the bug shows only when nodes write state files.
     var needsStateFiles: Bool { [.unsyncedStateFiles, .trimTooFar, .keepUnknown, .trustUnread, .keepEmptyChunk].contains(self) }
 
+    /// The features of the composed workload that are needed to trigger the bug.
+    var features: [String] {
+        switch self {
+        case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: [BlockingFeature.name]
+        case .missReturn: [TransactionFeature.name]
+        case .sendAgainPlain: [OnceFeature.name]
+        case .scriptClock: [ScriptFeature.name, OnceFeature.name]
+        case .readWithinScript: [ScriptFeature.name, DataFeature.name]
+        default: []
+        }
+    }
+
     /// The stateful clients that are needed to trigger the bug.
     var statefulClients: StatefulClientKinds {
         switch self {
-        case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: .blocking
-        case .missReturn, .sendAgainPlain, .scriptClock, .readWithinScript: .bank
         case .loseMessage, .deliverUncommitted, .skipAtReturn: .subscribers
         case .loseInvalidation: .caching
         default: []
@@ -173,12 +183,11 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         // Later replies are mistaken for the ones that never arrive.
         case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry]
         case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [.restoration]
-        case .forgetWaiters: [.liveness, .stateDigest]
-        case .serveTwice, .serveLast, .keepHandovers: [.exactlyOnce, .convergence, .stateDigest]
-        case .missReturn: [.transaction, .stateDigest]
+        case .forgetWaiters: [.liveness, .stateDigest, .model]
+        case .serveTwice, .serveLast, .keepHandovers: [.model, .exactlyOnce, .convergence, .stateDigest]
+        case .missReturn: [.model, .stateDigest]
         case .scriptClock: [.stateDigest]
-        case .readWithinScript: [.transaction]
-        case .sendAgainPlain: [.exactlyOnce]
+        case .readWithinScript, .sendAgainPlain: [.model]
         case .loseMessage, .deliverUncommitted, .skipAtReturn: [.channel, .convergence]
         case .loseInvalidation: [.caching, .convergence]
         case .otherState: [.stateDigest]

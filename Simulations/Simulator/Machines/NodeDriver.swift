@@ -415,7 +415,7 @@ final class NodeDriver: Component {
         let bytes = buffer.view.slice(0, count).array
         buffer.consume(count)
         checkers.snapshots.noteDeparture(link, side: side)
-        if link.use == .waits && side == 1 { workloads.blocking.noteDelivered(bytes, on: link) }
+        if link.use == .waits && side == 1 { workloads.composed.blocking.noteSent(bytes, on: link) }
         network.transmit(bytes, on: link, from: side)
         // Data for a client that has disconnected takes no buffer space.
         let isDropped = link.machines[0] == nil && link.ends[0].isGone
@@ -460,11 +460,10 @@ final class NodeDriver: Component {
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
     private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
-        if case .client(let index) = link.ends[0], case .mixed = clients[index].role { return !clients[index].waiting.isEmpty }
-        return switch link.use {
-        case .waits: !link.asked.isEmpty
+        switch link.use {
+        case .waits: workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link)
         case .subscribes: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
-        case .any: workloads.composed.mayCloseForUser(link)
+        case .any: false
         }
     }
 

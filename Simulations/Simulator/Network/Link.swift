@@ -60,17 +60,8 @@ final class Link {
     /// Whether the client blocks on elements, subscribes, or does neither.
     var use = Use.any
 
-    // Parses what the node has sent to a blocking consumer (`BlockingWorkload`).
+    /// Parses what the node has sent to a composed client (`BlockingChecker`).
     let departed = ReplyReader()
-    /// The commands whose replies the node has not sent yet.
-    var asked = RingBuffer<Client.Expectation>()
-    /// When the last reply was sent, and the index of the key whose element it held.
-    var repliedAt: Instant?
-    var served: Int?
-    /// The keys whose queue the client has left ahead of an earlier client since its last reply.
-    var overtook: [Int] = []
-    /// One of those keys from which it got an element.
-    var suspected: Int?
 
     init(number: Int, ends: [End], delay: Nanoseconds, capacity: Int) {
         check(ends.count == 2, "a connection has two ends")

@@ -32,7 +32,6 @@ final class PhaseController: Component {
             if activeFaults.livenessPhase != nil { return world.queue.schedule(.phase, at: time + Self.pollInterval) }
             try injector.heal()
             enter(.answering)
-            for client in clients { client.pushesBefore = workloads.blocking.pushCount }
         case .answering:
             if clients.allSatisfy(\.isRetired) {
                 enter(.silent)
@@ -44,7 +43,7 @@ final class PhaseController: Component {
             if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
                 try checkers.members.stopOrphanedNodes()
             }
-            try workloads.blocking.checkStarvedConsumers()
+            workloads.composed.releaseBlockedClients()
         case .silent:
             try checkers.members.stopOrphanedNodes()
             // A node that was asked to stop just before the healing may still be stopping or restarting.
@@ -102,7 +101,7 @@ final class PhaseController: Component {
             world.unsettledReason = "a snapshot is still open"
             return false
         }
-        if !workloads.blocking.allConsumersAreDone { return false }
+        if try !workloads.composed.isSettled() { return false }
         if try !workloads.pubSub.checkSubscriptions() { return false }
         if !workloads.caching.cachesAreCurrent || !checkers.budgets.hasNoLeaks { return false }
         try checkers.snapshots.checkParts()

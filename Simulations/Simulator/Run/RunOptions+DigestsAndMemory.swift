@@ -23,9 +23,9 @@ extension RunOptions {
         guard latencyBound == nil, random.chance(1, in: 6) else { return }
         // Eviction could remove the key by which a corrupted replica is recognized.
         if faultWeights.contains(where: { $0.kind == .corruptReplica }) { return }
-        (streamerCount, expiryClientCount, mixedClientCount, scans) = (0, 0, 0, false)
-        (producerCount, consumerCount, bankClientCount, subscriberCount, cachingClientCount, readOnlyCachingClientCount) = (
-            0, 0, 0, 0, 0, 0
+        (streamerCount, expiryClientCount, scans) = (0, 0, false)
+        (subscriberCount, cachingClientCount, readOnlyCachingClientCount) = (
+            0, 0, 0
         )
         generatorCount = 2
         // The keys of the workers have no TTL, so only the allkeys policies would evict them.

@@ -10,7 +10,6 @@ extension RunOptions {
         var random = RandomGenerator(seed: seed ^ 0x6861_7273_68)
         let degree = random.index(below: 4)
         sendsPTTL = true
-        watchesInSteps = seed % 4 != 0
         wakesSpuriously = random.chance(1, in: 2)
         prefersLeader = random.chance(1, in: 3)
         logTriggeredOneIn = random.choice(of: [0, 2, 4])
@@ -20,7 +19,6 @@ extension RunOptions {
         // This draw is kept so that the later ones stay the same for each seed.
         _ = extras.chance(1, in: 5)
         wrapsGenerated = extras.chance(1, in: 4)
-        mixedClientCount = extras.chance(1, in: 6) ? 3 : 0
         clientsQuit = extras.chance(1, in: 3)
         cachesWrites = extras.chance(1, in: 2)
         changesMembersAtElection = changesMembers && extras.chance(1, in: 2)
@@ -33,7 +31,11 @@ extension RunOptions {
             node.absenceTimeout = .milliseconds(extras.choice(of: [50, 200]))
             // In these runs, nodes are declared absent and install state files while client connections stay open.
             if extras.chance(1, in: 4) {
-                drawStatefulClients(extras.choice(of: [.blocking, [.subscribers, .caching]]))
+                if extras.chance(1, in: 2) {
+                    favouredFeatures.append(BlockingFeature.name)
+                } else {
+                    drawStatefulClients([.subscribers, .caching])
+                }
                 (node.absenceTimeout, readOnlyCachingClientCount) = (.milliseconds(50), 4)
             }
             // A high-churn run's timeouts are a quarter as long, so the run can be shorter.
@@ -81,19 +83,18 @@ extension RunOptions {
         let quick = Nanoseconds.microseconds(50)...Nanoseconds.microseconds(200)
         (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
         (writesInline, lateOneIn, capacity) = (writesInline && !hasSlowDisk, 1 << 60, 1 << 20)
-        drawStatefulClients([.blocking, .subscribers])
+        drawStatefulClients(.subscribers)
+        favouredFeatures.append(BlockingFeature.name)
         // These clients and features can legitimately take longer than the bound.
-        (generatorCount, streamerCount, bankClientCount, mixedClientCount, takesSnapshots, hasSlowConsumers) = (
-            0, 0, 0, 0, false, false
-        )
+        (generatorCount, streamerCount, takesSnapshots, hasSlowConsumers) = (0, 0, false, false)
         (clientCount, thinkTime) = (3, .milliseconds(20))
     }
 
     /// A sparse run has very little traffic, so the next command does not unblock something that is stuck, and logs diverge by
     /// more than they grow.
     private mutating func drawSparse(_ random: inout RandomGenerator) {
-        (streamerCount, expiryClientCount, mixedClientCount, scans) = (0, 0, 0, false)
-        (producerCount, consumerCount, bankClientCount, subscriberCount, cachingClientCount) = (0, 0, 0, 0, 0)
+        (streamerCount, expiryClientCount, scans) = (0, 0, false)
+        (subscriberCount, cachingClientCount) = (0, 0)
         (clientCount, thinkTime) = (8, .milliseconds(random.choice(of: [250, 500])))
         if !changesMembers { return }
         faultWeights = [(.changeMembers, 6), (.deposeLeader, 3), (.bareQuorum, 1), (random.choice(of: faultWeights).kind, 1)]

@@ -5,12 +5,9 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// The kinds of stateful clients. Blocking clients push and pop elements, bank clients transfer amounts between accounts,
-/// subscribers receive messages, and caching clients use CLIENT TRACKING.
+/// The kinds of stateful clients. Subscribers receive messages, and caching clients use CLIENT TRACKING.
 struct StatefulClientKinds: OptionSet {
     let rawValue: UInt8
-    static let blocking = StatefulClientKinds(rawValue: 1)
-    static let bank = StatefulClientKinds(rawValue: 2)
     static let subscribers = StatefulClientKinds(rawValue: 4)
     static let caching = StatefulClientKinds(rawValue: 8)
 }
@@ -71,14 +68,6 @@ package struct RunOptions: Sendable {
     var largeValueBytes = 0
     /// Whether one client scans a collection while changing it.
     package var scans: Bool
-    /// The numbers of producers, of blocking consumers, and of the keys that they share.
-    package var producerCount = 0
-    package var consumerCount = 0
-    package var blockingKeyCount = 2
-    /// Clients that transfer amounts between accounts in transactions (`BankWorkload`).
-    package var bankClientCount = 0
-    /// Whether they send more WATCH commands before their transaction.
-    var watchesInSteps = false
     /// Clients that subscribe to channels.
     package var subscriberCount = 0
     /// Clients that cache what they read (CLIENT TRACKING).
@@ -87,12 +76,12 @@ package struct RunOptions: Sendable {
     package var readOnlyCachingClientCount = 0
     /// Whether generated commands also run inside transactions and scripts.
     var wrapsGenerated = false
-    /// Clients that combine several features (`MixedWorkload`).
-    var mixedClientCount = 0
     /// Clients that combine all features (`ComposedWorkload`), and the names of the features that they leave out.
     package var composedClientCount: Int = 0
     var omittedFeatures: [String] = []
-    var hasScripts: Bool { bankClientCount > 0 || wrapsGenerated || mixedClientCount > 0 || composedClientCount > 0 }
+    /// The features that they use most.
+    var favouredFeatures: [String] = []
+    var hasScripts: Bool { wrapsGenerated || composedClientCount > 0 }
     /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
     /// Whether a crashed process's last write may stay in the page cache until a power loss.
@@ -111,7 +100,7 @@ package struct RunOptions: Sendable {
     package var streamPause = Nanoseconds.milliseconds(5)
     /// One in this many commands of a worker is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
-    /// Whether some consumers have slow connections with a tiny window.
+    /// Whether some composed clients have slow connections with a tiny window.
     var hasSlowConsumers = false
     /// For a timed run: the latency bound for replies and messages, and whether one disk at a time is slower than the bound.
     var latencyBound: Nanoseconds?
@@ -240,8 +229,8 @@ package struct RunOptions: Sendable {
         if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
         if planted == nil, allowsStress { drawCorruption(&random) }
         if planted == nil, allowsStress, !statefulClients { drawMemoryLimits(&random) }
-        if planted == nil, allowsStress, evictionPolicies.isEmpty, latencyBound == nil, statefulClients || seed % 4 != 0 {
-            composedClientCount = 3 + Int(seed % 3)
+        if planted == nil, allowsStress, evictionPolicies.isEmpty, statefulClients || latencyBound != nil || seed % 4 != 0 {
+            composedClientCount = 4 + Int(seed % 3)
         }
         constrainNodeOptions()
         if planted == nil, allowsStress { drawTimeJumps(&random) }
@@ -257,6 +246,7 @@ package struct RunOptions: Sendable {
             drawChanges()
             faultInterval = .milliseconds(50)
         }
+        if !planted.features.isEmpty { (composedClientCount, favouredFeatures) = (6, planted.features) }
         switch planted {
         case .hideScanned: scans = true
         case .trimTooFar: corruptsDisks = true
@@ -302,17 +292,6 @@ package struct RunOptions: Sendable {
     /// Draws the stateful clients, including at least the `needed` kinds.
     mutating func drawStatefulClients(_ needed: StatefulClientKinds) {
         var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
-        if random.chance(1, in: 2) || needed.contains(.blocking) {
-            producerCount = random.choice(of: [1, 2])
-            consumerCount = random.choice(of: [2, 4, 6])
-        }
-        blockingKeyCount = random.choice(of: [2, 3, 4])
-        if random.chance(1, in: 2) || needed.contains(.bank) { bankClientCount = random.choice(of: [1, 3]) }
-        if planted == .readWithinScript {
-            // One client must read just while another client's script is suspended.
-            bankClientCount = 8
-            thinkTime = .milliseconds(5)
-        }
         if random.chance(1, in: 3) || needed.contains(.subscribers) { subscriberCount = random.choice(of: [1, 3]) }
         transactionsOneIn = random.choice(of: [0, 4, 20])
         if random.chance(1, in: 3) || needed.contains(.caching) { cachingClientCount = random.choice(of: [1, 3]) }

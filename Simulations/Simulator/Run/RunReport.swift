@@ -20,11 +20,10 @@ package struct RunStatistics: Equatable, Sendable {
     package var compared: Int = 0
     /// Scans that completed while their collection was changing.
     package var scans = 0
-    /// Elements delivered to blocked clients, those redelivered after a node crash, and clients seen leaving a wait queue.
+    /// Replies with popped elements that were sent, and those whose elements were requeued too because the node failed.
     package var given = 0
     package var redelivered = 0
-    package var served = 0
-    /// Transactions of the bank clients, and those aborted because a watched key had changed.
+    /// Transactions of the composed clients, and those aborted because a watched key had changed.
     package var transactions = 0
     package var lostWatches = 0
     /// Scripts stopped by SCRIPT KILL.
@@ -98,7 +97,7 @@ package struct RunReport: Sendable {
         if s.scans > 0 { text += ", \(s.scans) scans" }
         if s.given > 0 { text += ", \(s.given) elements delivered (\(s.redelivered) redelivered)" }
         if s.transactions > 0 {
-            text += ", \(s.transactions) transfers (\(s.lostWatches) aborted by WATCH, \(s.scriptsEnded) scripts killed)"
+            text += ", \(s.transactions) transactions (\(s.lostWatches) aborted by WATCH, \(s.scriptsEnded) scripts killed)"
         }
         if s.messages > 0 { text += ", \(s.messages) messages" }
         if s.invalidations > 0 { text += ", \(s.invalidations) invalidations" }

@@ -46,20 +46,17 @@ package final class Simulation {
         let expiry = ExpiryWorkload(world)
         let generated = GeneratedWorkload(world)
         let scanning = ScanWorkload(world)
-        let blocking = BlockingWorkload(world)
-        let bank = BankWorkload(world)
         let pubSub = PubSubWorkload(world)
         let caching = CachingWorkload(world)
         let streaming = StreamingWorkload(world)
         connections = ClientConnections(world, network: network, keyWorkload: keyWorkload, pubSub: pubSub)
-        let mixed = MixedWorkload(world, connections: connections)
         workloads = Workloads(
-            keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning, blocking: blocking, bank: bank,
-            pubSub: pubSub, caching: caching, streaming: streaming, mixed: mixed,
+            keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning,
+            pubSub: pubSub, caching: caching, streaming: streaming,
             composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)
-        crashes = CrashInjector(world, network: network, blocking: blocking)
+        crashes = CrashInjector(world, network: network)
         let membershipTracker = MembershipTracker(world, network: network, factory: factory, crashes: crashes)
         let stateChecker = StateChecker(
             world, raftChecker: raftChecker, divergence: divergence, membershipTracker: membershipTracker)
@@ -107,8 +104,6 @@ package final class Simulation {
             try begin()
             while world.phases.current != .over { try step() }
             try workloads.keys.checkHistory()
-            try workloads.blocking.checkDeliveries()
-            try workloads.bank.checkBank()
             for machine in world.machines { try checkers.state.readStateFile(of: machine) }
         } catch {
             violation = error

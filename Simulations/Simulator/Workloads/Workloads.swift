@@ -4,11 +4,8 @@ struct Workloads {
     let expiry: ExpiryWorkload
     let generated: GeneratedWorkload
     let scanning: ScanWorkload
-    let blocking: BlockingWorkload
-    let bank: BankWorkload
     let pubSub: PubSubWorkload
     let caching: CachingWorkload
     let streaming: StreamingWorkload
-    let mixed: MixedWorkload
     let composed: ComposedWorkload
 }

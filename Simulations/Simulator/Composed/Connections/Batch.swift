@@ -21,6 +21,15 @@ struct Batch {
     /// Whether it is another command that gets exactly one reply and never waits for data.
     static func isSimple(_ words: Words) -> Bool { ["MULTI", "EXEC", "PING", "ECHO", "SELECT", "WAIT"].contains(words[0]) }
 
+    /// How long the commands may block in all; nil if there is no limit.
+    static func longestWait(of commands: [Words]) -> Nanoseconds? {
+        let timeouts: [Int] = commands.compactMap { words in
+            if words[0].hasPrefix("WAIT") { return Int(words[words.count - 1]) }
+            return Wait(words[0] == "KV.ONCE" ? Array(words.dropFirst(2)) : words)?.timeout
+        }
+        return timeouts.contains(0) ? nil : .milliseconds(UInt64(timeouts.reduce(0, +)))
+    }
+
     mutating func add(_ step: [Words]) {
         var next: Batch = self
         for words in step {

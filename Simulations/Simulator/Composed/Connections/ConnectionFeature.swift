@@ -23,13 +23,13 @@ final class ConnectionFeature: Component, Feature {
         case 11...13: return drawSilence(draw)
         case 14...15: return [drawWait(draw)]
         // A pause delays all clients of the node, so it is short and rare.
-        case 16 where draw.oneIn(4):
+        case 16 where options.latencyBound == nil && draw.oneIn(4):
             let pause: Words = ["CLIENT", "PAUSE", "\(draw.number(10...50))"] + draw.choice([[], ["WRITE"], ["ALL"]])
             return [draw.oneIn(5) ? ["CLIENT", "UNPAUSE"] : pause]
         case 17 where phase == .safety && draw.oneIn(2):
             let last: Words = draw.choice([["RESET"], ["RESET"], ["QUIT"], Session.protocolError])
             return (draw.oneIn(3) ? [["MULTI"], draw.anyCommand()] : []) + [last, ["CLIENT", "GETNAME"]]
-        case 18 where phase == .safety && draw.oneIn(2):
+        case 18 where options.latencyBound == nil && phase == .safety && draw.oneIn(2):
             let link: Link = draw.conversation.link
             (link.capacity, link.pipes[1].isHeld) = (draw.choice([16, 200, options.capacity]), true)
             world.queue.schedule(.readerRecovers(link: link.number), at: time + .milliseconds(UInt64(draw.number(1...30))))
