@@ -85,7 +85,11 @@ package enum WorkerProcess {
             "SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(64 << 20)", "MALLOC_MMAP_THRESHOLD_=\(4 << 20)",
             "GLIBC_TUNABLES=glibc.malloc.tcache_count=512",
         ]
-        var environment: [UnsafeMutablePointer<CChar>?] = ([variable] + settings).map { strdup($0) } + [nil]
+        // These select and record the mutants of Tests/simulation/mutation-test.
+        let inherited: [String] = ["CORACLE_MUTANT", "CORACLE_MUTANT_REACH"].compactMap { name in
+            getenv(name).map { name + "=" + String(cString: $0) }
+        }
+        var environment: [UnsafeMutablePointer<CChar>?] = ([variable] + settings + inherited).map { strdup($0) } + [nil]
         var process: pid_t = 0
         let result = posix_spawn(&process, "/proc/self/exe", &actions, nil, &arguments, &environment)
         for word in arguments + environment { free(word) }
