@@ -67,7 +67,7 @@ import Testing
     /// Files with types that are shared between threads by a protocol that the compiler can't check. Each type documents its
     /// protocol.
     static let uncheckedSendable: Set<String> = [
-        "Sources/Posix/BusyKeepaliveTimer.swift",
+        "Sources/Posix/BusyKeepaliveTimer.swift", "Simulations/Mutants/Overlay/Sources/Base/DrawnMutants.swift",
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Coverage.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
         "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift",

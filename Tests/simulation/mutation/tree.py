@@ -1,0 +1,64 @@
+"""Writes the mutated copies of the source tree, for `mutate` and `mutation-test`."""
+
+import json
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+MUTANTS = "Simulations/Mutants"
+OVERLAY = f"{MUTANTS}/Overlay"
+SAMPLE = f"{MUTANTS}/Drawn"
+FOLDERS = ("Sources", "Simulations", "Tests")
+
+# Appended to the copy's manifest. It builds kvsim and the given tests, and nothing else.
+MANIFEST = """
+let mutantTests: Set<String> = %s
+let programs = Set(package.targets.filter { $0.type == .executable }.map(\\.name))
+func targetName(_ dependency: Target.Dependency) -> String {
+    switch dependency {
+    case .byNameItem(let name, _), .targetItem(let name, _): name
+    default: ""
+    }
+}
+for target in package.targets where target.type != .system {
+    target.dependencies.removeAll { programs.contains(targetName($0)) }
+    target.swiftSettings = (target.swiftSettings ?? []) + [%s]
+    if target.isTest { target.swiftSettings?.append(.unsafeFlags(["-Onone"])) }
+}
+var needed = mutantTests.union(["kvsim"])
+for _ in package.targets {
+    for target in package.targets where needed.contains(target.name) { needed.formUnion(target.dependencies.map(targetName)) }
+}
+package.targets.removeAll { !needed.contains($0.name) }
+package.products.removeAll { !needed.contains($0.name) }
+"""
+
+
+def manifest(root: Path, tests: list[str], setting: str) -> bytes:
+    """The package manifest of a copy in which every target has one more Swift setting."""
+    return ((root / "Package.swift").read_text() + MANIFEST % (json.dumps(tests), setting)).encode()
+
+
+def read(base: Path, *folders: str) -> dict[str, bytes]:
+    paths = (path for folder in folders for path in (base / folder).rglob("*") if path.is_file())
+    return {str(path.relative_to(base)): path.read_bytes() for path in paths}
+
+
+def read_package(root: Path) -> dict[str, bytes]:
+    return {path: data for path, data in read(root, *FOLDERS).items() if not path.startswith(MUTANTS)}
+
+
+def write(copy: Path, files: dict[str, bytes]) -> None:
+    marker = copy / ".mutated"
+    if copy.exists() and any(copy.iterdir()) and not marker.exists():
+        sys.exit(f"{copy} is not empty and is not an earlier copy")
+    copy.mkdir(parents=True, exist_ok=True)
+    marker.touch()
+    for stale in read(copy, *FOLDERS).keys() - files.keys():
+        (copy / stale).unlink()
+    for path, data in files.items():
+        target = copy / path
+        # Unchanged files keep their modification time, so the next build is incremental.
+        if not target.exists() or target.read_bytes() != data:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(data)
