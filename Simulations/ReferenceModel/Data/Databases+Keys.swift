@@ -87,8 +87,21 @@ extension Databases {
         return .unordered(found.map(Answer.text))
     }
 
-    /// Commands that together read everything that a database holds.
-    package func auditCommands(in database: Int) -> [Words] {
+    /// The numbers of stored keys, of keys with a TTL, and of hashes with field TTLs.
+    package func counts(of database: Int) -> [Int] {
+        let stored: Dictionary<String, Stored>.Values = keys[database, default: [:]].values
+        return [
+            stored.count, stored.count { $0.expiryTime != nil }, stored.count { Stored(value: $0.value).firstExpiryTime < .max },
+        ]
+    }
+
+    /// Commands that together read everything that a database holds, with their replies.
+    package func audit(of database: Int) -> [(words: Words, answer: Answer)] {
+        var copy: Databases = self
+        return auditCommands(in: database).map { ($0, copy.execute($0, in: database)) }
+    }
+
+    private func auditCommands(in database: Int) -> [Words] {
         [["DBSIZE"]]
             + liveKeys(in: database).flatMap { (key: String) -> [Words] in
                 let value: Value = live(key, in: database)?.value ?? .string("")

@@ -13,6 +13,8 @@ final class StateChecker: Component {
     private let membershipTracker: MembershipTracker
     private(set) var digests = StateDigests()
     private var fileSampler: FileSampler
+    /// Set once, when the run is assembled.
+    var modelAudit: ModelAudit?
 
     init(_ world: World, raftChecker: RaftChecker, divergence: DivergenceChecker, membershipTracker: MembershipTracker) {
         self.raftChecker = raftChecker
@@ -45,6 +47,7 @@ final class StateChecker: Component {
         world.trace.add(value)
         if divergence.isCorrupted(node) { return }
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
+        try modelAudit?.compareCounts(node.machine, named: "node \(machine.id)")
     }
 
     /// Reads a sample of the state files that a node has just written.
@@ -79,6 +82,7 @@ final class StateChecker: Component {
         if divergence.isCorrupted(state) { return }
         let digest = state.digest()
         try digests.applied(machine.id, through: state.appliedIndex, digest: digest.high ^ digest.low)
+        try modelAudit?.sample(state, named: "a state file of node \(machine.id)")
         world.statistics.forms.formUnion(FormSurvey(state).forms)
     }
 
@@ -86,6 +90,7 @@ final class StateChecker: Component {
         for machine in machines {
             guard let node = machine.node else { continue }
             node.machine.checkAccounting()
+            try modelAudit?.compare(node.machine, named: "node \(machine.id)")
             let digest = node.machine.digest()
             try digests.applied(machine.id, through: node.machine.appliedIndex, digest: digest.high ^ digest.low)
         }

@@ -22,7 +22,8 @@ final class DataFeature: Component, Feature {
     func drawStep(_ draw: Draw) -> [Words] {
         guard draw.oneIn(60), options.latencyBound == nil else { return drawCommand(draw).map { [$0] } ?? [] }
         let type: String = draw.choice(DataDraw.types)
-        return [DataDraw(draw, key: DataDraw.key(of: type, draw)).bulkCommand(type)]
+        let words: Words = DataDraw(draw, key: DataDraw.key(of: type, draw)).bulkCommand(type)
+        return words.reduce(0) { $0 + $1.utf8.count } <= draw.client.generator.bytesMax ? [words] : []
     }
 }
 

@@ -47,9 +47,15 @@ final class ModelTimeline: Component {
         latest.identifyDelivery(of: entry, to: client, as: id)
     }
 
-    /// Drops the states that no unanswered command can refer to.
+    /// The state as of an entry; nil if the model has forgotten it or not reached it.
+    func state(at index: LogIndex) -> Model? {
+        if index > applied { return nil }
+        return (0..<states.count).last { states[$0].index <= index.rawValue }.map { states[$0] }
+    }
+
+    /// Drops the states that no unanswered command can refer to, except for a few that a new state file may hold.
     func forget(before version: Int) {
-        while firstVersion < version, states.popFirst() != nil { firstVersion += 1 }
+        while firstVersion < version - 128, states.popFirst() != nil { firstVersion += 1 }
     }
 
     /// Call after each turn of a node.

@@ -60,6 +60,7 @@ package final class Simulation {
         let membershipTracker = MembershipTracker(world, network: network, factory: factory, crashes: crashes)
         let stateChecker = StateChecker(
             world, raftChecker: raftChecker, divergence: divergence, membershipTracker: membershipTracker)
+        stateChecker.modelAudit = ModelAudit(workloads.composed.timeline)
         let budgets = BudgetChecker(world, generated: generated, raftChecker: raftChecker)
         let whiteBox = WhiteBoxChecker(world, raftChecker: raftChecker, budgets: budgets, membershipTracker: membershipTracker)
         let continuations = ContinuationRunner(world, keyWorkload: keyWorkload)

@@ -15,7 +15,9 @@ struct StateReader {
     }
 
     /// The reply to a read-only command.
-    func ask(_ words: [[UInt8]], in database: Int = 0) -> Reply {
+    func ask(_ words: [[UInt8]], in database: Int = 0) -> Reply { typedReply(to: words, in: database).reply }
+
+    func typedReply(to words: [[UInt8]], in database: Int) -> TypedReply {
         let output = ByteBuffer(capacity: 256)
         let arguments = Arguments()
         arguments.replace(with: words)
@@ -28,7 +30,7 @@ struct StateReader {
         guard case .reply(let reply) = reader.next() else {
             unreachable("a read has a reply")
         }
-        return reply
+        return TypedReply(reply: reply, types: reader.types.view.array)
     }
 
     private func ask(_ name: String, _ key: [UInt8], _ rest: String...) -> Reply {

@@ -1,0 +1,51 @@
+import Testing
+
+@testable import ReferenceModel
+
+@Suite struct DataModelTests {
+    /// Executes commands that are separated by commas, and returns the last reply.
+    @discardableResult private func run(_ commands: String, _ data: inout Databases) -> Answer? {
+        commands.split(separator: ",").map { data.execute($0.split(separator: " ").map(String.init), in: 8) }.last
+    }
+
+    @Test(arguments: [
+        ("SET a 1 PX 5, SET a 2 KEEPTTL, APPEND a 3, RENAME a b, PTTL b", Answer.integer(5)),
+        ("SET a 1 PX 5, SET a 2, PEXPIRE a 9 GT", .integer(0)),
+        ("SETRANGE a 1 x, GET a", .text("\0x")),
+        ("RPUSH a 1 2 1 3, LREM a -1 1, LMOVE a a LEFT RIGHT, LRANGE a 0 -1", .texts(["2", "3", "1"])),
+        ("ZADD a 2 y 2 x, ZADD a NX 0 y, ZPOPMAX a", .array([.text("y"), .double("2")])),
+        ("SADD a 1, COPY a b, SADD a 2, SCARD b", .integer(1)),
+        ("SET a 1, SWAPDB 8 9, DBSIZE", .integer(0)),
+        ("XADD a * f 1, XGROUP CREATE a g 0, XREADGROUP GROUP g c STREAMS a >, XDEL a 0-1, XACK a g 0-1 0-1", .integer(1)),
+        ("SADD a 1, GET a", .error(Databases.Failure.wrongType.text)),
+    ])
+    func commandsReplyAsInRedis(commands: String, answer: Answer) {
+        var data: Databases = Databases()
+        #expect(run(commands, &data) == answer)
+    }
+
+    @Test(arguments: [
+        ("SET a 1 PX 5", "new set expire"), ("RPUSH a 1, LMOVE a b LEFT LEFT", "new rpush new lpush lpop del"),
+        ("GET a, SADD a 1, SADD a 1, MOVE a 9", "keymiss new sadd new move_from move_to"),
+    ])
+    func eventsAreInTheOrderOfRedis(commands: String, events: String) {
+        var data: Databases = Databases()
+        run(commands, &data)
+        #expect(data.changes.map(\.event).joined(separator: " ") == events)
+    }
+
+    @Test func expiredKeysAndFieldsAreHiddenBeforeTheyAreRemoved() {
+        var data: Databases = Databases()
+        run("SET a 1 PX 5, HSET h f 1 g 2, HPEXPIRE h 4 FIELDS 1 f", &data)
+        (data.now, data.changes) = (5, [])
+        #expect(run("HLEN h", &data) == .integer(1))
+        #expect(run("DBSIZE", &data) == .integer(1))
+        #expect(data.counts(of: 8) == [2, 1, 1])
+        data.removeExpired()
+        #expect(data.changes.map(\.event) == ["hexpired", "expired"])
+        #expect(data.counts(of: 8) == [1, 0, 0])
+    }
+
+    @Test(arguments: [("*s*0", true), ("l?st0", true), ("[m-a]*", true), ("[^l]*", false), ("list0?", false), ("list\\*", false)])
+    func globPatternsMatchAsInRedis(pattern: String, matches: Bool) { #expect(Glob(pattern).matches("list0") == matches) }
+}
