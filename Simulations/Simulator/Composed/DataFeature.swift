@@ -4,6 +4,9 @@ import ReferenceModel
 final class DataFeature: Component, Feature {
     static let name: String = "data"
 
+    /// Resizing is slow in the model, so a run does it at most once.
+    private var hasResized: Bool = false
+
     func drawCommand(_ draw: Draw) -> Words? {
         let type: String = draw.choice(DataDraw.types)
         let data: DataDraw = DataDraw(draw, key: DataDraw.key(of: type, draw))
@@ -20,10 +23,16 @@ final class DataFeature: Component, Feature {
     }
 
     func drawStep(_ draw: Draw) -> [Words] {
-        guard draw.oneIn(60), options.latencyBound == nil else { return drawCommand(draw).map { [$0] } ?? [] }
+        guard draw.oneIn(20), options.latencyBound == nil else { return drawCommand(draw).map { [$0] } ?? [] }
         let type: String = draw.choice(DataDraw.types)
-        let words: Words = DataDraw(draw, key: DataDraw.key(of: type, draw)).bulkCommand(type)
-        return words.reduce(0) { $0 + $1.utf8.count } <= draw.client.generator.bytesMax ? [words] : []
+        let data: DataDraw = DataDraw(draw, key: DataDraw.key(of: type, draw))
+        // Runs with tiny fragments can't afford large commands.
+        guard draw.oneIn(3), draw.client.generator.bytesMax > 6_000 else { return data.expiryStep() }
+        if !hasResized && options.seed % 2 == 0 {
+            hasResized = true
+            return data.resizingStep()
+        }
+        return type == "stream" && draw.oneIn(2) ? data.pendingStep() : [data.bulkCommand(type)]
     }
 }
 
@@ -92,9 +101,10 @@ private struct DataDraw {
     }
 
     func databaseCommand() -> Words {
-        let pattern: String = draw.choice([
-            "*", "s*", "*0", "s?t*", "*s*t*1", "[hl]*", "[^s]*[0-1]", "[t-a]???0", "\\" + key, key + "?", key + "*", "many1?",
-        ])
+        // Each character of the key is kept, or replaced with something that matches it or almost does.
+        let pattern: String = key.map {
+            draw.oneIn(2) ? "\($0)" : draw.choice(["*", "*", "**", "*\($0)", "?", "\\\($0)", "[\($0)1]", "[^0l]", "[t-a]", ""])
+        }.joined()
         let type: Words = draw.oneIn(2) ? [] : ["TYPE", draw.choice(DataDraw.types)]
         return switch draw.number(0...15) {
         case 0: ["FLUSHDB"] + draw.choice([[], ["SYNC"], ["ASYNC"]])
@@ -197,6 +207,39 @@ private struct DataDraw {
         case 17: return ["XREAD"] + count + ["STREAMS", key, draw.choice(ids)]
         default: return ["XRANGE", key, draw.oneIn(2) ? "-" : draw.choice(ids), "+"] + count
         }
+    }
+
+    // MARK: steps
+
+    /// Many TTLs that are set and moved in any order, or commands on a key or hash that has expired but is not yet removed.
+    func expiryStep() -> [Words] {
+        func timed() -> String { "timed" + number(0...11) }
+        switch draw.number(0...2) {
+        case 0:
+            return (0..<6).map { _ in
+                draw.oneIn(2) ? ["SET", timed(), text, "PX", "\(lifetime)"] : ["PEXPIRE", timed(), "\(lifetime)"]
+            }
+        case 1: return [["MULTI"], ["SET", key, text, "PXAT", "1"], draw.oneIn(2) ? databaseCommand() : keyCommand(), ["EXEC"]]
+        default:
+            let hashes: [Words] = [timed(), timed()].flatMap {
+                [["DEL", $0], ["HSET", $0, "field", text], ["HPEXPIRE", $0, number(1...4), "FIELDS", "1", "field"]]
+            }
+            return [["MULTI"]] + hashes + [["DBSIZE"], ["EXEC"]]
+        }
+    }
+
+    /// Enough keys to split the keyspace's table twice, often unevenly. Removing them merges it again.
+    func resizingStep() -> [Words] {
+        let keys: Words = (0..<draw.number(780...860)).map { "k\($0)" }
+        let kept: Int = draw.number(100...300)
+        return [["MSET"] + keys.flatMap { [$0, "1"] }, ["DEL"] + keys[kept...], ["DBSIZE"], ["UNLINK"] + keys]
+    }
+
+    /// A consumer group with many pending entries.
+    func pendingStep() -> [Words] {
+        [["MULTI"], ["XGROUP", "CREATE", key, "group0", "0", "MKSTREAM"]]
+            + (0..<20).map { _ in ["XADD", key, "*", "field0", text] }
+            + (0...1).map { ["XREADGROUP", "GROUP", "group0", "consumer\($0)", "COUNT", "12", "STREAMS", key, ">"] } + [["EXEC"]]
     }
 
     /// A long value, many keys, or enough elements to leave a compact encoding.
