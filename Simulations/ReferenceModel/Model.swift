@@ -3,7 +3,7 @@ package struct Model: Sendable {
     /// The databases of the clients that are compared with the model. No other client may use them.
     package static let databases: [Int] = [8, 9]
     /// Commands that the model executes whichever client sends them, spelled as in the log.
-    static let clusterWideCommands: Set<String> = ["KV.SET-PARAMETER"]
+    static let clusterWideCommands: Set<String> = ["KV.SET-PARAMETER", "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE"]
     /// The model describes the rules of this cluster version and later ones.
     package static let firstClusterVersion: UInt64 = 5
 
@@ -34,6 +34,7 @@ package struct Model: Sendable {
     var scripts: Scripts = Scripts()
     package private(set) var users: Users = Users()
     package internal(set) var blocking: Blocking = Blocking()
+    package internal(set) var pubSub: PubSub = PubSub()
     /// What the current entry has produced so far.
     var outputs: [(client: ClientID, output: Output)] = []
 
@@ -44,6 +45,7 @@ package struct Model: Sendable {
         index = entry.index
         data.now = max(data.now, entry.time / 1000)
         blocking.events = []
+        pubSub.beginEntry(at: data.now)
         for item in entry.items {
             blocking.lastItems[item.client.node] = (item.client.incarnation, item.number)
             switch item.content {
@@ -69,6 +71,8 @@ package struct Model: Sendable {
 
     /// The reply to an operation that bypasses the log; nil if the operation may not do that.
     package func read(_ operation: StoreOperation, by client: ClientID, userID: UInt64) -> Answer? {
+        // The node counts the receivers in its own state, which may be stale.
+        if isVolatilePublish(operation) { return .between(0...Int.max) }
         let commands: [Words] =
             switch operation.content {
             case .command(let words): [words]
@@ -83,7 +87,7 @@ package struct Model: Sendable {
     /// Whether a command may bypass the log in this state.
     package func isReadOnly(_ words: Words) -> Bool {
         DataCommand.named(words[0])?.isWrite == false && Wait(words) == nil || words == ["TIME"] || scripts.isReadOnly(words)
-            || Users.isReadOnly(words)
+            || Users.isReadOnly(words) || words[0] == "PUBSUB"
     }
 
     /// Returns nil if the operation blocks.
@@ -105,7 +109,7 @@ package struct Model: Sendable {
         if caller.nesting == .script(isReadOnly: true), !isReadOnly(words), !Model.isLocal(words), words[0] != "SELECT" {
             return .error("ERR Write commands are not allowed from read-only scripts")
         }
-        defer { takeChanges() }
+        defer { takeChanges(by: caller.client) }
         switch words[0] {
         case "PING": return .status("PONG")
         case "ECHO": return .text(words[1])
@@ -122,12 +126,14 @@ package struct Model: Sendable {
         case let name where Scripts.runCommands.contains(name): return runScript(words, caller)
         case "KV.SET-PARAMETER":
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
+            pubSub.configure(parameters, at: data.now)
             return .ok
         case "SELECT":
             caller.database = Int(words[1]) ?? caller.database
             return .ok
         case "CLIENT" where words[1] == "UNBLOCK": return unblockClient(words, caller)
         default:
+            if let answer = executePubSub(words, caller) { return answer }
             if caller.nesting == .toplevel, let wait = Wait(words) { return executeBlocking(words, wait, &caller) }
             return data.execute(words, in: caller.database)
         }
@@ -153,6 +159,7 @@ package struct Model: Sendable {
 
     /// A connection was closed or reset.
     private mutating func disconnect(_ client: ClientID) {
+        removeSubscribers { $0 == client }
         removeBlockedClients(as: .requeued) { $0 == client }
         watches.remove { $0 == client }
     }
@@ -160,6 +167,7 @@ package struct Model: Sendable {
     /// A node has stopped, restarted or been removed.
     private mutating func endIncarnations(of node: UInt64, before incarnation: UInt64) {
         let isGone: (ClientID) -> Bool = { $0.node == node && $0.incarnation < incarnation }
+        removeSubscribers(where: isGone)
         removeBlockedClients(as: .requeuedAfterStop, where: isGone)
         markPresent(node)
         watches.remove(where: isGone)
@@ -169,10 +177,11 @@ package struct Model: Sendable {
     func onceScope(of userID: UInt64) -> String { users[id: userID]?.name ?? "" }
 
     /// Passes the key changes of the last command to the features that react to them.
-    mutating func takeChanges() {
+    mutating func takeChanges(by writer: ClientID? = nil) {
         for change in data.changes {
             watches.note(change, data)
             blocking.note(change)
+            announce(change, by: writer)
         }
         data.changes = []
     }

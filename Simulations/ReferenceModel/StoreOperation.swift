@@ -33,4 +33,5 @@ package enum Output: Sendable {
     case executed(StoreOperation, Answer?)
     /// The reply to its blocked operation.
     case unblocked(Answer)
+    case pushed(Push)
 }

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Simulator
 
-/// A few short runs find each bug that only composed, pub/sub or caching clients can trigger.
+/// A few short runs find each bug that only composed clients can trigger.
 @Suite struct StatefulClientTests {
-    static let faults = PlantedFault.allCases.filter { !$0.statefulClients.isEmpty || !$0.features.isEmpty }
+    static let faults = PlantedFault.allCases.filter { !$0.features.isEmpty }
 
     /// Leadership changes often, and connections break.
     private static func options(_ seed: UInt64, _ planted: PlantedFault?) -> RunOptions {
@@ -37,9 +37,7 @@ import Testing
 
     @Test func statefulClientsPassWithoutAPlantedBug() {
         var options = StatefulClientTests.options(1, nil)
-        options.favouredFeatures = [BlockingFeature.name, TransactionFeature.name]
-        options.subscriberCount = 2
-        options.cachingClientCount = 2
+        options.favouredFeatures = [BlockingFeature.name, TransactionFeature.name, PubSubFeature.name, CachingFeature.name]
         let report = Simulation(options).run()
         let seen = report.statistics
         #expect(report.violation == nil, "\(report.summary)")

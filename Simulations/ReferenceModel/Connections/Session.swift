@@ -22,15 +22,23 @@ package struct Session: Sendable {
     private var isTransactionFailed: Bool = false
     /// Whether it has sent WATCH since its last transaction.
     package private(set) var isWatching: Bool = false
+    /// Its subscriptions.
+    package private(set) var topics: [Topic] = []
+    package internal(set) var tracking: Tracking?
 
     package init() {}
 
     /// Takes the connection's next command.
     package mutating func route(_ words: Words) -> Route {
         let words: Words = Users.loggedForm(of: words)
-        if let answer = answerAtOnce(words) { return .local(answer) }
+        // CLIENT CACHING applies to the next command, or to a whole transaction.
+        // YES outlasts a malformed command, because tracking one more key is harmless.
+        let keepsOverride: Bool =
+            words[0] == "CLIENT" || tracking?.flags.contains("OPTIN") == true && Session.syntaxError(words) != nil
+        defer { if queued == nil && !keepsOverride { tracking?.hasOverride = false } }
+        if let answer = answerAtOnce(words) ?? answerInSubscriberMode(words) { return .local(answer) }
         if let commands = queued { return route(words, after: commands) }
-        if let answer = answerSetting(words) { return .local(answer) }
+        if let answer = answerSetting(words) ?? answerTracking(words) { return .local(answer) }
         switch words[0] {
         case "MULTI":
             (queued, isTransactionFailed) = ([], false)
@@ -44,6 +52,9 @@ package struct Session: Sendable {
 
     /// The store has executed the connection's operation. A SELECT in a transaction outlasts it.
     package mutating func noteExecuted(_ operation: StoreOperation, _ answer: Answer?) {
+        if case .command(let words) = operation.content, answer?.isError == false {
+            SubscriptionCommand(words)?.apply(to: &topics)
+        }
         guard case .transaction(let commands, _, _) = operation.content, case .array(let answers)? = answer else { return }
         for (words, answer) in zip(commands, answers) where words[0] == "SELECT" && answer == .ok {
             database = Int(words[1]) ?? database

@@ -37,7 +37,7 @@ package struct Scripts: Sendable {
     static func declaresNoWrites(_ words: Words) -> Bool { [reading.text, reading.sha1, "reading"].contains(words[1]) }
 
     /// The calls that the program makes: `call` or `pcall`, and the command.
-    static func calls(in words: Words) -> [(function: String, words: Words)] {
+    package static func calls(in words: Words) -> [(function: String, words: Words)] {
         var (rest, calls): (ArraySlice<String>, [(String, Words)]) = (words.dropFirst(4), [])
         while let function = rest.popFirst(), let count = rest.popFirst().flatMap({ Int($0) }) {
             calls.append((function, Array(rest.prefix(count))))

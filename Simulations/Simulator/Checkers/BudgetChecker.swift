@@ -8,12 +8,9 @@ import Storage
 struct BudgetState {
     var logBytesAtStart = 0
     var stateFiles: UInt64 = 0
-    var installs: UInt64 = 0
     /// For each peer being probed in this term: the probed index, and how often the leader has stepped back.
     var probes: [(peer: NodeID, nextIndex: LogIndex, steps: Int)] = []
     var voters: [NodeID] = []
-    /// Since when the node has had no leader, by its own clock.
-    var leaderlessSince: Instant?
 }
 
 /// Budget checks find bugs that violate no safety guarantee but waste round trips, writes, time, memory or disk space.
@@ -32,12 +29,6 @@ final class BudgetChecker: Component {
     func checkBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         if raft.role == .leader { try checkProbes(machine, raft) } else { machine.whiteBox.budgets.probes.clear() }
         if options.changesMembers { try checkPromotion(machine, raft) }
-        let leaderless = leaderlessTime(machine, node, raft)
-        if options.subscriberCount > 0 { try checkSubscribers(machine, node, leaderless: leaderless) }
-        if options.cachingClientCount > 0 {
-            try checkCaches(machine, node, leaderless: leaderless)
-            try checkCachesAtInstall(machine, node)
-        }
         if node.stateFilesWritten != machine.whiteBox.budgets.stateFiles { try checkStateFiles(machine, node) }
     }
 
@@ -71,42 +62,6 @@ final class BudgetChecker: Component {
                 "node \(peer.peer) was promoted at index \(peer.matchIndex), but \(known.index) was committed an election timeout ago"
             )
         }
-    }
-
-    /// How long a node has known no leader, by its own clock.
-    private func leaderlessTime(_ machine: Machine, _ node: Node, _ raft: Raft) -> Nanoseconds {
-        guard raft.leader == nil, node.isActive else {
-            machine.whiteBox.budgets.leaderlessSince = nil
-            return Nanoseconds(0)
-        }
-        let now = machine.clock.now(at: time).instant
-        let since = machine.whiteBox.budgets.leaderlessSince ?? now
-        machine.whiteBox.budgets.leaderlessSince = since
-        return now - since
-    }
-
-    /// Without a leader a node gets no messages, so after a while it disconnects its subscribers.
-    private func checkSubscribers(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
-        // The node may have noticed it a turn later.
-        let allowed = node.options.noLeaderGrace.rawValue + options.raft.electionTimeoutMax.rawValue
-        if leaderless.rawValue <= allowed || !node.hasSubscribers { return }
-        throw Violation(.channel, "node \(machine.id) has had no leader for too long and still has subscribers")
-    }
-
-    /// A node without a leader does not learn of changed keys, so after a while it must invalidate its clients' caches.
-    private func checkCaches(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
-        let allowed = options.cachesWithoutLeader.rawValue + options.raft.electionTimeoutMax.rawValue
-        if leaderless.rawValue <= allowed || node.trackedKeyCount == 0 { return }
-        throw Violation(
-            .caching, "node \(machine.id) has had no leader for too long and still tracks \(node.trackedKeyCount) keys")
-    }
-
-    /// A node that installs a state file has not seen the changes in it, so it must invalidate its clients' caches.
-    private func checkCachesAtInstall(_ machine: Machine, _ node: Node) throws(Violation) {
-        if node.stateFilesInstalled == machine.whiteBox.budgets.installs { return }
-        machine.whiteBox.budgets.installs = node.stateFilesInstalled
-        if node.trackedKeyCount == 0 { return }
-        throw Violation(.caching, "node \(machine.id) installed a state file and still tracks \(node.trackedKeyCount) keys")
     }
 
     /// A node may write a state file only after enough log, on request, or to recover from a fault.

@@ -32,12 +32,6 @@ final class Client {
         case queued
         /// EXEC of a transaction with these operations of the history.
         case transaction([Int])
-        /// EXEC of the transaction that publishes a message.
-        case published(Int)
-        /// A subscriber's PING.
-        case pong([UInt8])
-        /// A command of a caching client.
-        case caching(CachingStep)
         /// A command of a streaming client.
         case streamed(StreamStep)
         /// A command that is compared with the reference model (`ComposedWorkload`).
@@ -61,11 +55,8 @@ final class Client {
         case generator
         /// Scans a collection while changing it.
         case scanner
-        /// Publishers publish messages, and subscribers receive them.
-        case publisher
+        /// Resumes its subscription by name (`NamedSubscribers`).
         case subscriber
-        /// Caches what it reads until it gets an invalidation.
-        case caching
         /// Sends without waiting for replies.
         case streamer
         /// Combines all features, and is compared with the reference model.
@@ -111,14 +102,9 @@ final class Client {
     var allowedWait: Nanoseconds? = Nanoseconds(0)
     /// The state of a streaming client.
     var stream = StreamState()
-    /// Its subscriptions by channel, and when it last sent UNSUBSCRIBE.
-    var subscriptions: [Int: Int] = [:]
-    var leftAt = Instant(nanoseconds: 0)
-    /// For a named subscriber: its name, and the subscriptions that it resumes after reconnecting.
+    /// The name by which a subscriber resumes.
     var subscriberName: String?
-    var resumedSubscriptions: [Int: Int] = [:]
-    /// Its client-side cache.
-    var cache = ClientCache()
+    /// A composed client that only caches and subscribes.
     var onlyReads = false
     /// A scenario's unsent commands, and the replies not shown yet.
     var script: [[[UInt8]]] = []

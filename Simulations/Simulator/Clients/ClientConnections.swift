@@ -4,12 +4,10 @@ import Base
 final class ClientConnections: Component {
     private let network: SimulatedNetwork
     private let keyWorkload: KeyWorkload
-    private let pubSub: PubSubWorkload
 
-    init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload, pubSub: PubSubWorkload) {
+    init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload) {
         self.network = network
         self.keyWorkload = keyWorkload
-        self.pubSub = pubSub
         super.init(world)
     }
 
@@ -62,8 +60,6 @@ final class ClientConnections: Component {
             default: break
             }
         }
-        pubSub.endSubscriptions(client)
-        client.cache.values.removeAll()
         client.link = nil
         client.epoch += 1
     }

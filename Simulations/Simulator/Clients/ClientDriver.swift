@@ -31,8 +31,6 @@ final class ClientDriver: Component, ClientEndpoint {
         world.addClient(.operator, waitsForever: false)
         if options.takesSnapshots { world.addClient(.snapshots, waitsForever: false) }
         workloads.scanning.addClients()
-        workloads.pubSub.addClients()
-        workloads.caching.addClients()
         workloads.streaming.addClients()
         workloads.composed.addClients()
     }
@@ -92,9 +90,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: workloads.expiry.sendExpiry(client, buffer)
         case .generator: workloads.generated.sendGenerated(client, buffer)
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
-        case .publisher: workloads.pubSub.sendMessages(client) { client.send($0, $1, to: buffer) }
-        case .subscriber: workloads.pubSub.sendSubscriptions(client) { client.send($0, $1, to: buffer) }
-        case .caching: workloads.caching.sendCaching(client) { client.send($0, $1, to: buffer) }
+        case .subscriber: workloads.composed.namedSubscribers.send(from: client, link, to: buffer)
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
@@ -126,8 +122,7 @@ final class ClientDriver: Component, ClientEndpoint {
     private func sendSetup(_ client: Client, _ buffer: ByteBuffer) {
         if case .scripted = client.role { return }
         if case .composed = client.role { return }
-        var usesRESP3 = client.random.chance(1, in: 3)
-        if case .caching = client.role { usesRESP3 = true }
+        let usesRESP3 = client.random.chance(1, in: 3)
         if usesRESP3 { client.send(["HELLO", "3"], .setup, to: buffer) }
         // A named subscriber gets the messages that it missed when it reconnects, possibly with duplicates.
         if let name = client.subscriberName { client.send(["CLIENT", "SETNAME", name], .setup, to: buffer) }
@@ -137,10 +132,7 @@ final class ClientDriver: Component, ClientEndpoint {
         if case .generator = client.role { client.send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, to: buffer) }
         switch client.role {
         case .scanner: client.send("SELECT \(ScanWorkload.scannedDatabase)", .setup, to: buffer)
-        case .publisher, .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
-        case .caching:
-            client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
-            workloads.caching.sendTracking(client) { client.send($0, $1, to: buffer) }
+        case .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
         default: break
         }
     }
@@ -169,8 +161,11 @@ final class ClientDriver: Component, ClientEndpoint {
             return
         }
         if options.planted == .loseReply, client.waiting.count == 1, world.triggersPlantedBug() { return }
-        if case .subscriber = client.role, try workloads.pubSub.takeMessage(reply, client) { return }
-        if case .caching = client.role, workloads.caching.takeInvalidation(reply, client) { return }
+        if case .subscriber = client.role,
+            try workloads.composed.namedSubscribers.take(TypedReply(reply: reply, types: client.reader.types.view.array), client)
+        {
+            return
+        }
         if case .composed = client.role {
             let wasWaiting: Bool = !client.waiting.isEmpty
             try workloads.composed.take(TypedReply(reply: reply, types: client.reader.types.view.array), client)
@@ -196,7 +191,7 @@ final class ClientDriver: Component, ClientEndpoint {
         // leader, as Redis does.
         var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is running") }
         switch expectation {
-        case .echo where isBusy, .pong where isBusy: break
+        case .echo where isBusy: break
         case .setup where isBusy: connections.disconnect(client)
         case .operation(let number): try takeOperation(number, reply, client)
         case .echo(let token):
@@ -204,8 +199,6 @@ final class ClientDriver: Component, ClientEndpoint {
                 throw Violation(.reply, "client \(client.index) sent ECHO \(abbreviated(token)) and gets \(reply)")
             }
         case .setup:
-            // CLIENT TRACKING needs a confirmed login, which needs a leader (docs/internals/access.md).
-            if case .caching = client.role, world.isRefusal(reply) { return connections.disconnect(client) }
             if case .error = reply {
                 throw Violation(.reply, "a setup command of client \(client.index) is answered with \(reply)")
             }
@@ -251,12 +244,6 @@ final class ClientDriver: Component, ClientEndpoint {
                 throw Violation(.transaction, "a transaction of \(numbers.count) commands is answered with \(reply)")
             }
             for (number, reply) in zip(numbers, replies) { try takeOperation(number, reply, client) }
-        case .published(let number): try workloads.pubSub.takePublished(number, reply)
-        case .pong(let token):
-            if reply != .bulk(token) && reply != .array([.text("pong"), .bulk(token)]) {
-                throw Violation(.reply, "PING is answered with \(reply)")
-            }
-        case .caching(let step): try workloads.caching.takeCaching(step, reply, client)
         case .streamed(let step): try workloads.streaming.takeStreamed(step, reply, client)
         case .end: throw Violation(.reply, "client \(client.index) gets \(reply) after the reply to QUIT")
         case .snapshot: try checkers.snapshots.takeSnapshotReply(reply, client)
@@ -285,12 +272,10 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .scanner: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .generator: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
-        case .publisher, .caching:
-            // Keep these clients slow: everything that they store makes every digest more expensive.
-            connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
         case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
         case .composed:
-            connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(15))))
+            connections.schedule(
+                client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(client.onlyReads ? 80 : 15))))
         case .operator: connections.disconnect(client)
         case .snapshots:
             // Usually reconnect, so that another node takes the next snapshot.
@@ -305,7 +290,7 @@ final class ClientDriver: Component, ClientEndpoint {
     private func mayRetire(_ client: Client) -> Bool {
         switch client.role {
         // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
-        case .subscriber: client.subscriberName == nil || !client.subscriptions.isEmpty
+        case .subscriber: workloads.composed.namedSubscribers.isSubscribed(client)
         default: true
         }
     }

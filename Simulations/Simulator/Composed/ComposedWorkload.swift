@@ -16,11 +16,15 @@ final class ComposedWorkload: Component {
             OnceFeature.self,
             AccessFeature.self,
             BlockingFeature.self,
+            PubSubFeature.self,
+            CachingFeature.self,
         ]
     }
 
     let timeline: ModelTimeline
     let blocking: BlockingChecker
+    let namedSubscribers: NamedSubscribers
+    private lazy var subscriptions: PubSubFeature = PubSubFeature(world)
     private let connections: ClientConnections
     /// The run's features, once each and repeated by their weights.
     private var distinctFeatures: [any Feature] = []
@@ -40,6 +44,7 @@ final class ComposedWorkload: Component {
         self.connections = connections
         timeline = ModelTimeline(world)
         blocking = BlockingChecker(world, timeline: timeline)
+        namedSubscribers = NamedSubscribers(world, timeline: timeline)
         super.init(world)
         var random: RandomGenerator = world.randomness.generator(for: .features)
         for type in Self.featureTypes {
@@ -55,7 +60,15 @@ final class ComposedWorkload: Component {
 
     func addClients() {
         for index in 0..<(isActive ? options.composedClientCount : 0) { world.addClient(.composed, waitsForever: index % 2 == 0) }
+        if !isActive { return }
+        if feature(PubSubFeature.self) != nil { namedSubscribers.addClients() }
+        // A node closes the connections of writers when it installs a state file or loses its leader. These clients stay.
+        let hasPushes: Bool = feature(PubSubFeature.self) != nil || feature(CachingFeature.self) != nil
+        for _ in 0..<(hasPushes ? 3 : 0) { world.addClient(.composed, waitsForever: true).onlyReads = true }
     }
+
+    /// Nil if the run doesn't use it.
+    private func feature<Kind: Feature>(_: Kind.Type) -> Kind? { features.lazy.compactMap { $0 as? Kind }.first }
 
     /// Call when a node has started or ended a turn, before its replies leave.
     func observe(_ node: Node, on machine: Machine, at now: Instant) {
@@ -81,6 +94,7 @@ final class ComposedWorkload: Component {
             for client in clients where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
         }
         try blocking.observe(node, on: machine)
+        try conditions[machine.index]?.checkPushes(of: node)
         if timeline.latestVersion / 64 == before / 64 { return }
         let open: [Conversation] = conversations.values.filter { !$0.link.ends[0].isGone }
         timeline.forget(before: open.compactMap { $0.requests.first?.version }.min() ?? timeline.latestVersion)
@@ -100,6 +114,7 @@ final class ComposedWorkload: Component {
             let losesID: Bool = options.planted == .sendAgainPlain && words[0] == "KV.ONCE" && world.triggersPlantedBug()
             Batch.send(losesID ? Array(words.dropFirst(2)) : words, from: client, to: buffer)
         }
+        if options.planted == .deliverUncommitted { do { try conversation.deliverEarly(batch) } catch { violation = error } }
         if options.latencyBound != nil { client.allowedWait = Batch.longestWait(of: batch) }
         // A node closes a half-closed client that blocks, so only other clients can expect all their replies.
         if phase == .safety, !link.hasQuit, draw.oneIn(60), batch.allSatisfy({ Batch.isPlain($0) || Batch.isSimple($0) }) {
@@ -131,12 +146,34 @@ final class ComposedWorkload: Component {
     /// Whether the cluster has cleaned up after the clients. All nodes must have applied the whole log.
     func isSettled() throws(Violation) -> Bool {
         if !isActive { return true }
-        if let leftover = blocking.leftover {
+        if let leftover = blocking.leftover ?? missingPush ?? namedSubscribers.missing ?? leftoverSubscription {
             world.unsettledReason = leftover
             return false
         }
         for node in machines.compactMap(\.node) { try blocking.compareSystemKeys(of: node) }
         return true
+    }
+
+    private var missingPush: String? {
+        let open: [Conversation] = clients.compactMap { conversations[$0.index] }.filter { !$0.link.ends[0].isGone }
+        return open.lazy.compactMap { $0.missingPush(of: $0.session, through: .max, broadcasts: .max)?.text }.first
+    }
+
+    private var leftoverSubscription: String? {
+        for (client, _) in timeline.latest.pubSub.subscribers {
+            guard let machine = machines.first(where: { $0.node != nil && UInt64($0.id.rawValue) == client.node }) else {
+                continue
+            }
+            if machine.openLinks.contains(where: { $0.clientID == client }) { continue }
+            return "a closed connection of node \(machine.id) still has subscriptions"
+        }
+        return nil
+    }
+
+    /// A node closes its subscribers when it is out of service, or when it has skipped messages and there is no history.
+    func mayCloseSubscriber(_ link: Link, on machine: Machine) -> Bool {
+        guard link.hasSubscribed, let node = machine.node else { return false }
+        return node.isRefusingCommands || node.stateFilesInstalled > 0 && timeline.latest.pubSub.history.wasOff
     }
 
     /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.
@@ -155,9 +192,23 @@ final class ComposedWorkload: Component {
         }
         if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
         var batch: Batch = Batch(after: draw.conversation.session)
-        for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(draw.choice(features).drawStep(draw)) }
-        if batch.commands.isEmpty { batch.add([draw.anyCommand()]) }
+        for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(drawStep(draw)) }
+        if batch.commands.isEmpty && !draw.client.onlyReads && !draw.conversation.session.isInSubscriberMode {
+            batch.add([draw.anyCommand()])
+        }
         return batch.commands.isEmpty ? [["PING"]] : batch.commands
+    }
+
+    private func drawStep(_ draw: Draw) -> [Words] {
+        let session: Session = draw.conversation.session
+        if session.isInSubscriberMode {
+            return draw.client.onlyReads && !draw.oneIn(8) ? [] : subscriptions.drawInSubscriberMode(draw)
+        }
+        if !draw.client.onlyReads { return draw.choice(features).drawStep(draw) }
+        if session.topics.count < 3 && draw.oneIn(4), let pubSub = feature(PubSubFeature.self) {
+            return pubSub.drawSubscriptionStep(draw)
+        }
+        return feature(CachingFeature.self)?.drawStep(draw) ?? []
     }
 
     /// Checks what a client has received, and removes the answered command from those that it waits for.
@@ -166,6 +217,7 @@ final class ComposedWorkload: Component {
         note(
             "client \(client.index), connection \(conversation.link.number): \(conversation.requests.first?.words ?? []) → \(received)"
         )
+        if try conversation.takePush(received) { return }
         let (words, wasWatching): (Words, Bool) = (conversation.requests.first?.words ?? [], conversation.session.isWatching)
         let isPlanted: Bool = options.planted == .readWithinScript && conversation.session.queued == nil
         if try conversation.take((isPlanted ? replyWithinScript(to: words, in: conversation.session.database) : nil) ?? received)

@@ -28,6 +28,7 @@ final class Conversation {
     /// The version that the last reply came from.
     private(set) var answeredVersion: Int = 0
 
+    var cache: ClientCache = ClientCache()
     var login: LoginRecord = LoginRecord()
     /// The replies no longer tell the connection's state, so the client must close it.
     var isAbandoned: Bool = false
@@ -38,6 +39,7 @@ final class Conversation {
 
     func sent(_ words: Words) {
         conditions.noteSent(words)
+        noteSentForPushes(words)
         if words == ["QUIT"] || words == Session.protocolError { link.hasQuit = true }
         if Conversation.credentials(in: words) != nil { link.hasSentLogin = true }
         requests.append(
@@ -72,6 +74,8 @@ final class Conversation {
         if let error = Conversation.refusal(in: received.reply) {
             try checkRefusal(error, of: request)
             session.refuse(request.words)
+            // A refusal doesn't tell whether CLIENT CACHING still applies.
+            if session.tracking?.hasOverride == true { isAbandoned = true }
             return false
         }
         if try takeAdmission(received.reply, to: request) { return false }
@@ -82,25 +86,45 @@ final class Conversation {
 
     /// - Parameter received: nil if CLIENT REPLY has suppressed the reply.
     private func take(_ received: TypedReply?, for request: Request) throws(Violation) {
+        let before: Session = session
+        let read: (operation: StoreOperation, isLogged: Bool)? = try compareWithModel(received, for: request)
+        if received != nil { try checkPushes(beforeReplyTo: request, before) }
+        if let read, before.tracking?.tracksReads == true {
+            noteReads(read.operation, received, to: request, isLogged: read.isLogged)
+        }
+    }
+
+    /// Returns what the store has executed for the command, if anything.
+    private func compareWithModel(_ received: TypedReply?, for request: Request) throws(Violation) -> (StoreOperation, Bool)? {
         guard let client = link.clientID else { unreachable("a node has accepted a connection that it answers") }
         switch session.route(request.words) {
-        case .local(let answer): try compare(received, with: answer, request)
+        case .local(let answer):
+            try compare(received, with: answer, request)
+            return nil
         case .store(let operation):
             let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
             guard case (.executed(operation, let answer), let version)? = inbox.outputs.first else {
-                guard let received else { return try checkUnlogged(request) }
-                return try compareRead(received, operation, request, by: client, before: inbox.outputs.first)
+                if let received {
+                    try compareRead(received, operation, request, by: client, before: inbox.outputs.first)
+                } else {
+                    try checkUnlogged(request)
+                }
+                return (operation, false)
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
             session.noteExecuted(operation, answer)
-            if let answer { return try compare(received, with: answer, request) }
+            if let answer {
+                try compare(received, with: firstReply(of: answer, to: request.words), request)
+                return (operation, true)
+            }
             guard case (.unblocked(let answer), let version)? = inbox.outputs.first else {
                 throw mismatch(request, "gets a reply, but it is still blocked in the model")
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
             try compare(received, with: answer, request)
+            return (operation, true)
         }
     }
 

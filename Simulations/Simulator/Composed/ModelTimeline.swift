@@ -12,6 +12,7 @@ final class ModelTimeline: Component {
     private var applied: LogIndex = .zero
     /// The states from `firstVersion` on. Each entry with commands makes a version.
     private var states: RingBuffer<Model> = RingBuffer()
+    let pushLog: PushLog = PushLog()
     private var firstVersion: Int = 0
     private var inboxes: [ClientID: Inbox] = [:]
     /// The state after every entry that any node knows to be committed.
@@ -21,6 +22,7 @@ final class ModelTimeline: Component {
 
     /// What the model has produced for one connection and its client has not received yet.
     final class Inbox {
+        let subscriber: Subscriber = Subscriber()
         /// Each output with the version that produced it.
         var outputs: [(output: Output, version: Int)] = []
         /// Once the connection has ended: its commands that the log may still execute.
@@ -87,10 +89,15 @@ final class ModelTimeline: Component {
         }
         for (client, output) in latest.apply(decoded) {
             note("model: entry \(entry.index) gives \(client.node).\(client.incarnation).\(client.connection) \(output)")
+            if case .pushed(let push) = output {
+                inbox(of: client).subscriber.expect(push, from: latest.index)
+                continue
+            }
             try inbox(of: client).checkAfterEnd(output, of: client)
             inbox(of: client).outputs.append((output, latestVersion + 1))
         }
         users.record(latest)
+        pushLog.note(latest)
         states.append(latest)
     }
 }

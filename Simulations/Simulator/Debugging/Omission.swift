@@ -36,8 +36,6 @@ package struct Omission: Sendable {
     private static let features: [Omission] = [
         setting("snapshots", \.takesSnapshots, false), setting("generators", \.generatorCount, 0),
         setting("streams", \.streamerCount, 0), setting("scans", \.scans, false), setting("expiry", \.expiryClientCount, 0),
-        setting("subscribers", \.subscriberCount, 0),
-        setting("caching", \.cachingClientCount, 0),
         setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin),
         setting("bitRot", \.corruptsDisks, false),

@@ -140,17 +140,10 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: [BlockingFeature.name]
         case .missReturn: [TransactionFeature.name]
         case .sendAgainPlain: [OnceFeature.name]
+        case .loseMessage, .deliverUncommitted, .skipAtReturn: [PubSubFeature.name]
+        case .loseInvalidation: [CachingFeature.name]
         case .scriptClock: [ScriptFeature.name, OnceFeature.name]
         case .readWithinScript: [ScriptFeature.name, DataFeature.name]
-        default: []
-        }
-    }
-
-    /// The stateful clients that are needed to trigger the bug.
-    var statefulClients: StatefulClientKinds {
-        switch self {
-        case .loseMessage, .deliverUncommitted, .skipAtReturn: .subscribers
-        case .loseInvalidation: .caching
         default: []
         }
     }

@@ -66,6 +66,7 @@ final class MachineFactory: Component {
         // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
+        if options.seed % 8 == 1 { result.parameters.append(("tracking-table-max-keys", "\(2 + machine.index)")) }
         return result
     }
 

@@ -460,11 +460,8 @@ final class NodeDriver: Component {
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
     private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
-        switch link.use {
-        case .waits: workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link)
-        case .subscribes: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
-        case .any: false
-        }
+        if workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
+        return link.use == .waits && (workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link))
     }
 
     /// Completes a deferred close once the remaining output has been sent.

@@ -56,6 +56,10 @@ final class Link {
     /// The node wants this connection closed once its output has been sent.
     var closesAfterOutput = false
 
+    /// The client has sent a subscription command; it has sent such a command or CLIENT TRACKING.
+    var hasSubscribed = false
+    var getsPushes = false
+
     enum Use { case any, waits, subscribes }
     /// Whether the client blocks on elements, subscribes, or does neither.
     var use = Use.any

@@ -102,8 +102,7 @@ final class PhaseController: Component {
             return false
         }
         if try !workloads.composed.isSettled() { return false }
-        if try !workloads.pubSub.checkSubscriptions() { return false }
-        if !workloads.caching.cachesAreCurrent || !checkers.budgets.hasNoLeaks { return false }
+        if !checkers.budgets.hasNoLeaks { return false }
         try checkers.snapshots.checkParts()
         try checkers.state.compareFinalStates()
         try checkers.raft.compareAllLogs()

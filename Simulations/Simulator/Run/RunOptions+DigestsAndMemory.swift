@@ -24,9 +24,6 @@ extension RunOptions {
         // Eviction could remove the key by which a corrupted replica is recognized.
         if faultWeights.contains(where: { $0.kind == .corruptReplica }) { return }
         (streamerCount, expiryClientCount, scans) = (0, 0, false)
-        (subscriberCount, cachingClientCount, readOnlyCachingClientCount) = (
-            0, 0, 0
-        )
         generatorCount = 2
         // The keys of the workers have no TTL, so only the allkeys policies would evict them.
         evictionPolicies = EvictionPolicy.allCases.filter { $0 == .noEviction || $0.isVolatile }

@@ -13,8 +13,6 @@ extension RunOptions {
         wakesSpuriously = random.chance(1, in: 2)
         prefersLeader = random.chance(1, in: 3)
         logTriggeredOneIn = random.choice(of: [0, 2, 4])
-        if cachingClientCount == 0, random.chance(1, in: 8) { cachingClientCount = 1 }
-        if cachingClientCount > 0 { readOnlyCachingClientCount = 4 }
         var extras = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
         // This draw is kept so that the later ones stay the same for each seed.
         _ = extras.chance(1, in: 5)
@@ -34,9 +32,9 @@ extension RunOptions {
                 if extras.chance(1, in: 2) {
                     favouredFeatures.append(BlockingFeature.name)
                 } else {
-                    drawStatefulClients([.subscribers, .caching])
+                    favouredFeatures += [PubSubFeature.name, CachingFeature.name]
                 }
-                (node.absenceTimeout, readOnlyCachingClientCount) = (.milliseconds(50), 4)
+                node.absenceTimeout = .milliseconds(50)
             }
             // A high-churn run's timeouts are a quarter as long, so the run can be shorter.
             if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
@@ -83,8 +81,7 @@ extension RunOptions {
         let quick = Nanoseconds.microseconds(50)...Nanoseconds.microseconds(200)
         (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
         (writesInline, lateOneIn, capacity) = (writesInline && !hasSlowDisk, 1 << 60, 1 << 20)
-        drawStatefulClients(.subscribers)
-        favouredFeatures.append(BlockingFeature.name)
+        favouredFeatures += [BlockingFeature.name, PubSubFeature.name]
         // These clients and features can legitimately take longer than the bound.
         (generatorCount, streamerCount, takesSnapshots, hasSlowConsumers) = (0, 0, false, false)
         (clientCount, thinkTime) = (3, .milliseconds(20))
@@ -94,7 +91,6 @@ extension RunOptions {
     /// more than they grow.
     private mutating func drawSparse(_ random: inout RandomGenerator) {
         (streamerCount, expiryClientCount, scans) = (0, 0, false)
-        (subscriberCount, cachingClientCount) = (0, 0)
         (clientCount, thinkTime) = (8, .milliseconds(random.choice(of: [250, 500])))
         if !changesMembers { return }
         faultWeights = [(.changeMembers, 6), (.deposeLeader, 3), (.bareQuorum, 1), (random.choice(of: faultWeights).kind, 1)]

@@ -5,13 +5,6 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// The kinds of stateful clients. Subscribers receive messages, and caching clients use CLIENT TRACKING.
-struct StatefulClientKinds: OptionSet {
-    let rawValue: UInt8
-    static let subscribers = StatefulClientKinds(rawValue: 4)
-    static let caching = StatefulClientKinds(rawValue: 8)
-}
-
 /// The configuration of a run, drawn from its seed. Rare code paths are enabled at random, so many seeds cover their
 /// combinations.
 @dynamicMemberLookup
@@ -68,12 +61,6 @@ package struct RunOptions: Sendable {
     var largeValueBytes = 0
     /// Whether one client scans a collection while changing it.
     package var scans: Bool
-    /// Clients that subscribe to channels.
-    package var subscriberCount = 0
-    /// Clients that cache what they read (CLIENT TRACKING).
-    package var cachingClientCount = 0
-    /// Additional caching clients that never write. Their connections survive events that close those of writers.
-    package var readOnlyCachingClientCount = 0
     /// Whether generated commands also run inside transactions and scripts.
     var wrapsGenerated = false
     /// Clients that combine all features (`ComposedWorkload`), and the names of the features that they leave out.
@@ -219,8 +206,7 @@ package struct RunOptions: Sendable {
         }
         if let planted { favour(planted, nodeCount: nodeCount, &random) }
         // A run with a planted bug has stateful clients only if it needs them, so that the intended checker finds the bug.
-        let needed = planted?.statefulClients ?? []
-        if planted == nil ? statefulClients || seed % 3 == 0 : !needed.isEmpty { drawStatefulClients(needed) }
+        if planted == nil, statefulClients || seed % 3 == 0 { drawStatefulClients() }
         if planted == nil {
             if random.chance(1, in: 4), !faultWeights.isEmpty { drawChanges() }
             drawStreams(&random)
@@ -289,12 +275,10 @@ package struct RunOptions: Sendable {
         takesSnapshots = false
     }
 
-    /// Draws the stateful clients, including at least the `needed` kinds.
-    mutating func drawStatefulClients(_ needed: StatefulClientKinds) {
+    /// Draws the options of a run with stateful clients.
+    mutating func drawStatefulClients() {
         var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
-        if random.chance(1, in: 3) || needed.contains(.subscribers) { subscriberCount = random.choice(of: [1, 3]) }
         transactionsOneIn = random.choice(of: [0, 4, 20])
-        if random.chance(1, in: 3) || needed.contains(.caching) { cachingClientCount = random.choice(of: [1, 3]) }
     }
 
     private static func drawDisk(_ random: inout RandomGenerator) -> SimulatedDisk.Speed {

@@ -46,13 +46,11 @@ package final class Simulation {
         let expiry = ExpiryWorkload(world)
         let generated = GeneratedWorkload(world)
         let scanning = ScanWorkload(world)
-        let pubSub = PubSubWorkload(world)
-        let caching = CachingWorkload(world)
         let streaming = StreamingWorkload(world)
-        connections = ClientConnections(world, network: network, keyWorkload: keyWorkload, pubSub: pubSub)
+        connections = ClientConnections(world, network: network, keyWorkload: keyWorkload)
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning,
-            pubSub: pubSub, caching: caching, streaming: streaming,
+            streaming: streaming,
             composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)

@@ -4,8 +4,6 @@ struct Workloads {
     let expiry: ExpiryWorkload
     let generated: GeneratedWorkload
     let scanning: ScanWorkload
-    let pubSub: PubSubWorkload
-    let caching: CachingWorkload
     let streaming: StreamingWorkload
     let composed: ComposedWorkload
 }

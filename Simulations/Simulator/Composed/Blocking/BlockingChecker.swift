@@ -133,12 +133,13 @@ final class BlockingChecker: Component {
         let expected: [(SystemKeyKind, Int)] = [
             (.watch, model.watches.systemKeyCount), (.waiter, model.blocking.waiters.count),
             (.pendingDelivery, model.blocking.deliveries.count), (.absentNode, model.blocking.absentNodes.count),
+            (.subscription, model.pubSub.subscribers.reduce(0) { $0 + $1.topics.count }),
         ]
         for (kind, count) in expected {
             var found: Int = 0
             node.machine.execution.forEachSystemKey(kind) { _, value, _ in
                 // Waiters and deliveries have their database at this offset. Those of other clients are unknown to the model.
-                if kind == .watch || kind == .absentNode || Model.databases.contains(Int(value[28])) { found += 1 }
+                if [.watch, .absentNode, .subscription].contains(kind) || Model.databases.contains(Int(value[28])) { found += 1 }
             }
             if found != count {
                 throw Violation(.model, "node \(node.id) has \(found) system keys of kind \(kind), but the model has \(count)")

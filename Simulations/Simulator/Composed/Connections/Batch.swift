@@ -11,7 +11,17 @@ struct Batch {
     /// Whether its next command may run as another user than `default`.
     private var mayBeRestricted: Bool
 
-    init(after session: Session) { (self.session, mayBeRestricted) = (session, session.userID != 0) }
+    /// Whether the connection may use RESP2 and may have subscriptions. Together, they forbid most commands.
+    private var mayUseRESP2: Bool
+    private var mayBeSubscribed: Bool
+    private let beginsInSubscriberMode: Bool
+
+    init(after session: Session) {
+        (self.session, mayBeRestricted) = (session, session.userID != 0)
+        (mayUseRESP2, mayBeSubscribed, beginsInSubscriberMode) = (
+            !session.usesRESP3, !session.topics.isEmpty, session.isInSubscriberMode
+        )
+    }
 
     /// Whether it is a data command that never blocks.
     static func isPlain(_ words: Words) -> Bool {
@@ -33,7 +43,11 @@ struct Batch {
     mutating func add(_ step: [Words]) {
         var next: Batch = self
         for words in step {
+            if next.mayUseRESP2 && next.mayBeSubscribed && !beginsInSubscriberMode { return }
+            if words.starts(with: ["HELLO", "2"]) { next.mayUseRESP2 = true }
+            if SubscriptionCommand(words)?.subscribes == true { next.mayBeSubscribed = true }
             if Conversation.credentials(in: words) != nil { next.mayBeRestricted = true }
+            if next.mayBeRestricted && (next.mayBeSubscribed || next.session.tracking != nil) { return }
             if next.mayBeRestricted && !CommandNeeds.areKnown(words) { return }
             guard case .store(let operation) = next.session.route(words) else { continue }
             // After RESET, the client has left the model's databases.

@@ -8,7 +8,7 @@ import ReferenceModel
 /// All times are on the node's monotonic clock.
 final class NodeConditions: Component {
     private enum Condition: Int, CaseIterable {
-        case leaderless, longLeaderless, isolated, loading, busy
+        case leaderless, longLeaderless, isolated, loading, suspended, busy
     }
 
     /// A CLIENT PAUSE that was acknowledged at `from`, and lasts at least until `until`.
@@ -35,12 +35,19 @@ final class NodeConditions: Component {
     private var pause: Pause?
     /// The CLIENT UNPAUSE commands without a reply, and when the last one got its reply.
     private var unpauses: (open: Int, answeredAt: Instant) = (0, Instant(nanoseconds: 0))
+    private var installCount: UInt64 = 0
+    /// The entries of each turn in which the node has installed a state file.
+    private var skipped: [ClosedRange<UInt64>] = []
+    /// Whether it has been without a leader for so long that it flushes its clients' caches.
+    private(set) var wasLeaderlessForCaches: Bool = false
+    private var trackedKeysMax: Int?
 
     init(_ world: World, of machine: Machine) {
         (self.machine, generation) = (machine, machine.generation)
         super.init(world)
         guard let nodeOptions = machine.node?.options else { return }
         grace = nodeOptions.noLeaderGrace
+        trackedKeysMax = nodeOptions.parameters.last { $0.name == "tracking-table-max-keys" }.flatMap { Int($0.value) }
         if let value = nodeOptions.parameters.last(where: { $0.name == "busy-reply-threshold" })?.value {
             busyThreshold = .milliseconds(UInt64(value) ?? 0)
         }
@@ -50,6 +57,10 @@ final class NodeConditions: Component {
 
     /// Call at the node's start and at the end of each turn. A condition counts for a turn if it held before or after it.
     func observe(_ node: Node, at now: Instant) {
+        if node.stateFilesInstalled != installCount {
+            installCount = node.stateFilesInstalled
+            skipped.append(min(applied.next, node.machine.appliedIndex).rawValue...node.machine.appliedIndex.rawValue)
+        }
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
         if !isHealthy { noteConditions() }
         isLoading = node.raft.isResyncing || node.isDiverged || node.machine.isBlank
@@ -67,13 +78,43 @@ final class NodeConditions: Component {
         note(.loading, if: isLoading)
         if let leaderlessSince {
             note(.leaderless, if: true)
+            if lastTurn - leaderlessSince >= options.cachesWithoutLeader { wasLeaderlessForCaches = true }
             note(.isolated, if: lastTurn - leaderlessSince >= .milliseconds(1_000))
             note(.longLeaderless, if: lastTurn - leaderlessSince >= grace)
         }
+        note(.suspended, if: suspendedSince != nil)
         if let suspendedSince { note(.busy, if: lastTurn - suspendedSince >= busyThreshold) }
     }
 
     private func held(_ condition: Condition, since: Instant) -> Bool { heldAt[condition.rawValue].map { $0 >= since } ?? false }
+
+    func wasSuspended(since: Instant) -> Bool { suspendedSince != nil || held(.suspended, since: since) }
+
+    /// Whether the tracking table is so small that the node drops keys from it.
+    var mayEvictTrackedKeys: Bool { trackedKeysMax != nil || options.limits.trackedKeyBytesMax < 1 << 16 }
+
+    var hasInstalled: Bool { !skipped.isEmpty }
+
+    /// Whether a state file may have taken the place of this entry.
+    func mayHaveSkipped(_ index: UInt64) -> Bool { skipped.contains { $0.contains(index) } }
+
+    /// A node without a leader learns of no messages and no writes, so it must not let its clients rely on them for long.
+    func checkPushes(of node: Node) throws(Violation) {
+        if let trackedKeysMax, trackedKeysMax > 0, node.trackedKeyCount > trackedKeysMax {
+            throw Violation(
+                .caching, "node \(machine.id) tracks \(node.trackedKeyCount) keys, over its limit of \(trackedKeysMax)")
+        }
+        guard let leaderlessSince, node.raft.leader == nil, node.isActive else { return }
+        // The node may have noticed it a turn later.
+        let since: Instant = leaderlessSince + options.raft.electionTimeoutMax
+        if lastTurn > since + grace && node.hasSubscribers {
+            throw Violation(.channel, "node \(machine.id) has had no leader for too long and still has subscribers")
+        }
+        if lastTurn > since + options.cachesWithoutLeader && node.trackedKeyCount > 0 {
+            throw Violation(
+                .caching, "node \(machine.id) has had no leader for too long and still tracks \(node.trackedKeyCount) keys")
+        }
+    }
 
     // MARK: refusals
 

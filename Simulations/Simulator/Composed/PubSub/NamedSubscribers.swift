@@ -1,0 +1,102 @@
+import Base
+import ReferenceModel
+
+/// Subscribers that resume by name on any node. Each must get every message since its first subscription, possibly late or twice,
+/// unless it is told of a gap.
+final class NamedSubscribers: Component {
+    private struct State {
+        var topic: Topic
+        /// The first message in `PushLog.messages` that it must get; nil before its first subscription.
+        var firstOwed: Int?
+        /// How often it has received each text.
+        var received: [String: Int] = [:]
+        /// The numbers of the messages that gap notices have announced as lost.
+        var lost: Set<Int> = []
+        /// The connection whose subscription is confirmed, and the log's time when it last got a reply.
+        var link: Link?
+        var heardAt: Int = 0
+        /// It has sent QUIT and has no reply yet. Messages before that reply count as received, even if the connection breaks.
+        var isQuitting: Bool = false
+    }
+
+    /// How long the cluster keeps a departure, in milliseconds.
+    private static let departureLifetime: Int = 3_600_000
+
+    private let timeline: ModelTimeline
+    private var states: [Int: State] = [:]
+
+    init(_ world: World, timeline: ModelTimeline) {
+        self.timeline = timeline
+        super.init(world)
+    }
+
+    func addClients() {
+        let topics: [Topic] = [Topic(.channel, "channel0"), Topic(.pattern, "channel*"), Topic(.shard, "channel1")]
+        for topic in topics where options.planted != nil || topic != topics[Int(options.seed % 3)] {
+            let client: Client = world.addClient(.subscriber, waitsForever: true)
+            client.subscriberName = "listener\(client.index)"
+            states[client.index] = State(topic: topic)
+        }
+    }
+
+    func isSubscribed(_ client: Client) -> Bool { client.link != nil && states[client.index]?.link === client.link }
+
+    func send(from client: Client, _ link: Link, to buffer: ByteBuffer) {
+        guard let topic = states[client.index]?.topic else { return }
+        (link.hasSubscribed, link.getsPushes) = (true, true)
+        if !isSubscribed(client) && timeline.latest.clusterVersion >= Model.firstClusterVersion {
+            client.send([topic.kind.rawValue.uppercased() + "SUBSCRIBE", topic.name], .any, to: buffer)
+        } else if phase == .safety && client.random.chance(1, in: 4) {
+            link.hasQuit = true
+            states[client.index]?.isQuitting = true
+            client.send(["QUIT"], .any, to: buffer)
+            client.waiting.append(.end)
+        } else {
+            client.send(["PING"], .any, to: buffer)
+        }
+    }
+
+    /// Returns false if `received` is the reply to a command.
+    func take(_ received: TypedReply, _ client: Client) throws(Violation) -> Bool {
+        guard var state = states[client.index] else { return false }
+        defer { states[client.index] = state }
+        let (texts, model): (Words, Model) = (received.texts, timeline.latest)
+        if texts.first == state.topic.kind.rawValue + "subscribe" {
+            state.link = client.link
+            if state.firstOwed == nil || state.isQuitting || model.data.now - state.heardAt >= Self.departureLifetime {
+                state.firstOwed = timeline.pushLog.messages.count
+            }
+            (state.heardAt, state.isQuitting) = (model.data.now, false)
+        }
+        if received.reply == .ok && state.link === client.link { state.isQuitting = false }
+        guard received.isMessage, let text = texts.last else { return false }
+        note("client \(client.index) receives \(received)")
+        world.statistics.messages += 1
+        let published: [Message] = timeline.pushLog.messages.filter { state.topic.covers($0.channel) }
+        if texts[1] == Push.gapChannel {
+            let lost: [Int] = published.filter { !model.pubSub.history.holds($0) }.map(\.number)
+            state.lost.formUnion(lost)
+            if !lost.isEmpty || model.pubSub.history.wasOff { return true }
+            throw Violation(.channel, "client \(client.index) gets \(received), but the history has all its messages")
+        }
+        state.received[text, default: 0] += 1
+        let count: Int = published.count { $0.text == text && $0.channel.name == texts[texts.count - 2] }
+        // Without faults every connection ends with QUIT, which causes no duplicates.
+        if count == 0 || options.faultWeights.isEmpty && state.received[text, default: 0] > count {
+            throw Violation(.channel, "client \(client.index) gets \(received) more often than it was published")
+        }
+        return true
+    }
+
+    /// A message that a subscriber has yet to get. Names are not stored while the history is off.
+    var missing: String? {
+        for client in clients where isSubscribed(client) && !timeline.latest.pubSub.history.wasOff {
+            guard let state = states[client.index], let first = state.firstOwed else { continue }
+            for message in timeline.pushLog.messages[first...] where state.topic.covers(message.channel) {
+                if state.received[message.text] != nil || state.lost.contains(message.number) { continue }
+                return "the named subscriber \(client.index) has not received \(message.text) on \(message.channel.name)"
+            }
+        }
+        return nil
+    }
+}
