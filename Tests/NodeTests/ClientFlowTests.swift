@@ -23,6 +23,26 @@ import Testing
         return (cluster, cluster.machines[leader])
     }
 
+    /// The first client's write fills the proposal queue, or is the one large command that a node sends at a time.
+    @Test(arguments: [false, true]) func aWriteThatWaitsForCapacityIsRefusedWithoutALeader(isLarge: Bool) throws {
+        let (cluster, machine) = try start(3) {
+            if !isLarge { $0.limits.proposalBytesMax = 1000 }
+            if isLarge { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentWindowBytes) = (100, 200) }
+        }
+        let clients = [cluster.connect(machine), cluster.connect(machine)]
+        for client in clients { cluster.send("GET a\r\n", client, machine) }
+        cluster.run(milliseconds: 100)
+        for client in clients { #expect(cluster.take(client, machine) == "$-1\r\n") }
+        for index in 0..<3 where cluster.machines[index] !== machine { cluster.crash(index) }
+        for client in clients {
+            cluster.send(Self.command("SET", "a", String(repeating: "v", count: 2000)), client, machine)
+            cluster.run(milliseconds: 1)
+        }
+        cluster.run(milliseconds: 10_000)
+        #expect(machine.closed.contains(clients[0].rawValue))
+        #expect(cluster.take(clients[1], machine).hasPrefix("-CLUSTERDOWN "))
+    }
+
     // MARK: reading
 
     @Test(arguments: ["GET a", "PING"]) func clientPollingIsDeferredOnlyWhileWritesAloneAreBatched(_ other: String) throws {

@@ -32,5 +32,8 @@ final class OutageDisconnects: NodeComponent {
         context.statistics.clientsClosedForUnknownOutcome += UInt64(waiting.count)
         for connection in waiting { clients.close(connection, .afterOutput) }
         subscribers.disconnectAll()
+        // The proposal queue can't drain now. Retry the commands that wait for capacity, so that they are refused.
+        clients.capacityIsFree()
+        if clients.hasResumable { context.isTurnWanted = true }
     }
 }
