@@ -13,15 +13,24 @@ from sites import Site
 # The mutated modules and their dependencies, lowest first.
 MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]
 TEST_TARGETS = ["ConsensusTests", "DatabaseTests", "DistributedSnapshotTests", "NodeTests", "StorageTests"]
+TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Scenarios")]
 ERROR = re.compile(r"^(Sources/[^:\n]+):(\d+):(\d+): error: (.*)", re.MULTILINE)
 # Both builds have the same options, so building the tests does not rebuild the product.
 BUILD = ["swift", "build", "-c", "release", "-debug-info-format", "none", "-Xswiftc", "-enable-testing"]
+# What each build makes, and the folders that its results depend on.
+BUILDS = {
+    "kvsim": (["--product", "kvsim"], ["Sources", "Simulations"]),
+    "tests": (["--build-tests"], ["Sources", "Simulations/Differential", "Simulations/Scenarios", *TEST_FOLDERS]),
+}
+
+
+def digest(root: Path, folders: list[str]) -> str:
+    return hashlib.sha256(repr(sorted(tree.read(root, *folders).items())).encode()).hexdigest()
 
 
 def product_digest(root: Path) -> str:
     """Changes whenever an earlier draw may no longer apply or compile."""
-    files = tree.read(root, *(f"Sources/{module}" for module in MODULES))
-    return hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
+    return digest(root, [f"Sources/{module}" for module in MODULES])
 
 
 def write_copy(root: Path, copy: Path, mutants: list[Site]) -> None:
@@ -115,10 +124,23 @@ def draw(root: Path, directory: Path, order: list[Site], count: int) -> tuple[li
     return checker.valid()[:count], checker.rejected
 
 
-def build(copy: Path, *what: str) -> None:
+def built(copy: Path, name: str) -> str | None:
+    """The digest of the code of the last build, if that succeeded. Programs can differ although their code is the same."""
+    stamp = copy / f".built-{name}"
+    return stamp.read_text() if stamp.exists() else None
+
+
+def forget(copy: Path, name: str) -> None:
+    (copy / f".built-{name}").unlink(missing_ok=True)
+
+
+def build(copy: Path, name: str) -> None:
+    what, folders = BUILDS[name]
+    forget(copy, name)
     with subprocess.Popen([*BUILD, *what], cwd=copy, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         for line in process.stdout:
             if line.startswith("[") or "error" in line:
                 print(line, end="", file=sys.stderr)
     if process.returncode:
         sys.exit(f"the build in {copy} failed")
+    (copy / f".built-{name}").write_text(digest(copy, folders)[:12])

@@ -3,7 +3,6 @@
 Each probe first runs without a mutant, and records the mutants that could change it. A mutant then runs only on those probes.
 """
 
-import hashlib
 import itertools
 import json
 import math
@@ -49,7 +48,7 @@ def execute(command: list, variables: dict[str, str], cpu_max: int, stop_at: re.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CORACLE_")}
     with subprocess.Popen(
         ["sh", "-c", limits, "sh", *command],
-        env=environment | variables | {"SWIFT_BACKTRACE": "enable=no"},
+        env=environment | variables | {"SWIFT_BACKTRACE": "enable=no", "NO_COLOR": "1"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -70,6 +69,8 @@ def execute(command: list, variables: dict[str, str], cpu_max: int, stop_at: re.
 
 class Seeds:
     UNCHANGED = "same hashes"
+    # Many mutants change every trace, and would only split the groups. These first runs find them.
+    CPU_SECONDS_BEFORE_GROUPS = 2
 
     def __init__(self, program: Path, count: int) -> None:
         self.program, self.count = program, count
@@ -91,6 +92,7 @@ class Seeds:
 
 class Suites:
     UNCHANGED = "tests pass"
+    CPU_SECONDS_BEFORE_GROUPS = 0
     FAILURE = re.compile(r"recorded an issue")
 
     def __init__(self, program: Path) -> None:
@@ -112,10 +114,9 @@ class Suites:
 
 
 class Journal:
-    """The results so far, in a file of JSON lines. Its name depends on the program, so a changed program starts a new file."""
+    """The results so far, in a file of JSON lines. Its name has the build's digest, so changed code starts a new file."""
 
-    def __init__(self, directory: Path, name: str, program: Path) -> None:
-        digest = hashlib.sha256(program.read_bytes()).hexdigest()[:12] if program.exists() else "unbuilt"
+    def __init__(self, directory: Path, name: str, digest: str) -> None:
         self.name, self.path, self.lock = name, directory / f"{name}-{digest}.jsonl", threading.Lock()
         self.probes: dict[str, dict] = {}
         self.mutants: dict[str, dict] = {}
@@ -149,7 +150,7 @@ class Campaign:
             if mutant not in self.journal.mutants:
                 self.store({"kind": "mutant", "name": mutant, "runs": 0, "cpu": 0.0, "changed": 0})
         # Most catches are quick and survivors are slow, so the expensive steps come last.
-        self.for_each("first runs", self.pending(mutants), partial(self.run_alone, 2))
+        self.for_each("first runs", self.pending(mutants), partial(self.run_alone, self.probes.CPU_SECONDS_BEFORE_GROUPS))
         silent = [mutant for mutant in self.pending(mutants) if not self.journal.mutants[mutant]["changed"]]
         self.for_each("groups", [silent[job :: self.jobs] for job in range(min(self.jobs, len(silent)))], self.run_together)
         self.for_each("more runs", self.pending(mutants), partial(self.run_alone, 10))
