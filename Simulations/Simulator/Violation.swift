@@ -40,6 +40,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case access
         /// A key expires when its TTL is over, and not earlier.
         case expiry
+        /// Keys are evicted and writes are refused when, and only when, a memory limit requires it.
+        case memory
         /// A scan returns every element that exists throughout, and none that was removed before it started (Redis, SCAN).
         case scan
         /// A healthy node drops no connection.

@@ -22,6 +22,8 @@ final class Client {
         case generatedTransaction(Int)
         /// DEBUG RELOAD: the node compares its state with the state rebuilt from its disk.
         case selfCheck
+        /// The function checks the reply.
+        case checked((Reply) throws(Violation) -> Void)
         /// Any reply is accepted.
         case any
         /// The scanning client's additions, removals and scan calls.
@@ -53,6 +55,10 @@ final class Client {
         case expiry
         /// Sends commands of all families, whose effects the replicas must agree on.
         case generator
+        /// Sets and reads parameters.
+        case parameters
+        /// Checks eviction and OOM errors at the end.
+        case memory
         /// Scans a collection while changing it.
         case scanner
         /// Resumes its subscription by name (`NamedSubscribers`).

@@ -30,6 +30,7 @@ final class ClientDriver: Component, ClientEndpoint {
         for index in 0..<options.generatorCount { world.addClient(.generator, waitsForever: index % 2 == 0) }
         world.addClient(.operator, waitsForever: false)
         if options.takesSnapshots { world.addClient(.snapshots, waitsForever: false) }
+        workloads.parameters.addClients()
         workloads.scanning.addClients()
         workloads.streaming.addClients()
         workloads.composed.addClients()
@@ -88,6 +89,8 @@ final class ClientDriver: Component, ClientEndpoint {
         switch client.role {
         case .worker: workloads.keys.sendKeyCommands(client, buffer)
         case .expiry: workloads.expiry.sendExpiry(client, buffer)
+        case .parameters: workloads.parameters.sendBatch(client, link, to: buffer)
+        case .memory: workloads.memory.sendBatch(client, to: buffer)
         case .generator: workloads.generated.sendGenerated(client, buffer)
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
         case .subscriber: workloads.composed.namedSubscribers.send(from: client, link, to: buffer)
@@ -206,6 +209,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiryGet(let number, let sentAt): try workloads.expiry.takeExpiryGet(number, reply, sentAt: sentAt, client)
         case .lifetime(let number, let sentAt, let elections):
             try workloads.expiry.takePTTL(number, reply, sentAt: sentAt, elections: elections)
+        case .checked(let check): try check(reply)
         case .generated(let words): try workloads.generated.checkGeneratedReply(reply, words)
         case .generatedTransaction(let count):
             if world.isRefusal(reply) { return }
@@ -270,6 +274,8 @@ final class ClientDriver: Component, ClientEndpoint {
             let pause = client.random.chance(1, in: 3) ? Nanoseconds(1) : client.random.exponential(mean: options.thinkTime)
             connections.schedule(client, after: pause)
         case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
+        case .parameters: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(40)))
+        case .memory: connections.schedule(client, after: workloads.memory.pause)
         case .scanner: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .generator: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
         case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
@@ -291,6 +297,7 @@ final class ClientDriver: Component, ClientEndpoint {
         switch client.role {
         // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
         case .subscriber: workloads.composed.namedSubscribers.isSubscribed(client)
+        case .memory: workloads.memory.isDone
         default: true
         }
     }

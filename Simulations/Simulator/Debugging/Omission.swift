@@ -36,6 +36,9 @@ package struct Omission: Sendable {
     private static let features: [Omission] = [
         setting("snapshots", \.takesSnapshots, false), setting("generators", \.generatorCount, 0),
         setting("streams", \.streamerCount, 0), setting("scans", \.scans, false), setting("expiry", \.expiryClientCount, 0),
+        Omission(
+            name: "parameters", isIn: { $0.changesParameters },
+            apply: { ($0.changesParameters, $0.node.parameters) = (false, []) }),
         setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin),
         setting("bitRot", \.corruptsDisks, false),

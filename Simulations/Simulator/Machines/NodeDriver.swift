@@ -166,6 +166,7 @@ final class NodeDriver: Component {
             link.ends[1] = .server(machine: machine.index, generation: machine.generation, id: id)
             link.clientID = ClientID(
                 node: UInt64(machine.id.rawValue), incarnation: node.incarnation.rawValue, connection: id.rawValue)
+            link.lastRequestAt = now.instant
             let address = "client:\(link.number)"
             node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
@@ -218,6 +219,7 @@ final class NodeDriver: Component {
     /// Passes bytes to the node, in one or several chunks.
     private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
         network.received(link, side: 1 - side, bytes.count)
+        if link.pipes[0].inFlight == 0 { link.lastRequestAt = now.instant }
         if let peer = link.machines[1 - side] { machine.whiteBox.heardAt[peer] = now.instant }
         world.trace.add(UInt64(link.number))
         bytes.withView { view in
@@ -383,7 +385,8 @@ final class NodeDriver: Component {
     /// Reports available memory to a node, as `Server` does. Nodes differ, and all have plenty once the faults have healed.
     private func reportMemory(_ machine: Machine, _ node: Node, _ now: Now) {
         if options.evictionPolicies.isEmpty { return }
-        let percent: Int = phase == .safety ? machine.random.choice(of: [110, 140, 200, 100_000, 100_000]) : 100_000
+        var percent: Int = phase == .safety ? machine.random.choice(of: [110, 140, 200, 100_000, 100_000]) : 100_000
+        if workloads.memory.shortMachines.contains(machine.index) { percent = 110 }
         var sample = MemorySample()
         sample.privateFreeBytes = node.machine.usedMemory / 100 * percent
         node.handle(.memory(sample), now: now, into: &machine.effects)
@@ -440,7 +443,9 @@ final class NodeDriver: Component {
     /// Closes a client connection at the node's request, and checks that the node had a reason.
     private func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
-        let isExplained: Bool = machine.isStopping || checkers.members.wasRemoved(machine) || hasReasonToClose(link, machine)
+        let isExplained: Bool =
+            machine.isStopping || checkers.members.wasRemoved(machine) || hasReasonToClose(link, machine)
+            || workloads.parameters.isIdleTooLong(link, at: machine)
         if link.hasQuit && afterOutput {
             link.owesAllReplies =
                 !isExplained && link.pipes[1].endsAt == nil && !link.closesAfterOutput

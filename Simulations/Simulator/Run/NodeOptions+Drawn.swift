@@ -20,7 +20,7 @@ extension NodeOptions {
         "server": "it describes the process and its listeners",
         "release": "MachineFactory upgrades and rolls back each node",
         "commands": "there is one command table",
-        "parameters": "they keep their defaults",
+        "parameters": "ParameterWorkload draws them from NodeParameter.all",
         "damagedFiles": "kvd sets it after it has moved files aside",
         "scriptClock": "it reads a real clock",
         "access.protectsNewCluster": "simulated clients have no loopback address, so protected mode would refuse them all",
@@ -30,8 +30,6 @@ extension NodeOptions {
         "access.firstUsers": "most clients don't log in; the users are created by commands instead",
         "limits.clientsMax": "rejected connections are not simulated",
         "limits.clientInputBytesMax": "the clients' pipelines have no size limit, so no close could be predicted",
-        "limits.commandBytesMax": "clients expect no refusal", "limits.queuedBytesMax": "clients expect no refusal",
-        "limits.trackedPrefixesMax": "clients expect no refusal",
     ]
 
     /// Draws every option independently. `RunOptions.constrainNodeOptions` then removes the combinations that can't work.
@@ -100,6 +98,10 @@ extension NodeOptions {
         limits.clientAheadBytesMax = source.pick(10, 200, 1 << 20)
         limits.clientWaitingBytesMax = source.pick(0, 100, 1 << 20)
         source.vary(&limits.clientOutputBytesMax, 100)
+        // These are above what most clients send. `ParameterWorkload` sends commands on both sides of them.
+        source.vary(&limits.commandBytesMax, 20_000, 40_000)
+        source.vary(&limits.queuedBytesMax, 60_000)
+        source.vary(&limits.trackedPrefixesMax, 100)
         source.vary(&limits.peerOutputBytesMax, 50_000)
         source.vary(&limits.trackedKeyBytesMax, 0, 20, 200)
     }
@@ -142,6 +144,16 @@ extension RunOptions {
         // A link would be closed again and again if its limit were below the windows of replication and state file transfer.
         let fetchWindow: Int = node.stateFiles.fetchChunkBytes * node.stateFiles.fetchRequestsMax
         raise(&node.limits.peerOutputBytesMax, to: 2 * (fetchWindow + node.raft.inFlightMax * node.raft.appendBytesMax))
+        // The reference model has no size limits.
+        if composedClientCount > 0 {
+            (node.limits.commandBytesMax, node.limits.queuedBytesMax) = (
+                NodeLimits().commandBytesMax, NodeLimits().queuedBytesMax
+            )
+        }
+        // A large generated transaction would use up the limit for all other clients of its node.
+        if wrapsGenerated { node.limits.queuedBytesMax = NodeLimits().queuedBytesMax }
+        // `MemoryWorkload` needs its connection across long pauses.
+        if !evictionPolicies.isEmpty { node.parameters.removeAll { $0.name == "timeout" } }
         // A state file must be retried before the run counts as stuck.
         if disk.failedReadsOneIn > 0 || faultWeights.contains(where: { $0.kind == .corruptReplica }) {
             node.stateFiles.retryDelay = min(node.stateFiles.retryDelay, .milliseconds(500))

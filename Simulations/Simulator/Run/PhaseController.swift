@@ -57,7 +57,9 @@ final class PhaseController: Component {
                 enter(.auditing)
             }
         case .auditing: if clients.allSatisfy(\.isRetired) { enter(.settling) }
-        case .settling: if try isSettled() { world.phases.enter(.over, at: time) }
+        case .settling:
+            guard workloads.memory.isDone, try isSettled() else { break }
+            if let client = workloads.memory.start() { connections.connect(client) } else { world.phases.enter(.over, at: time) }
         case .over: break
         }
         if phase == .over { return }
@@ -96,7 +98,7 @@ final class PhaseController: Component {
                 return false
             }
         }
-        if !checkers.divergence.replicasAreRepaired { return false }
+        if !checkers.divergence.replicasAreRepaired || !workloads.parameters.idleClientsAreClosed { return false }
         if try !checkers.snapshots.snapshotsAreOver() {
             world.unsettledReason = "a snapshot is still open"
             return false

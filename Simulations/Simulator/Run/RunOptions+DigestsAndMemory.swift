@@ -18,7 +18,7 @@ extension RunOptions {
     ///
     /// The limits move around the size of the data, so that refusals and evictions start and stop all the time. Replica digests
     /// show whether all nodes decide alike, the history shows whether a refused write had an effect, and `Node.leftover` shows
-    /// whether eviction finishes.
+    /// whether eviction finishes. `MemoryWorkload` checks the limits and policies at the end.
     mutating func drawMemoryLimits(_ random: inout RandomGenerator) {
         guard latencyBound == nil, random.chance(1, in: 6) else { return }
         // Eviction could remove the key by which a corrupted replica is recognized.

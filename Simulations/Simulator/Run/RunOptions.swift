@@ -25,6 +25,8 @@ package struct RunOptions: Sendable {
     // The machines.
     /// The options of all nodes (`NodeOptions+Drawn`). Its fields can also be used as fields of the run: `options.raft`.
     package var node: NodeOptions = NodeOptions.template
+    /// Whether a client changes parameters with CONFIG SET (`ParameterWorkload`).
+    var changesParameters: Bool = false
     /// Whether clients send SAVE and BGSAVE.
     package var asksForSaves = false
     package var disk: SimulatedDisk.Speed
@@ -217,6 +219,9 @@ package struct RunOptions: Sendable {
         if planted == nil, allowsStress, !statefulClients { drawMemoryLimits(&random) }
         if planted == nil, allowsStress, evictionPolicies.isEmpty, statefulClients || latencyBound != nil || seed % 4 != 0 {
             composedClientCount = 4 + Int(seed % 3)
+        }
+        if planted == nil, allowsStress, latencyBound == nil, nodeRandom.chance(1, in: 2) {
+            (changesParameters, node.parameters) = (true, ParameterWorkload.drawInitialValues(&nodeRandom))
         }
         constrainNodeOptions()
         if planted == nil, allowsStress { drawTimeJumps(&random) }

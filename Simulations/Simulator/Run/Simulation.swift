@@ -49,8 +49,9 @@ package final class Simulation {
         let streaming = StreamingWorkload(world)
         connections = ClientConnections(world, network: network, keyWorkload: keyWorkload)
         workloads = Workloads(
-            keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning,
-            streaming: streaming,
+            keys: keyWorkload, expiry: expiry,
+            parameters: ParameterWorkload(world, connections: connections), memory: MemoryWorkload(world),
+            generated: generated, scanning: scanning, streaming: streaming,
             composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)

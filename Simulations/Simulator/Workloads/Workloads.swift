@@ -2,6 +2,8 @@
 struct Workloads {
     let keys: KeyWorkload
     let expiry: ExpiryWorkload
+    let parameters: ParameterWorkload
+    let memory: MemoryWorkload
     let generated: GeneratedWorkload
     let scanning: ScanWorkload
     let streaming: StreamingWorkload

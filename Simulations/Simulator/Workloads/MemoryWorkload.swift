@@ -1,0 +1,175 @@
+import Base
+import Database
+import Node
+
+/// Checks eviction and OOM errors against docs/guides/memory.md. It runs after the cluster has settled, when no other client
+/// changes the data, so every step has an exact expectation.
+final class MemoryWorkload: Component {
+    private struct Step {
+        /// The time since the previous step. What must not happen gets this long to happen.
+        var pause: Nanoseconds = .milliseconds(1)
+        var commands: () -> [String]
+        /// What the step shows, for the violation.
+        var claim: String
+        /// Whether the step is repeated until it holds, because the leader decides through the log.
+        var isEventual: Bool = false
+        var holds: ([Reply]) -> Bool
+    }
+
+    /// The number of keys with a TTL, and of keys without one.
+    private static let count: Int = 30
+    private static let valueBytes: Int = 1_000
+    private static let kept: [String] = (0..<count).map { "kept:\($0)" }
+    /// In the order of their expiry.
+    private static let expiring: [String] = (0..<count).map { "expiring:\($0)" }
+    private static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
+
+    private var steps: ArraySlice<Step> = []
+    private var hasStarted: Bool = false
+    private var stepBegan: Instant = Instant(nanoseconds: 0)
+    private var connection: Int?
+    private var elections: Int = 0
+    /// The machines that report too little memory.
+    private(set) var shortMachines: [Int] = []
+
+    var pause: Nanoseconds { steps.first?.pause ?? .milliseconds(1) }
+    var isDone: Bool { steps.isEmpty }
+
+    /// The bytes that count towards `maxmemory`.
+    private var dataBytes: Int { world.leader()?.node?.machine.dataBytes ?? 0 }
+
+    /// Returns the client that runs the steps; nil if the run has none or they have started.
+    func start() -> Client? {
+        guard !hasStarted, !options.evictionPolicies.isEmpty else { return nil }
+        (hasStarted, stepBegan, elections) = (true, time, Int(world.statistics.elections))
+        let client: Client = world.addClient(.memory, waitsForever: true)
+        // The leader may still have reports of little memory from before the healing.
+        add("the nodes report their memory", after: 1_000, eventually: true, ["PING"]) { [self] _ in
+            world.leader()?.node?.machine.execution.budget.nodeRemaining ?? 0 > 1 << 20
+        }
+        var policies: [EvictionPolicy] = EvictionPolicy.allCases
+        client.random.permute(&policies)
+        for policy in policies.prefix(4) { addSteps(policy) }
+        addNodeLimitSteps(&client.random)
+        return client
+    }
+
+    func sendBatch(_ client: Client, to buffer: ByteBuffer) {
+        // The steps assume one leader, and that no command of an earlier connection is still on its way.
+        if connection ?? client.connection != client.connection || elections != world.statistics.elections { giveUp() }
+        connection = client.connection
+        guard let step = steps.first else { return client.send("CONFIG SET maxmemory 0", .any, to: buffer) }
+        var replies: [Reply] = []
+        let commands: [String] = step.commands()
+        let check: Client.Expectation = .checked { [self] reply throws(Violation) in
+            replies.append(reply)
+            if replies.count < commands.count { return }
+            note("memory: \(step.claim), with \(dataBytes) bytes: \(commands.suffix(3)) → \(replies)")
+            if elections != world.statistics.elections { return giveUp() }
+            if step.holds(replies) {
+                (steps, stepBegan) = (steps.dropFirst(), time)
+            } else if !step.isEventual || time - stepBegan > options.stallBound {
+                throw Violation(.memory, "it does not hold that \(step.claim): \(commands.suffix(3)) gives \(replies)")
+            }
+        }
+        for command in commands { client.send(command, check, to: buffer) }
+    }
+
+    private func giveUp() { (steps, shortMachines) = ([], []) }
+
+    private func add(
+        _ claim: String, after milliseconds: UInt64 = 1, eventually: Bool = false,
+        _ commands: @escaping @autoclosure () -> [String],
+        holds: @escaping ([Reply]) -> Bool = { !$0.contains(where: \.isError) }
+    ) {
+        steps.append(
+            Step(pause: .milliseconds(milliseconds), commands: commands, claim: claim, isEventual: eventually, holds: holds))
+    }
+
+    private func addSteps(_ policy: EvictionPolicy) {
+        let keys: [String] = Self.kept + Self.expiring
+        let hot: [String] = keys.enumerated().filter { $0.offset % 2 == 0 }.map(\.element)
+        let name: String = policy.name.description
+        var (empty, full, limit): (Int, Int, Int) = (0, 0, 0)
+        var keyBytes: Int { (full - empty) / keys.count }
+        func setLimit(_ bytes: Int) -> [String] {
+            limit = bytes
+            return ["CONFIG SET maxmemory \(bytes)"]
+        }
+        let settings: String = "maxmemory 0 maxmemory-policy \(name) maxmemory-samples 64 lfu-log-factor 0 lfu-decay-time 1"
+        add(
+            "writes resume without a limit", after: 50, eventually: true,
+            ["SELECT 1", "CONFIG SET \(settings)", "SET a b", "FLUSHALL SYNC"]
+        ) {
+            empty = self.dataBytes
+            return !$0.contains(where: \.isError)
+        }
+        let expiries: [String] = Self.expiring.enumerated().map { "EXPIRE \($1) \(1_000 + 100 * $0)" }
+        add("values count as used memory", keys.map { "SETRANGE \($0) \(Self.valueBytes - 1) x" } + expiries) {
+            full = self.dataBytes
+            return !$0.contains(where: \.isError) && (Self.valueBytes...2 * Self.valueBytes).contains(keyBytes)
+        }
+        // The LRU clock counts seconds.
+        if policy.isLRU || policy.isLFU {
+            add("keys can be read", after: policy.isLRU ? 2_100 : 1, (0..<4).flatMap { _ in hot.map { "STRLEN \($0)" } })
+        }
+        add("a limit can be set", after: 20, setLimit(full + 3 * keyBytes))
+        add("nothing is evicted or refused below the limit", after: 50, ["SET a b", "DEL a", "DBSIZE"]) {
+            $0 == [.ok, .integer(1), .integer(Int64(keys.count))]
+        }
+        add("a limit can be lowered", setLimit(full - 6 * keyBytes))
+        if policy == .noEviction { return addRefusalSteps(remaining: keys.count) }
+        add("\(name) evicts down to the limit", after: 20, eventually: true, ["DBSIZE"]) { _ in self.dataBytes <= limit }
+        // A node does not report its reads while its link has more output than the proposal window.
+        let knowsReads: Bool = (policy.isLRU || policy.isLFU) && options.limits.proposalWindowBytes >= 1 << 20
+        // The leader compares 64 samples, so the chance that it misses every better candidate is negligible.
+        let spared: [String] =
+            (policy.isVolatile ? Self.kept : []) + (policy == .volatileTTL ? Self.expiring.suffix(12) : knowsReads ? hot : [])
+        add("\(name) evicts the right keys, and no more than needed", after: 50, keys.map { "EXISTS \($0)" }) { replies in
+            let evicted: [String] = zip(keys, replies).filter { $1 != .integer(1) }.map(\.0)
+            return (5...8).contains(evicted.count) && !evicted.contains(where: spared.contains)
+        }
+        add("writes are accepted while keys can be evicted", ["SET a b", "DEL a"])
+        guard policy.isVolatile else { return }
+        add("a limit can be lowered", setLimit(empty + (Self.count - 6) * keyBytes))
+        addRefusalSteps(remaining: Self.count)
+    }
+
+    /// The data is about six keys over the limit, and nothing more can be evicted.
+    private func addRefusalSteps(remaining: Int) {
+        add("writes are refused above the limit", after: 20, eventually: true, ["DBSIZE", "SET a b", "DEL a"]) {
+            $0[0] == .integer(Int64(remaining)) && $0[1].isError(Self.maxmemoryError)
+        }
+        let writes: [String] = ["RPUSH b c", "EVAL return(redis.call('SET','b','c')) 0", "KV.ONCE memory\(steps.count) INCR b"]
+        add("only reads work above the limit", writes + ["EXISTS b", "STRLEN kept:0"]) {
+            $0.prefix(3).allSatisfy { $0.isError(Self.maxmemoryError) } && $0.suffix(2) == [.integer(0), .integer(1_000)]
+        }
+        add("a transaction is refused as a whole", ["MULTI", "DEL kept:0", "SET b c", "EXEC", "EXISTS kept:0 b"]) {
+            $0[3].isError && $0[4] == .integer(1)
+        }
+        add("keys can be deleted above the limit", ["DEL " + Self.kept.prefix(12).joined(separator: " ")]) {
+            $0 == [.integer(12)]
+        }
+        add("writes resume after a delete", after: 20, eventually: true, ["SET a b"])
+    }
+
+    /// Writes are refused when, and only when, the nodes with enough memory are no quorum.
+    private func addNodeLimitSteps(_ random: inout RandomGenerator) {
+        guard !options.changesMembers, machines.allSatisfy(\.isUp) else { return }
+        var order: [Int] = machines.map(\.index)
+        random.permute(&order)
+        let minority: Int = (order.count - 1) / 2
+        func starve(_ count: Int) -> [String] {
+            shortMachines = Array(order.prefix(count))
+            return ["CONFIG SET maxmemory 0"]
+        }
+        add("the limit can be removed", starve(minority))
+        add("a minority without memory does not stop writes", after: 900, ["SET a b"])
+        add("the limit can be removed", starve(minority + 1))
+        add("writes are refused when no quorum has memory", after: 100, eventually: true, ["SET a b", "DEL a", "EXISTS a"]) {
+            $0[0].isError("OOM node ") && !$0[1].isError && $0[2] == .integer(0)
+        }
+        add("the limit can be removed", starve(0))
+        add("writes resume when memory is available", after: 100, eventually: true, ["SET a b"])
+    }
+}
