@@ -12,7 +12,7 @@ import Testing
     private static func options(_ seed: UInt64, _ planted: PlantedFault?) -> RunOptions {
         var options = RunOptions(
             seed: seed, nodeCount: 3, duration: .milliseconds(1_500), planted: planted, statefulClients: true)
-        options.faultWeights = [(.transferLeadership, 2), (.isolateLeader, 1), (.resetClients, 2)]
+        options.faultWeights = [(.transferLeadership, 2), (.isolateNode, 1), (.resetClients, 2)]
         options.faultInterval = .milliseconds(150)
         options.faultDuration = .milliseconds(100)
         options.clientCount = 2

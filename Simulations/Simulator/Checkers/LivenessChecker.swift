@@ -34,7 +34,7 @@ final class LivenessChecker: Component {
     /// Begins a liveness phase that was waiting for a membership change or state file transfer to be half done, or for the
     /// deposed leader of `FaultKind.deposeLeader` to be needed.
     func beginIfDue(afterTurnOf turned: Machine) throws(Violation) {
-        guard activeFaults.mayInjectFault, activeFaults.armed.isArmed(.halfDoneChange) || activeFaults.deposedLeader != nil,
+        guard activeFaults.mayInjectFault, activeFaults.awaitsHalfDoneChange || activeFaults.deposedLeader != nil,
             let raft = turned.node?.raft
         else { return }
         if let (machine, known) = activeFaults.deposedLeader,
@@ -44,7 +44,7 @@ final class LivenessChecker: Component {
             world.scheduleRestart(machine, after: Nanoseconds(0))
             return try beginPhase(needing: machine)
         }
-        if activeFaults.armed.isArmed(.halfDoneChange), isHalfDone(raft) { try beginPhase(among: raft.configuration) }
+        if activeFaults.awaitsHalfDoneChange, isHalfDone(raft) { try beginPhase(among: raft.configuration) }
     }
 
     /// Decides at random whether to begin now, while a leader sends a state file or a follower has a membership change that
@@ -65,7 +65,7 @@ final class LivenessChecker: Component {
     /// - configuration: the configuration whose voters are counted; by default the committed one.
     /// - needed: a machine that must stay up. The oldest of the others go down.
     func beginPhase(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
-        activeFaults.armed.disarm(.halfDoneChange)
+        activeFaults.awaitsHalfDoneChange = false
         let voters = machines.filter { (configuration ?? membershipTracker.membership.configuration).voters.contains($0.id) }
         guard voters.count >= 3, startingPoint == nil, voters.allSatisfy({ $0.hasLog && !$0.hasLostData && !$0.isDiskDamaged })
         else { return }
@@ -79,7 +79,7 @@ final class LivenessChecker: Component {
         let absent = Array(order.prefix((voters.count - 1) / 2))
         for index in absent { try crashes.crash(machines[index], mode: .any, losesPower: true) }
         activeFaults.livenessPhase = LivenessPhase(absent: absent, since: time)
-        activeFaults.armed.disarm(.reply)
+        activeFaults.crashesAtReply = false
         network.slowness = 1
         network.healPartition()
         for machine in machines {

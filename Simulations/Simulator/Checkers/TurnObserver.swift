@@ -76,7 +76,7 @@ final class TurnObserver: Component {
         }
         noteResyncProgress(machine, node, isResyncing: raft.isResyncing)
         try checkers.state.noticeStateFile(machine, node)
-        triggers.noticeRole(machine, raft, leads: leads)
+        triggers.noticeRoles(machine, node, raft)
         try scriptedFaults.advanceScenario(machine)
     }
 

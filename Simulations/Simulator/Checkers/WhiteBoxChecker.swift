@@ -71,10 +71,8 @@ final class WhiteBoxChecker: Component {
         if options.changesMembers { try checkMembers(machine, raft) }
     }
 
-    private func machine(of id: NodeID) -> Machine? { Int(id.rawValue) <= machines.count ? machines[Int(id.rawValue) - 1] : nil }
-
     private func had(_ id: NodeID, _ entry: WhiteBoxState.Position) -> Bool {
-        machine(of: id)?.disk.durable?.had(entry.index, of: entry.term) ?? false
+        world.machine(id)?.disk.durable?.had(entry.index, of: entry.term) ?? false
     }
 
     /// Finds bugs that only cost time. The end of a turn may leave new work for the next turn, so a check fails only after three
@@ -120,7 +118,7 @@ final class WhiteBoxChecker: Component {
         if raft.role == .candidate { machine.whiteBox.campaigns[raft.term] = last }
         // A resyncing node adopts votes that it cast earlier. Those are not new votes.
         guard raft.leader == nil, !raft.isResyncing, last == machine.whiteBox.last,
-            let other = self.machine(of: vote)?.whiteBox.campaigns[raft.term], other < last
+            let other = world.machine(vote)?.whiteBox.campaigns[raft.term], other < last
         else { return }
         throw Violation(
             .vote, "node \(machine.id), whose log ends with \(last), votes for node \(vote), whose log ends with \(other)")
@@ -130,12 +128,12 @@ final class WhiteBoxChecker: Component {
         let term = raft.term
         if machine.seen.ledTerm != term,
             !world.isMajority(
-                of: raft.configuration, { self.machine(of: $0)?.disk.durable?.hadVote(for: machine.id, in: term) ?? false })
+                of: raft.configuration, { world.machine($0)?.disk.durable?.hadVote(for: machine.id, in: term) ?? false })
         {
             throw Violation(.vote, "node \(machine.id) leads term \(term), without durable votes from a quorum")
         }
         for peer in raft.peers where peer.matchIndex > .zero {
-            guard let other = self.machine(of: peer.peer) else { continue }
+            guard let other = world.machine(peer.peer) else { continue }
             // An acknowledgement from an earlier term is invalid: a leader in between may have overwritten the entries.
             if other.furthest.term < term {
                 throw Violation(

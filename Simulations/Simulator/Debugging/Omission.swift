@@ -21,6 +21,14 @@ package struct Omission: Sendable {
                 name: kind.rawValue, isIn: { $0.faultWeights.contains { $0.kind == kind } },
                 apply: { $0.faultWeights.removeAll { $0.kind == kind } })
         }
+        + targets
+
+    private static let targets: [Omission] = FaultTarget.allCases.map { target in
+        Omission(
+            name: target.omissionName,
+            isIn: { !$0.faultWeights.isEmpty && $0.faultTargets.contains(target) && target.canOccur(in: $0) },
+            apply: { $0.faultTargets.removeAll { $0 == target } })
+    }
 
     /// The omission with this name. The names that earlier releases used are also accepted.
     package static func named(_ name: String) -> Omission? { all.first { $0.name == (olderNames[name] ?? name) } }
@@ -28,9 +36,11 @@ package struct Omission: Sendable {
     private static let olderNames: [String: String] = [
         "bankers": "multi", "bank": "multi", "mixed": "once", "listeners": "subscribers", "keepers": "caching",
         "waiters": "blocking", "rot": "bitRot",
-        "ambushes": "logTriggers", "guests": "acl", "slowWaiters": "slowConsumers", "jugglers": "once",
+        "ambushes": "aiming", "guests": "acl", "slowWaiters": "slowConsumers", "jugglers": "once",
         "huntLeaders": "failEachLeader", "forgottenCopy": "lostCopy", "bareMajority": "bareQuorum", "exileLeader": "deposeLeader",
-        "strandLeader": "divergeLeader", "strandCandidate": "isolateCandidate", "relayLeadership": "repeatTransfers",
+        "strandLeader": "divergeLeader", "strandCandidate": "atCandidate", "relayLeadership": "repeatTransfers",
+        "logTriggers": "aiming", "isolateCandidate": "atCandidate", "resetAtRead": "atLogReader", "crashLeader": "atLeader",
+        "isolateLeader": "atLeader", "pauseLeader": "atLeader",
     ]
 
     private static let features: [Omission] = [
@@ -43,7 +53,7 @@ package struct Omission: Sendable {
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin),
         setting("bitRot", \.corruptsDisks, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
-        setting("coincidences", \.coincidesOneIn, 0), setting("logTriggers", \.logTriggeredOneIn, 0),
+        setting("coincidences", \.coincidesOneIn, 0), setting("aiming", \.aimedOneIn, 0),
         setting("wrapping", \.wrapsGenerated, false),
         setting("slowConsumers", \.hasSlowConsumers, false),
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),

@@ -13,7 +13,12 @@ struct LeaderChurn {
 /// The faults that last for a while or wait for a trigger. They are kept together because some of them suspend or cancel the
 /// others.
 final class ActiveFaults: Component {
-    var armed = ArmedFaults()
+    /// The faults that wait for a node to enter a role, with each machine's last `FaultTarget.stamp`.
+    var aimed: [(kind: FaultKind, target: FaultTarget, stamps: [UInt64])] = []
+    /// Whether `FaultKind.crashAfterReply` waits for the next reply.
+    var crashesAtReply: Bool = false
+    /// Whether `FaultKind.bareQuorum` waits until a membership change or a state file transfer is half done.
+    var awaitsHalfDoneChange: Bool = false
     var leaderChurn: LeaderChurn?
     var scenario: FaultScenario?
     /// The deposed leader of `FaultKind.deposeLeader` and the members that it knows. It stays down until it forms a quorum with

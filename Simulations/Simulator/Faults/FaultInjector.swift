@@ -43,11 +43,8 @@ final class FaultInjector: Component {
         world.queue.schedule(.fault, at: time + world.faultRandom.exponential(mean: options.faultInterval))
         // Other faults would disturb a scripted scenario or a liveness phase.
         if !activeFaults.mayInjectFault { return }
-        if options.logTriggeredOneIn > 0, !activeFaults.armed.isArmed(.logLine),
-            world.faultRandom.chance(1, in: options.logTriggeredOneIn)
-        {
-            activeFaults.armed.arm(.logLine)
-            return
+        if options.aimedOneIn > 0, world.faultRandom.chance(1, in: options.aimedOneIn), let target = drawTarget() {
+            aim(drawFault(), at: target)
         }
         try injectRandom()
     }
@@ -55,7 +52,12 @@ final class FaultInjector: Component {
     /// Injects one random fault, and any that coincide with it.
     func injectRandom() throws(Violation) {
         repeat {
-            try inject(drawFault())
+            let kind: FaultKind = drawFault()
+            if let target = drawBestMoment(for: kind), options.faultTargets.contains(target) {
+                aim(kind, at: target)
+            } else {
+                try inject(kind, at: drawVictim(of: kind))
+            }
         } while activeFaults.mayInjectFault && options.coincidesOneIn > 0
             && world.faultRandom.chance(1, in: options.coincidesOneIn)
     }
@@ -69,56 +71,79 @@ final class FaultInjector: Component {
         unreachable("a draw is below the sum of the weights")
     }
 
-    private func inject(_ kind: FaultKind) throws(Violation) {
+    private func drawTarget() -> FaultTarget? {
+        let targets: [FaultTarget] = options.faultTargets.filter { $0.canOccur(in: options) }
+        return targets.isEmpty ? nil : world.faultRandom.choice(of: targets)
+    }
+
+    /// Some faults do the most harm at one particular moment, and often wait for it.
+    private func drawBestMoment(for kind: FaultKind) -> FaultTarget? {
+        switch kind {
+        case .divergeLeader where world.faultRandom.chance(1, in: 3): .candidate
+        case .divergeLeader where options.changesMembers: .changingLeader
+        case .resetNode where options.aimedOneIn > 0 && world.faultRandom.chance(1, in: 3): .logReader
+        default: nil
+        }
+    }
+
+    /// The leader in half of the cases, otherwise a node with some other role, or any node.
+    private func drawVictim(of kind: FaultKind) -> Machine {
+        var target: FaultTarget? = options.faultTargets.contains(.leader) ? .leader : nil
+        if kind != .divergeLeader, world.faultRandom.chance(1, in: 2) { target = drawTarget() }
+        let holders: [Machine] = zip(machines, target?.stamps(in: world) ?? []).filter { $1 > 0 }.map(\.0)
+        if !holders.isEmpty { return world.faultRandom.choice(of: holders) }
+        return world.drawRunningMachine() ?? world.faultRandom.choice(of: machines)
+    }
+
+    /// Makes a fault wait until some node enters a role. It replaces a fault that already waits for that role.
+    private func aim(_ kind: FaultKind, at target: FaultTarget) {
+        if world.statistics.faults >= options.faultsMax { return }
+        activeFaults.aimed.removeAll { $0.target == target }
+        let joiners: [UInt64] = Array(repeating: 0, count: 64 - machines.count)
+        activeFaults.aimed.append((kind, target, target.stamps(in: world) + joiners))
+        if target == .candidate && kind == .divergeLeader { clusterOperator.askForTransfer() }
+    }
+
+    /// Injects a fault. Those that hit the whole cluster or the clients ignore `victim`.
+    func inject(_ kind: FaultKind, at victim: Machine) throws(Violation) {
         if world.statistics.faults >= options.faultsMax { return }
         world.statistics.faults += 1
-        note("fault: \(kind.rawValue)")
+        note("fault: \(kind.rawValue), aimed at node \(victim.id)")
         switch kind {
-        case .crashNode, .crashLeader, .crashAll, .crashAfterReply, .failEachLeader, .restartLoop, .orderlyRestart:
-            try injectNodeFault(kind)
-        case .figure8, .doubleVote, .olderDisk, .lostTail, .lostCopy: try scriptedFaults.beginScenario(kind)
-        case .emptyDisk: if let machine = world.drawRunningMachine() { try scriptedFaults.emptyDisk(of: machine) }
-        case .splitGroups, .isolateNode, .isolateLeader, .oneWay, .bridge: injectPartition(kind)
-        case .resetLink, .resetNode, .resetClients: resetSome(kind)
-        case .pauseNode: if let machine = world.drawRunningMachine() { pause(machine) }
-        case .pauseLeader: if let machine = world.leader() ?? world.drawRunningMachine() { pause(machine) }
-        case .wallJump, .drift: disturbClock(kind)
+        case .crashNode, .crashAll, .crashAfterReply, .failEachLeader, .restartLoop, .orderlyRestart:
+            try injectNodeFault(kind, victim)
+        case .figure8, .doubleVote, .olderDisk, .lostTail, .lostCopy: try scriptedFaults.beginScenario(kind, victim)
+        case .emptyDisk: if victim.isUp { try scriptedFaults.emptyDisk(of: victim) }
+        case .splitGroups, .isolateNode, .oneWay, .bridge: injectPartition(kind, victim.index)
+        case .resetLink, .resetNode, .resetClients: resetSome(kind, victim.index)
+        case .pauseNode: victim.pausedUntil = max(victim.pausedUntil, time + world.drawFaultDuration())
+        case .wallJump, .drift: disturbClock(kind, victim)
         case .wallJumpAll, .suspendAll: skipTime(kind)
         case .slowDisk:
-            let machine = world.faultRandom.choice(of: machines)
-            machine.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
-            world.queue.schedule(.diskRecovers(machine: machine.index), at: time + world.drawFaultDuration())
+            victim.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
+            world.queue.schedule(.diskRecovers(machine: victim.index), at: time + world.drawFaultDuration())
         case .fullDisk:
-            let machine = world.faultRandom.choice(of: machines)
-            let full = machines.count { $0.disk.capacity != .max && $0 !== machine }
+            let full = machines.count { $0.disk.capacity != .max && $0 !== victim }
             // Usually keep full disks a minority, because the cluster refuses writes while too many are full.
             if full >= (machines.count - 1) / 2 && !world.faultRandom.chance(1, in: 3) { return }
-            machine.disk.capacity = machine.disk.usedBytes
+            victim.disk.capacity = victim.disk.usedBytes
             world.queue.schedule(
-                .diskSpaceFreed(machine: machine.index), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
+                .diskSpaceFreed(machine: victim.index), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
         case .slowNetwork:
             network.slowness = world.faultRandom.choice(of: [3, 20])
             world.queue.schedule(.networkRecovers, at: time + world.drawFaultDuration())
         case .changeMembers: clusterOperator.changeMembers()
         case .corruptReplica: divergence.corruptReplica()
-        case .stallDisk: stall([world.faultRandom.choice(of: machines)])
-        case .resetAtRead: activeFaults.armed.armReset(afterLogReads: 1 + world.faultRandom.index(below: 4))
+        case .stallDisk: stall([victim])
         case .stallAllDisks: stall(machines)
-        case .slowLink, .cutLink: disturbLink(kind)
-        case .crashBetweenEffects, .crashAtDiskOperation: setCrashPoint(kind)
-        case .divergeLeader:
-            if options.changesMembers {
-                activeFaults.armed.arm(.uncommittedChange)
-            } else if let machine = world.leader() {
-                triggers.isolateToDiverge(machine)
-            }
+        case .slowLink, .cutLink: disturbLink(kind, from: victim.index)
+        case .crashBetweenEffects: victim.crashPoint = .effects(world.faultRandom.index(below: 20))
+        case .crashAtDiskOperation: victim.crashPoint = .diskOperation(world.faultRandom.choice(of: DiskStep.allCases))
+        case .divergeLeader: if victim.isUp { triggers.isolateToDiverge(victim) }
         case .deposeLeader: deposeLeader()
-        case .isolateCandidate:
-            activeFaults.armed.arm(.candidacy)
-            clusterOperator.askForTransfer()
         case .bareQuorum:
-            if world.faultRandom.chance(2, in: 3) { activeFaults.armed.arm(.halfDoneChange) } else { try liveness.beginPhase() }
-        case .tearWrite: world.faultRandom.choice(of: machines).crashPoint = .longWrite
+            if world.faultRandom.chance(2, in: 3) { activeFaults.awaitsHalfDoneChange = true } else { try liveness.beginPhase() }
+        case .tearWrite: victim.crashPoint = .longWrite
         case .transferLeadership: clusterOperator.askForTransfer()
         case .repeatTransfers: clusterOperator.repeatTransfers()
         case .slowReader:
@@ -130,41 +155,36 @@ final class FaultInjector: Component {
         }
     }
 
-    private func injectNodeFault(_ kind: FaultKind) throws(Violation) {
+    private func injectNodeFault(_ kind: FaultKind, _ victim: Machine) throws(Violation) {
         switch kind {
-        case .crashNode: if let machine = world.drawRunningMachine() { try crashes.crashAndRestart(machine) }
-        case .crashLeader: if let machine = world.leader() ?? world.drawRunningMachine() { try crashes.crashAndRestart(machine) }
+        case .crashNode: try crashes.crashAndRestart(victim)
         case .crashAll:
             let mode = world.faultRandom.chance(1, in: 2) ? SimulatedDisk.CrashMode.any : .lost
             for machine in machines where machine.isUp { try crashes.crashAndRestart(machine, mode: mode, losesPower: true) }
-        case .crashAfterReply: activeFaults.armed.arm(.reply)
+        case .crashAfterReply: activeFaults.crashesAtReply = true
         case .failEachLeader:
             let span = Nanoseconds(world.drawFaultDuration().rawValue * 4 + 500_000_000)
             let grace = Nanoseconds(options.delay.upperBound.rawValue * world.faultRandom.choice(of: [1, 3, 10, 50]))
             activeFaults.leaderChurn = LeaderChurn(
                 until: time + span, grace: grace, isolates: options.coincidesOneIn > 0 && world.faultRandom.chance(1, in: 2))
         case .restartLoop:
-            if let machine = world.drawRunningMachine() {
-                machine.startsToFail = 1 + world.faultRandom.index(below: 6)
-                try crashes.crashAndRestart(machine)
-            }
+            victim.startsToFail = 1 + world.faultRandom.index(below: 6)
+            try crashes.crashAndRestart(victim)
         default:
-            if let machine = world.drawRunningMachine(), !machine.isStopping {
-                machine.isStopping = true
-                world.post(.shutdown, to: machine)
-            }
+            if victim.isStopping || !victim.isUp { return }
+            victim.isStopping = true
+            world.post(.shutdown, to: victim)
         }
     }
 
-    private func injectPartition(_ kind: FaultKind) {
+    private func injectPartition(_ kind: FaultKind, _ one: Int) {
         let count = machines.count
         var fresh = [[Bool]](repeating: [Bool](repeating: false, count: count), count: count)
-        let one = kind == .isolateLeader ? (world.leader() ?? machines[0]).index : world.faultRandom.index(below: count)
         switch kind {
         case .splitGroups:
             let side = (0..<count).map { _ in world.faultRandom.chance(1, in: 2) }
             for from in 0..<count { for to in 0..<count where side[from] != side[to] { fresh[from][to] = true } }
-        case .isolateNode, .isolateLeader:
+        case .isolateNode:
             for other in 0..<count where other != one {
                 fresh[one][other] = true
                 fresh[other][one] = true
@@ -193,8 +213,7 @@ final class FaultInjector: Component {
         network.rescheduleArrivals()
     }
 
-    private func resetSome(_ kind: FaultKind) {
-        let machine = world.faultRandom.index(below: machines.count)
+    private func resetSome(_ kind: FaultKind, _ machine: Int) {
         let isClient: (Link) -> Bool = { $0.machines[0] == nil }
         for case let link? in network.links {
             switch kind {
@@ -203,10 +222,6 @@ final class FaultInjector: Component {
             default: if isClient(link) && world.faultRandom.chance(1, in: 2) { network.reset(link) }
             }
         }
-    }
-
-    private func pause(_ machine: Machine) {
-        machine.pausedUntil = max(machine.pausedUntil, time + world.drawFaultDuration())
     }
 
     /// From 0.1 ms to 3.3 s, each order of magnitude as often as any other.
@@ -222,11 +237,8 @@ final class FaultInjector: Component {
         }
     }
 
-    private func disturbLink(_ kind: FaultKind) {
+    private func disturbLink(_ kind: FaultKind, from: Int) {
         guard machines.count > 1 else { return }
-        // Prefer the leader, which sends most of the important messages.
-        let from =
-            (world.faultRandom.chance(1, in: 3) ? world.leader()?.index : nil) ?? world.faultRandom.index(below: machines.count)
         let to = (from + 1 + world.faultRandom.index(below: machines.count - 1)) % machines.count
         let until = time + Nanoseconds(world.drawFaultDuration().rawValue * 2)
         if kind == .slowLink {
@@ -240,14 +252,8 @@ final class FaultInjector: Component {
         network.rescheduleArrivals()
     }
 
-    private func setCrashPoint(_ kind: FaultKind) {
-        world.faultRandom.choice(of: machines).crashPoint =
-            kind == .crashBetweenEffects
-            ? .effects(world.faultRandom.index(below: 20)) : .diskOperation(world.faultRandom.choice(of: DiskStep.allCases))
-    }
-
-    private func disturbClock(_ kind: FaultKind) {
-        var machine = world.faultRandom.choice(of: machines)
+    private func disturbClock(_ kind: FaultKind, _ victim: Machine) {
+        var machine = victim
         if kind == .wallJump {
             // In every other run, only a minority of the clocks is ever wrong.
             let wrong = machines.filter(\.clock.wasSet)
@@ -312,7 +318,7 @@ final class FaultInjector: Component {
     func heal() throws(Violation) {
         activeFaults.leaderChurn = nil
         activeFaults.scenario = nil
-        activeFaults.armed.disarm(.reply)
+        activeFaults.crashesAtReply = false
         network.slowness = 1
         network.healPartition()
         if options.planted == .deafNode, machines.count > 1 { network.partition.blockInput(of: machines.count - 1) }

@@ -1,7 +1,8 @@
-/// The faults that can be injected in the safety phase. Each run draws a subset and their weights.
+/// The faults that can be injected in the safety phase. Each run draws a subset and their weights. `FaultTarget` chooses
+/// the node and the moment.
 package enum FaultKind: String, CaseIterable, Sendable {
     /// A node's process or machine goes down and comes back after a while.
-    case crashNode, crashLeader
+    case crashNode
     /// All machines lose power at once.
     case crashAll
     /// Machines lose power at the moment when a client gets its next reply.
@@ -16,7 +17,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case orderlyRestart
     /// The network splits the nodes into groups.
     case splitGroups
-    case isolateNode, isolateLeader
+    case isolateNode
     /// One node can only send or only receive.
     case oneWay
     /// A ring partition: every node reaches some peers, and no two nodes reach the same set.
@@ -24,7 +25,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// Connections break and lose data in flight.
     case resetLink, resetNode, resetClients
     /// A node is paused and then gets all its input at once.
-    case pauseNode, pauseLeader
+    case pauseNode
     /// A machine's wall clock jumps.
     case wallJump
     /// All wall clocks jump forward together, by up to days.
@@ -54,19 +55,15 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case slowLink, cutLink
     /// A node crashes between two effects of a turn, or at its next disk operation of some kind, before it sees the result.
     case crashBetweenEffects, crashAtDiskOperation
-    /// A leader's links break soon after it reads its log from disk for a lagging follower.
-    case resetAtRead
     /// An operator transfers leadership several times in a row, or away and back while a third node lags.
     case repeatTransfers
     /// Power fails during a long write, and only some of its sectors reach the disk.
     case tearWrite
     /// The leader is isolated with a burst of writes or an uncommitted membership change, so its log diverges and grows longer
-    /// than the new leader's.
+    /// than the new leader's. Or a candidate is isolated before any peer learns its term.
     case divergeLeader
     /// The leader is isolated and crashes. After several membership changes it is needed for a quorum again.
     case deposeLeader
-    /// The next candidate is isolated before any peer learns its term.
-    case isolateCandidate
     /// A minority stays down and all other faults heal. The remaining nodes must elect a leader and catch up (`LivenessChecker`).
     case bareQuorum
     /// An extra key is inserted into one replica's state (`DivergenceChecker`).
@@ -74,17 +71,16 @@ package enum FaultKind: String, CaseIterable, Sendable {
 
     /// The additional faults of stress runs (`RunOptions+Stress`).
     static let stress: [FaultKind] = [
-        .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
-        .repeatTransfers, .tearWrite, .divergeLeader, .isolateCandidate, .bareQuorum,
+        .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetNode,
+        .repeatTransfers, .tearWrite, .divergeLeader, .divergeLeader, .bareQuorum,
     ]
 
     /// The faults that lose durable data (`ScriptedFaults`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .lostCopy]
     /// The faults that skip time (`World.skippedTime`).
     static let timeJumps: [FaultKind] = [.wallJumpAll, .suspendAll]
-    /// The faults that any run may have.
-    static let usual = allCases.filter {
-        !(losses + timeJumps).contains($0) && !stress.contains($0) && $0 != .changeMembers && $0 != .deposeLeader
-            && $0 != .corruptReplica
-    }
+    /// The faults that any run may have. Those that matter most at a particular node count twice.
+    static let usual: [FaultKind] =
+        allCases.filter { !(losses + timeJumps + stress + [.changeMembers, .deposeLeader, .corruptReplica]).contains($0) }
+        + [.resetNode, .crashNode, .isolateNode, .pauseNode]
 }

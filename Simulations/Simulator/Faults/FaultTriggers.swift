@@ -32,7 +32,7 @@ enum DiskStep: CaseIterable {
     }
 }
 
-/// Injects the faults that wait for something to happen: an election, a reply, a log message, an effect or a disk operation.
+/// Injects the faults that wait for something to happen: a role, an election, a reply, an effect or a disk operation.
 final class FaultTriggers: Component {
     private let network: SimulatedNetwork
     private let activeFaults: ActiveFaults
@@ -54,8 +54,8 @@ final class FaultTriggers: Component {
 
     /// Cuts the power of all or most machines just after a reply has reached a client.
     func noticeReply() throws(Violation) {
-        guard activeFaults.armed.isArmed(.reply), phase == .safety else { return }
-        activeFaults.armed.disarm(.reply)
+        guard activeFaults.crashesAtReply, phase == .safety else { return }
+        activeFaults.crashesAtReply = false
         let isAll = world.faultRandom.chance(2, in: 3)
         for machine in machines where machine.isUp && (isAll || world.faultRandom.chance(2, in: 3)) {
             try crashes.crashAndRestart(machine, mode: .lost, losesPower: true)
@@ -96,21 +96,8 @@ final class FaultTriggers: Component {
         world.queue.schedule(.fail(machine: machine.index, generation: machine.generation), at: time + after)
     }
 
-    /// Triggers `FaultKind.resetAtRead`. Only a leader reads its log for peers, and only while a peer lags behind its entry
-    /// cache.
-    func noticeRead(_ machine: Machine) {
-        guard activeFaults.armed.resetsAtLogRead, activeFaults.mayInjectFault, let raft = machine.node?.raft,
-            raft.peers.contains(where: { $0.recentActive && $0.nextIndex < raft.firstCachedIndex })
-        else { return }
-        if !activeFaults.armed.countLogRead() { return }
-        for link in machine.peerLinks where !link.isOver && world.faultRandom.chance(2, in: 3) {
-            world.queue.schedule(.reset(link: link.number), at: time + network.delay(of: link))
-        }
-    }
-
     /// Isolates a node for longer than an election takes, and makes one of its clients send a burst of writes.
     func isolateToDiverge(_ machine: Machine) {
-        activeFaults.armed.disarm(.uncommittedChange, .candidacy)
         network.isolate([machine.index])
         if options.changesMembers, world.faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
             // Leave it connected to the non-voters, which cannot give it a quorum.
@@ -131,13 +118,6 @@ final class FaultTriggers: Component {
         let most = options.limits.entryBytesMax <= 64 ? 150 : 10
         let count = activeFaults.deposedLeader == nil ? 1 + world.faultRandom.index(below: most) : most
         connections.sendExtra(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
-    }
-
-    /// Called when a node logs a message. May trigger a fault that is waiting for one.
-    func noticeLogLine() {
-        guard activeFaults.armed.isArmed(.logLine), world.faultRandom.chance(1, in: 3) else { return }
-        activeFaults.armed.disarm(.logLine)
-        scheduleFaultSoon()
     }
 
     /// Schedules a fault within one network round trip.
@@ -178,15 +158,21 @@ final class FaultTriggers: Component {
         }
     }
 
-    /// Isolates a candidate, or a leader with an uncommitted membership change, if a fault is waiting for one.
-    func noticeRole(_ machine: Machine, _ raft: Raft, leads: Bool) {
-        if activeFaults.armed.isArmed(.uncommittedChange), activeFaults.mayInjectFault, leads,
-            raft.configuration != raft.configuration(at: raft.commitIndex)
-        {
-            isolateToDiverge(machine)
-        }
-        if activeFaults.armed.isArmed(.candidacy), activeFaults.mayInjectFault, raft.role == .candidate {
-            isolateToDiverge(machine)
+    /// Triggers the faults that wait for a role which the node has just entered. Half of them strike before anything else
+    /// happens, the others within a round trip.
+    func noticeRoles(_ machine: Machine, _ node: Node, _ raft: Raft) {
+        guard activeFaults.mayInjectFault else { return }
+        for place in activeFaults.aimed.indices.reversed() {
+            let stamp: UInt64 = activeFaults.aimed[place].target.stamp(of: machine, node, raft, in: world)
+            if stamp == activeFaults.aimed[place].stamps[machine.index] { continue }
+            activeFaults.aimed[place].stamps[machine.index] = stamp
+            // Some roles come in bursts, and the first of a burst is not always the interesting one.
+            if stamp == 0 || world.faultRandom.chance(1, in: 3) { continue }
+            let (kind, target, _) = activeFaults.aimed.remove(at: place)
+            note("node \(machine.id) is the \(target) that \(kind) waits for")
+            let delay: UInt64 = world.faultRandom.next(below: options.delay.upperBound.rawValue * 2)
+            world.queue.schedule(
+                .aimedFault(kind, machine: machine.index), at: time + Nanoseconds(world.faultRandom.choice(of: [0, delay])))
         }
     }
 }

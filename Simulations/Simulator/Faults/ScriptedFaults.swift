@@ -92,9 +92,9 @@ final class ScriptedFaults: Component {
     }
 
     /// Starts a scripted scenario unless one is in progress.
-    func beginScenario(_ kind: FaultKind) throws(Violation) {
+    func beginScenario(_ kind: FaultKind, _ victim: Machine) throws(Violation) {
         guard activeFaults.scenario == nil, machines.count >= 3 else { return }
-        if kind == .olderDisk || kind == .lostTail { return try beginDataLoss(kind) }
+        if kind == .olderDisk || kind == .lostTail { return try beginDataLoss(kind, victim) }
         if kind == .lostCopy { return beginLostCopy() }
         activeFaults.leaderChurn = nil
         let until = time + Nanoseconds(options.raft.electionTimeoutMax.rawValue * 6)
@@ -262,7 +262,7 @@ final class ScriptedFaults: Component {
         guard mayLoseDataNow(machines[others[0]]) else { return }
         if machines[others[0]].copy == nil { machines[others[0]].copyDisk() }
         activeFaults.leaderChurn = nil
-        activeFaults.armed.disarm(.reply)
+        activeFaults.crashesAtReply = false
         let until = time + Nanoseconds(options.raft.electionTimeoutMax.rawValue * 6)
         activeFaults.scenario = .lostCopy(
             FaultScenario.LostCopy(until: until, leader: leader.index, without: others[1], victim: others[0]))
@@ -295,17 +295,17 @@ final class ScriptedFaults: Component {
     }
 
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
-    private func beginDataLoss(_ kind: FaultKind) throws(Violation) {
+    private func beginDataLoss(_ kind: FaultKind, _ aimed: Machine) throws(Violation) {
         guard machines.allSatisfy(\.isUp), let leader = world.leader(), leader.node?.raft.canServe == true,
             !network.partition.isActive, !isAnyNodeSlow
         else { return }
-        let victim = world.faultRandom.choice(of: machines.filter { $0 !== leader })
+        let victim = aimed !== leader ? aimed : world.faultRandom.choice(of: machines.filter { $0 !== leader })
         // All peers must know the victim's current incarnation, and the leader must know what it acknowledged.
         guard mayLoseDataNow(victim), victim.node?.raft.leader == leader.id,
             machines.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
         else { return }
         activeFaults.leaderChurn = nil
-        activeFaults.armed.disarm(.reply)
+        activeFaults.crashesAtReply = false
         if kind == .olderDisk {
             guard let copy = victim.copy else {
                 victim.copyDisk()

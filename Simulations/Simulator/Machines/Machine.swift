@@ -72,6 +72,7 @@ final class Machine {
     var connections: [Link] = []
     var peerLinks: [Link] = []
     var seen = Seen()
+    var logLineCount: UInt64 = 0
     var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)

@@ -281,7 +281,7 @@ final class NodeDriver: Component {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
         for line in effects.log { note("node \(machine.id) logs: \(line.message)") }
-        if !effects.log.isEmpty { triggers.noticeLogLine() }
+        machine.logLineCount += UInt64(effects.log.count)
         let goesDown = machine.crashPoint != nil && triggers.truncateEffects(&effects, machine)
         for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
         for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }
@@ -349,7 +349,6 @@ final class NodeDriver: Component {
         case .completes(let at):
             if case .read(let name, let offset, let count) = operation.action {
                 note("node \(machine.id) reads \(count) bytes of \(name) at \(offset)")
-                triggers.noticeRead(machine)
             }
             if options.writesInline, case .write = operation.action { machine.busyUntil = max(machine.busyUntil, at) }
             world.queue.schedule(.disk(machine: machine.index, generation: machine.generation, number: operation.number), at: at)

@@ -23,8 +23,10 @@ enum Event: Sendable {
     case restart(machine: Int, generation: UInt64)
     /// The next fault is due.
     case fault
-    /// A fault strikes that was triggered by a log line or a fork.
+    /// A fault strikes that was triggered by a fork.
     case triggeredFault
+    /// A fault strikes a node that has just entered the role that the fault waited for.
+    case aimedFault(FaultKind, machine: Int)
     /// Checks whether a bare quorum has elected a leader (`LivenessPhase`).
     case livenessCheck
     /// An isolated leader crashes and stays down for a long time (`FaultKind.deposeLeader`).

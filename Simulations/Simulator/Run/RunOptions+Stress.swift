@@ -12,7 +12,7 @@ extension RunOptions {
         sendsPTTL = true
         wakesSpuriously = random.chance(1, in: 2)
         prefersLeader = random.chance(1, in: 3)
-        logTriggeredOneIn = random.choice(of: [0, 2, 4])
+        aimedOneIn = random.choice(of: [1, 2, 4])
         var extras = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
         // This draw is kept so that the later ones stay the same for each seed.
         _ = extras.chance(1, in: 5)
@@ -112,7 +112,7 @@ extension RunOptions {
         replyTimeout = .milliseconds(50)...Nanoseconds.milliseconds(1_000)
         faultInterval = .milliseconds(random.choice(of: [60, 150]))
         faultDuration = .milliseconds(random.choice(of: [30, 100, 200]))
-        var kinds: [FaultKind] = [.failEachLeader, .isolateLeader, .transferLeadership, .splitGroups, .pauseLeader, .crashLeader]
+        var kinds: [FaultKind] = [.failEachLeader, .isolateNode, .transferLeadership, .splitGroups, .pauseNode, .crashNode]
         random.permute(&kinds)
         kinds =
             kinds.prefix(2) + [

@@ -106,8 +106,10 @@ package struct RunOptions: Sendable {
     package var faultDuration: Nanoseconds
     /// One fault in this many coincides with another; 0 for none.
     package var coincidesOneIn: UInt64 = 0
-    /// One fault in this many waits until a node logs a message, so that it hits rare, short-lived states; 0 for none.
-    package var logTriggeredOneIn: UInt64 = 0
+    /// With one fault in this many, another one begins to wait for a node to enter a role; 0 for none.
+    package var aimedOneIn: UInt64 = 0
+    /// The roles that faults may be aimed at.
+    package var faultTargets: [FaultTarget] = FaultTarget.allCases
     /// Whether the driver sometimes flushes a client's output unasked, as a real one does after any socket event.
     var wakesSpuriously = false
     /// Whether a minority of disks may suffer bit rot.
@@ -273,7 +275,7 @@ package struct RunOptions: Sendable {
         changesMembers = true
         let scenarios: [FaultKind] = [.figure8, .doubleVote]
         faultWeights.removeAll { FaultKind.losses.contains($0.kind) || scenarios.contains($0.kind) }
-        if faultWeights.isEmpty { faultWeights = [(.crashNode, 1), (.crashLeader, 1)] }
+        if faultWeights.isEmpty { faultWeights = [(.crashNode, 2)] }
         faultWeights.append((.changeMembers, faultWeights.reduce(0) { $0 + $1.weight }))
         faultInterval = min(faultInterval, .milliseconds(400))
         corruptsDisks = false
@@ -306,7 +308,7 @@ package struct RunOptions: Sendable {
             return kinds.prefix(2 + random.index(below: 3)).map { ($0, 1) }
         case 4, 6:
             return [
-                (.figure8, 5), (.doubleVote, 4), (.failEachLeader, 2), (.crashLeader, 1), (.resetLink, 1), (.isolateLeader, 1),
+                (.figure8, 5), (.doubleVote, 4), (.failEachLeader, 2), (.crashNode, 1), (.resetLink, 1), (.isolateNode, 1),
             ]
         case 5:
             return [(.crashAfterReply, 4), (.crashAll, 2), (.crashNode, 1), (.slowDisk, 1)]

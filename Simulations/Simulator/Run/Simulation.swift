@@ -188,6 +188,7 @@ package final class Simulation {
             clientDriver.clientDialled(world.clients[client], epoch: epoch, machine: machine(index))
         case .fault: try injector.injectNext()
         case .triggeredFault: if activeFaults.mayInjectFault { try injector.injectRandom() }
+        case .aimedFault(let kind, let index): if activeFaults.mayInjectFault { try injector.inject(kind, at: machine(index)) }
         case .crashDeposedLeader: try injector.crashDeposedLeader()
         case .powerOff(let index, let generation):
             if machine(index).generation == generation { try injector.crashLeaderAndHeal(machine(index)) }

@@ -77,7 +77,7 @@ extension ContinuationTests {
         var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(2_000), planted: fault)
         options.takesSnapshots = true
         options.snapshotInterval = .milliseconds(20)
-        options.faultWeights = [(.resetLink, 2), (.resetNode, 1), (.isolateLeader, 1)]
+        options.faultWeights = [(.resetLink, 2), (.resetNode, 1), (.isolateNode, 1)]
         options.faultInterval = .milliseconds(60)
         options.faultDuration = .milliseconds(100)
         return options.run()

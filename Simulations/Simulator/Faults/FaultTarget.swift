@@ -1,0 +1,87 @@
+import Base
+import Consensus
+import Database
+import Node
+
+/// The roles that a fault can be aimed at. Any fault can strike a node that has the role now, or the next node that enters it.
+package enum FaultTarget: String, CaseIterable, Sendable {
+    case leader, candidate, learner
+    /// It has voted for another node.
+    case voter
+    /// A follower that has a committed entry which another follower lacks, so the quorum depends on it.
+    case neededFollower
+    /// A leader with an uncommitted membership change.
+    case changingLeader
+    /// A leader that reads its log from disk for a lagging follower.
+    case logReader
+    /// A client waits for its reply, and it has entries to apply.
+    case pendingReply
+    case blockedClient, pendingDelivery, suspendedScript
+    case joined, restarted, resyncing, stopping
+    case stateFileSender, stateFileFetcher, stateFileInstaller
+    /// It writes a state file or a snapshot part.
+    case fileWriter
+    /// It takes part in an open snapshot.
+    case recorder
+    /// It logs a message, as it does in most rare states.
+    case logger
+
+    /// Its name for `--without`, such as "atLeader".
+    var omissionName: String { "at" + rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
+
+    func canOccur(in options: RunOptions) -> Bool {
+        switch self {
+        case .learner, .changingLeader, .joined: options.changesMembers
+        case .recorder: options.takesSnapshots
+        case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
+        default: true
+        }
+    }
+
+    /// 0 if the node does not have the role. Otherwise a number that changes whenever the node enters the role again.
+    func stamp(of machine: Machine, _ node: Node, _ raft: Raft, in world: World) -> UInt64 {
+        let holds: Bool
+        switch self {
+        case .leader: return raft.role == .leader ? raft.term.rawValue : 0
+        case .candidate: return raft.role == .candidate ? raft.term.rawValue : 0
+        case .voter: return raft.vote != nil && raft.vote != machine.id ? raft.term.rawValue : 0
+        case .restarted: return machine.generation > 1 && node.isActive ? machine.generation : 0
+        case .stateFileInstaller: return node.stateFilesInstalled
+        case .logger: return machine.logLineCount
+        case .learner: holds = raft.configuration.learners.contains(machine.id)
+        case .neededFollower:
+            guard raft.role == .follower, let leader = raft.leader.flatMap(world.machine) else { return 0 }
+            let commit: LogIndex = leader.seen.commitIndex
+            holds = raft.durableIndex >= commit && world.machines.contains { !$0.isGone && $0.whiteBox.durable.index < commit }
+        case .changingLeader: holds = raft.role == .leader && raft.configuration != raft.configuration(at: raft.commitIndex)
+        case .logReader:
+            holds = machine.disk.isBusy && raft.peers.contains { $0.recentActive && $0.nextIndex < raft.firstCachedIndex }
+        case .pendingReply:
+            holds =
+                raft.lastIndex > raft.appliedIndex
+                && world.clients.contains { !$0.waiting.isEmpty && $0.link?.machines[1] == machine.index }
+        case .blockedClient: holds = node.machine.hasWaiting(machine.id)
+        case .pendingDelivery: holds = node.machine.hasPendingDeliveries(machine.id)
+        case .suspendedScript: holds = node.machine.isSuspended
+        case .joined: holds = machine.index >= world.options.nodeCount && raft.configuration.voters.contains(machine.id)
+        case .resyncing: holds = raft.isResyncing || node.isResyncing
+        case .stopping: holds = machine.isStopping
+        case .stateFileSender: holds = machine.disk.isBusy && raft.peers.contains { $0.state == .stateFile && $0.recentActive }
+        case .stateFileFetcher:
+            guard !machine.disk.growing.isEmpty, let leader = raft.leader.flatMap(world.machine)?.node else { return 0 }
+            holds = leader.raft.peers.contains { $0.peer == machine.id && $0.state == .stateFile }
+        case .fileWriter: holds = !machine.disk.growing.isEmpty
+        case .recorder: holds = !node.openSnapshots.isEmpty
+        }
+        return holds ? 1 : 0
+    }
+
+    /// The stamp of each machine.
+    func stamps(in world: World) -> [UInt64] {
+        world.machines.map { machine in machine.node.map { stamp(of: machine, $0, $0.raft, in: world) } ?? 0 }
+    }
+}
+
+extension World {
+    func machine(_ id: NodeID) -> Machine? { Int(id.rawValue) <= machines.count ? machines[Int(id.rawValue) - 1] : nil }
+}
