@@ -64,6 +64,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case cut
         /// A restored cluster has every write acknowledged before the cut and none sent after it, and keeps working.
         case restoration
+        /// In a quiet cluster, each operation and each fault has its documented effect, on time and without waste (`Drill`).
+        case drill
         /// A node follows the driver contract.
         case driverContract
     }

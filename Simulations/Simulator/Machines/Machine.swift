@@ -73,6 +73,8 @@ final class Machine {
     var peerLinks: [Link] = []
     var seen = Seen()
     var logLineCount: UInt64 = 0
+    /// The log lines that are warnings or errors.
+    var warningCount: Int = 0
     var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)

@@ -282,6 +282,13 @@ final class NodeDriver: Component {
         swap(&effects, &machine.effects)
         for line in effects.log { note("node \(machine.id) logs: \(line.message)") }
         machine.logLineCount += UInt64(effects.log.count)
+        for line in effects.log where line.level >= .warning {
+            machine.warningCount += 1
+            // The network never damages data. A new link would hide the wrong encoding.
+            if line.message.hasPrefix("closed the"), line.message.hasSuffix("malformed") || line.message.hasSuffix("unexpected") {
+                throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")
+            }
+        }
         let goesDown = machine.crashPoint != nil && triggers.truncateEffects(&effects, machine)
         for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
         for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }

@@ -105,6 +105,7 @@ package final class Simulation {
             while world.phases.current != .over { try step() }
             try workloads.keys.checkHistory()
             for machine in world.machines { try checkers.state.readStateFile(of: machine) }
+            if options.runsDrills, options.planted == nil, world.startingPoint == nil { try Drill.run(after: world) }
         } catch {
             violation = error
             world.note("violation: \(error)")
