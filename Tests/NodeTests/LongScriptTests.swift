@@ -148,6 +148,25 @@ import Testing
         #expect(ask("SCRIPT KILL", other).hasPrefix("-NOTBUSY "))
     }
 
+    @Test func busyEndsATransactionAtOnceExec() {
+        let machine = cluster.machines[leader]
+        let (client, other) = (cluster.connect(machine), cluster.connect(machine))
+        func ask(_ text: String) -> String {
+            cluster.send(text + "\r\n", other, machine)
+            cluster.settle(rounds: 10)
+            return cluster.take(other, machine)
+        }
+        cluster.run(milliseconds: 1)
+        #expect(ask("CONFIG SET busy-reply-threshold 10") == "+OK\r\n")
+        #expect(ask("MULTI\r\nSET queued v") == "+OK\r\n+QUEUED\r\n")
+        cluster.send("\(LongScriptTests.long)\r\n", client, machine)
+        cluster.settle(rounds: 10)
+        cluster.now.instant = cluster.now.instant + .milliseconds(12)
+        #expect(ask("KV.ONCE id EXEC").hasPrefix("-EXECABORT Transaction discarded because of: BUSY "))
+        finish()
+        #expect(ask("GET queued") == "$-1\r\n")
+    }
+
     /// The BUSY threshold applies to the running script alone, not to earlier ones.
     @Test func theBusyTimerRestartsWithEachScript() throws {
         let machine = cluster.machines[leader]

@@ -46,7 +46,9 @@ final class BusyScriptCommands {
         recorder.noteRejected(command)
         let local: LocalCommand? = context.traits.local(command)
         if let transaction = connection.transaction {
-            if local == .exec { return transactions.abort(command, arguments, connection, because: scripts.busyError) }
+            if local == .exec || Transactions.isExecOnce(command, arguments) {
+                return transactions.abort(command, arguments, connection, because: scripts.busyError)
+            }
             transactions.refuseQueued(connection, transaction, scripts.busyError)
             return .taken
         }
