@@ -190,8 +190,9 @@ final class ClientReplies: ReplySink {
 
     func complete(_ client: ConnectionID, error: String?) {
         guard let connection = clients[client] else { return }
+        let start: Int = connection.output.count
         if let error { clients.replyError(connection, error) } else { connection.writer.ok() }
-        recorder.noteDeferredReply(connection)
+        recorder.noteDeferredReply(connection, from: start)
         clients.endWait(connection)
     }
 

@@ -141,8 +141,9 @@ final class LocalCommands: ScriptNode {
     func usersFileDone(_ id: ConnectionID, _ outcome: UsersFileJob.Outcome) {
         guard let connection = clients.open(id.rawValue) else { return }
         connection.waiting = nil
+        let start: Int = connection.output.count
         accessCommands(LocalCall(arguments: scratch, connection: connection, node: view)).fileDone(outcome)
-        recorder.noteDeferredReply(connection)
+        recorder.noteDeferredReply(connection, from: start)
         clients.endWait(connection)
     }
 

@@ -119,6 +119,13 @@ final class CommandRecorder: NodeComponent {
         noteAnswered(deferredCommand.index, scratch, connection, taken: deferredCommand.taken)
     }
 
+    /// Like `noteDeferredReply`, for a reply that may be an error. It begins at `start` in the output.
+    func noteDeferredReply(_ connection: ClientConnection, from start: Int) {
+        let isError: Bool = start < connection.output.count && connection.output.view[start] == UInt8(ascii: "-")
+        if isError, let index = connection.deferredCommand?.index { noteFailed(index) }
+        noteDeferredReply(connection)
+    }
+
     /// Like `noteDeferredReply`, for a command that was blocked. The blocked time does not count as latency.
     func noteDeferredReplyAfterBlocking(_ connection: ClientConnection) {
         connection.deferredCommand?.taken = context.now.instant

@@ -44,6 +44,8 @@ struct NodeStatistics {
     /// Error replies by code ("ERR", "WRONGTYPE"), in order of first appearance. At most `errorCodesMax` kinds.
     var errors: [(code: String, count: UInt64)] = []
     var errorReplies: UInt64 = 0
+    /// What the state machines counted that state files have replaced. A new state machine counts from 0.
+    private var replaced: DatabaseStatistics = DatabaseStatistics()
 
     private static let errorCodesMax = 128
 
@@ -69,6 +71,20 @@ struct NodeStatistics {
         commandCounts = counts
     }
 
+    /// The counts of `machine` that INFO reports, plus those of the state machines before it.
+    func totals(with machine: StateMachine) -> DatabaseStatistics {
+        var totals: DatabaseStatistics = machine.execution.statistics
+        totals.hits += replaced.hits
+        totals.misses += replaced.misses
+        totals.expiredKeys += replaced.expiredKeys
+        totals.expiredFields += replaced.expiredFields
+        totals.evictedKeys += replaced.evictedKeys
+        totals.memoryRefusals += replaced.memoryRefusals
+        return totals
+    }
+
+    mutating func keepCounts(ofReplaced machine: StateMachine) { replaced = totals(with: machine) }
+
     /// Resets the counters for CONFIG RESETSTAT.
     mutating func resetCounters() {
         connectionsReceived = 0
@@ -78,6 +94,7 @@ struct NodeStatistics {
         commandsDispatched = 0
         errors = []
         errorReplies = 0
+        replaced = DatabaseStatistics()
         denials = [0, 0, 0, 0]
         for index in commandCounts.indices {
             commandCounts[index].calls = 0

@@ -46,6 +46,7 @@ final class Handshake {
             lastIndex: replica.raft.lastIndex
         )
         .encodeFrame(into: link.output)
+        context.statistics.peerFramesOut += 1
         transport.listForOutput(link)
     }
 

@@ -250,6 +250,7 @@ final class PeerTransport: NodeComponent {
         let start: Int = PeerFrame.begin(type, group: .first, colour: colour, in: link.output)
         payload(link.output)
         PeerFrame.end(start, in: link.output)
+        context.statistics.peerFramesOut += 1
         listForOutput(link)
     }
 
@@ -258,7 +259,6 @@ final class PeerTransport: NodeComponent {
     func sendCounted(_ type: PeerFrameType, to peer: NodeID, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
         let start: Int = link.output.count
         send(type, colour: delegate.colour(ofFrameTo: peer), on: link, payload)
-        context.statistics.peerFramesOut += 1
         if context.channelEvents != nil {
             context.channelEvents?.append(.sent(link.id, checksum: link.output.view.integer(at: start + 4, as: UInt32.self)))
         }

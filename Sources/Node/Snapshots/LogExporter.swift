@@ -94,8 +94,9 @@ final class LogExporter: NodeComponent {
 
     private func answer(_ client: ConnectionID, _ write: (ClientConnection) -> Void) {
         guard let connection = clients[client] else { return }
+        let start: Int = connection.output.count
         write(connection)
-        recorder.noteDeferredReply(connection)
+        recorder.noteDeferredReply(connection, from: start)
         clients.endWait(connection)
     }
 

@@ -179,7 +179,6 @@ final class SnapshotCoordinator: NodeComponent {
         case .send(let peer, let payload):
             guard let link = transport.openLink(to: peer) else { return }
             transport.send(.snapshot, colour: participant.colour, on: link) { $0.append(payload) }
-            context.statistics.peerFramesOut += 1
         case .holdReplies: gate.hold()
         case .releaseReplies: gate.release()
         case .reset(let peer, _): if let link = transport.openLink(to: peer) { transport.close(link) }

@@ -53,8 +53,9 @@ final class SnapshotDownloads: NodeComponent {
         guard let index = reads.firstIndex(where: { $0.operation == operation }) else { return false }
         let read = reads.remove(at: index)
         guard let connection = clients[read.client] else { return true }
+        let start: Int = connection.output.count
         reply(connection, read)
-        recorder.noteDeferredReply(connection)
+        recorder.noteDeferredReply(connection, from: start)
         clients.endWait(connection)
         return true
     }

@@ -12,6 +12,10 @@ final class RunningTransaction: TransactionHost {
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int
         var deliveryStart: Int = 0
+        /// `replyStart` is still at the header of EXEC's array.
+        var isAtHeader: Bool = true
+        /// The node has answered the current command with an error, and has counted that.
+        var isErrorCounted: Bool = false
         var database: Int
     }
 
@@ -43,6 +47,7 @@ final class RunningTransaction: TransactionHost {
     }
 
     func end() {
+        skipToReply(isExpected: false)
         guard let ended = state.take() else { unreachable("a transaction that ends has begun") }
         ended.connection.skipsReply = false
         recorder.noteTransactionEnded(ended.connection, database: ended.database)
@@ -57,6 +62,7 @@ final class RunningTransaction: TransactionHost {
     func answer(_ command: Command, _ commandArguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }
         arguments.take(commandArguments.views, from: 0, count: commandArguments.count)
+        let errors: UInt64 = context.statistics.errorReplies
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
         } else if context.traits.local(command) == .debugSleep && ClientPause.sleepDuration(arguments) != nil {
@@ -65,6 +71,7 @@ final class RunningTransaction: TransactionHost {
         } else {
             local.run(command, arguments, for: connection, inTransaction: true)
         }
+        state?.isErrorCounted = context.statistics.errorReplies > errors
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
         connection.tracking?.applyCaching(at: connection.answeredCount, answered: connection.answeredCount)
         connection.tracking?.noteCommand()
@@ -72,7 +79,26 @@ final class RunningTransaction: TransactionHost {
         return connection.writer
     }
 
+    /// Moves `replyStart` past the array's header, and past the errors of commands that the user may no longer run. The state
+    /// machine writes both without calling its host.
+    ///
+    /// - Parameter isExpected: the output ends with the reply of an executed command.
+    private func skipToReply(isExpected: Bool) {
+        guard let connection = state?.connection else { return }
+        let output: ByteView = connection.output.view
+        while let start = state?.replyStart, start < output.count {
+            let isHeader: Bool = state?.isAtHeader == true
+            guard output.dropFirst(start).rawBuffer.starts(with: (isHeader ? "*" : "-NOPERM ").utf8),
+                let end = output.firstIndex(of: 0x0A, from: start), end + 1 < output.count || !isExpected
+            else { return }
+            if !isHeader { clients.countIfError(connection, from: start) }
+            state?.isAtHeader = false
+            state?.replyStart = end + 1
+        }
+    }
+
     func didExecute(_ command: Command, _ commandArguments: Arguments) {
+        skipToReply(isExpected: true)
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
         let database: Int = replica.machine.execution.database
@@ -85,7 +111,10 @@ final class RunningTransaction: TransactionHost {
             tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
             tracker.noteFinished(command, by: connection, from: current.deliveryStart)
         }
-        if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
+        if current.isErrorCounted || clients.countIfError(connection, from: current.replyStart) {
+            recorder.noteFailed(command.index)
+        }
+        state?.isErrorCounted = false
         if var taken = current.taken {
             // DEBUG SLEEP waited before EXEC was dispatched, so add that time to its latency.
             if context.traits.local(command) == .debugSleep {

@@ -143,17 +143,17 @@ extension InfoSection {
                 $0.statistics.connectionsRejected
             },
             .counter("expired_keys", "Keys removed because their TTL expired.") {
-                $0.machine.execution.statistics.expiredKeys
+                $0.dataStatistics.expiredKeys
             },
             .counter("expired_subkeys", "Hash fields removed because their TTL expired.") {
-                $0.machine.execution.statistics.expiredFields
+                $0.dataStatistics.expiredFields
             },
-            .counter("evicted_keys", "Keys evicted to free memory.") { $0.machine.execution.statistics.evictedKeys },
-            .counter("oom_refusals", "Commands refused with OOM.") { $0.machine.execution.statistics.memoryRefusals },
+            .counter("evicted_keys", "Keys evicted to free memory.") { $0.dataStatistics.evictedKeys },
+            .counter("oom_refusals", "Commands refused with OOM.") { $0.dataStatistics.memoryRefusals },
             .constant("evicted_clients", "0"), .constant("total_eviction_exceeded_time", "0"),
             .constant("current_eviction_exceeded_time", "0"),
-            .counter("keyspace_hits", "Key lookups that found the key.") { $0.machine.execution.statistics.hits },
-            .counter("keyspace_misses", "Key lookups that did not find the key.") { $0.machine.execution.statistics.misses },
+            .counter("keyspace_hits", "Key lookups that found the key.") { $0.dataStatistics.hits },
+            .counter("keyspace_misses", "Key lookups that did not find the key.") { $0.dataStatistics.misses },
             .gauge("pubsub_channels", "Pub/sub channels with subscribers, cluster-wide.") { $0.machine.topicCounts.channels },
             .gauge("pubsub_patterns", "Pub/sub patterns with subscribers, cluster-wide.") { $0.machine.topicCounts.patterns },
             .gauge("pubsubshard_channels", "Shard channels (SSUBSCRIBE) with subscribers, cluster-wide.") {

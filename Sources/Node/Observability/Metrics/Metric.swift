@@ -141,6 +141,7 @@ final class MetricSource {
     var files: ReadOnly<StateFileStore> { node.store }
     var saves: StateFileSaver.SaveHistory { node.saver.history }
     var statistics: NodeStatistics { node.context.statistics }
+    var dataStatistics: DatabaseStatistics { statistics.totals(with: machine) }
     var driver: DriverStatistics { node.context.driverStatistics }
     var rates: ActivityMonitor.Rates { node.recorder.rates }
     var others: [NodeView.ServingNode] { master != nil ? [] : client.map { node.otherNodes(for: $0) } ?? [] }

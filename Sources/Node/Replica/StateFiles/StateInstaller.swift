@@ -160,6 +160,7 @@ final class StateInstaller: NodeComponent {
         let error: String = "ERR a state file from the leader replaced this node's state; try again"
         verifier.abort(error)
         saver.stateWasReplaced(error: error)
+        context.statistics.keepCounts(ofReplaced: old)
         replica.replaceMachine(with: machine)
         adoptStateMachine()
         entries.stateFileInstalled(through: machine.appliedIndex)
