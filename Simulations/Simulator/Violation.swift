@@ -66,6 +66,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case restoration
         /// In a quiet cluster, each operation and each fault has its documented effect, on time and without waste (`Drill`).
         case drill
+        /// INFO, the metrics and the node-local commands describe the node as it is.
+        case inspection
         /// A node follows the driver contract.
         case driverContract
     }

@@ -8,4 +8,5 @@ struct Checkers {
     let members: MembershipTracker
     let snapshots: SnapshotChecker
     let continuations: ContinuationRunner
+    let inspector: Inspector
 }

@@ -49,7 +49,8 @@ final class NodeDriver: Component {
         machine.busyUntil = time
         machine.pausedUntil = time
         machine.seen = Machine.Seen()
-        let nodeOptions = factory.nodeOptions(machine)
+        var nodeOptions = factory.nodeOptions(machine)
+        checkers.inspector.configure(&nodeOptions)
         machine.addressed = nodeOptions.members.map(\.id)
         let now = machine.clock.now(at: time)
         do throws(StorageError) {
@@ -60,6 +61,7 @@ final class NodeDriver: Component {
             machine.framesOfCut = machine.generation == 1 ? startingPoint?.frames.filter { $0.from == machine.id } ?? [] : []
             machine.node = node
             workloads.composed.observe(node, on: machine, at: now.instant)
+            checkers.inspector.started(machine, node, at: now)
             if options.planted == nil { node.readsServed = [] }
         } catch {
             machine.effects.removeAll()
@@ -109,6 +111,7 @@ final class NodeDriver: Component {
         // Sometimes a turn ends before it has handled all available input.
         machine.whiteBox.noteTurn(at: now.instant, committed: checkers.raft.committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
+        try checkers.inspector.beginTurn(machine, node, now)
         wakeSpuriously(machine)
         reportResources(machine, node, now)
         // If so, output to blocked clients and subscribers may be a direct reply, not the result of a committed entry.
@@ -122,6 +125,7 @@ final class NodeDriver: Component {
         machine.framesOfCut = machine.framesOfCut.filter { !node.send($0.type, $0.payload, to: $0.to, into: &machine.effects) }
         node.handle(.turnEnded, now: now, into: &machine.effects)
         workloads.composed.observe(node, on: machine, at: now.instant)
+        try checkers.inspector.endTurn(machine, node, now)
         try checkers.snapshots.observeChannels(machine)
         if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
@@ -154,7 +158,7 @@ final class NodeDriver: Component {
         machine.nextResourceReportAt = time + .milliseconds(250)
         let disk = machine.disk
         let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
-        node.handle(.diskSpace(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
+        handle(.diskSpace(free: free, fileSystem: UInt64(machine.id.rawValue)), machine, node, now)
         reportMemory(machine, node, now)
     }
 
@@ -168,17 +172,18 @@ final class NodeDriver: Component {
                 node: UInt64(machine.id.rawValue), incarnation: node.incarnation.rawValue, connection: id.rawValue)
             link.lastRequestAt = now.instant
             let address = "client:\(link.number)"
-            node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
+            let local: String = Addressing(machine.id, seed: options.seed).localHost + ":7000"
+            handle(.clientOpened(id, address: address, local: local), machine, node, now)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
             if options.planted != nil || options.faultWeights.isEmpty && !workloads.composed.owns(link) {
                 node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):
             let id = adopt(link, side: 0, machine)
-            node.handle(.peerDialled(id, to: peer), now: now, into: &machine.effects)
+            handle(.peerDialled(id, to: peer), machine, node, now)
         case .peerAccepted(let link):
             let id = adopt(link, side: 1, machine)
-            node.handle(.peerAccepted(id, address: "machine:\(link.number)"), now: now, into: &machine.effects)
+            handle(.peerAccepted(id, address: "machine:\(link.number)"), machine, node, now)
         case .peerDialFailed(let peer, let reason):
             node.handle(.peerDialFailed(to: peer, reason: reason), now: now, into: &machine.effects)
         case .bytes(let link, let side, let bytes):
@@ -191,12 +196,12 @@ final class NodeDriver: Component {
             let end = link.ends[side]
             link.ends[side] = .gone
             switch end {
-            case .server(_, _, let id): node.handle(.clientClosed(id), now: now, into: &machine.effects)
-            case .peer(_, _, let id): node.handle(.peerClosed(id), now: now, into: &machine.effects)
+            case .server(_, _, let id): handle(.clientClosed(id), machine, node, now)
+            case .peer(_, _, let id): handle(.peerClosed(id), machine, node, now)
             case .client, .gone: break
             }
             network.forgetIfOver(link)
-        case .closedByItself(let id): node.handle(.peerClosed(id), now: now, into: &machine.effects)
+        case .closedByItself(let id): handle(.peerClosed(id), machine, node, now)
         case .diskDone(let number): node.handle(.diskCompleted(number: number), now: now, into: &machine.effects)
         case .diskRefused(let number, let reason):
             node.handle(.diskRefused(number: number, reason: reason), now: now, into: &machine.effects)
@@ -207,6 +212,12 @@ final class NodeDriver: Component {
             if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputSent(id), now: now, into: &machine.effects) }
         case .shutdown: node.handle(.shutdownRequested, now: now, into: &machine.effects)
         }
+    }
+
+    /// Passes an event that the inspector counts.
+    private func handle(_ event: NodeEvent, _ machine: Machine, _ node: Node, _ now: Now) {
+        checkers.inspector.note(event, at: machine, now)
+        node.handle(event, now: now, into: &machine.effects)
     }
 
     private func adopt(_ link: Link, side: Int, _ machine: Machine) -> PeerLinkID {
@@ -231,9 +242,9 @@ final class NodeDriver: Component {
                 let count = isCut ? 1 + machine.random.index(below: left - 1) : left
                 switch link.ends[side] {
                 case .server(_, _, let id):
-                    node.handle(.clientBytes(id, view.slice(start, count)), now: now, into: &machine.effects)
+                    handle(.clientBytes(id, view.slice(start, count)), machine, node, now)
                 case .peer(_, _, let id):
-                    node.handle(.peerBytes(id, view.slice(start, count)), now: now, into: &machine.effects)
+                    handle(.peerBytes(id, view.slice(start, count)), machine, node, now)
                 case .client, .gone: return
                 }
                 start += count
@@ -423,6 +434,7 @@ final class NodeDriver: Component {
         let count = min(room, buffer.count)
         let bytes = buffer.view.slice(0, count).array
         buffer.consume(count)
+        checkers.inspector.noteSent(bytes, from: link.ends[side], of: machine)
         checkers.snapshots.noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { workloads.composed.blocking.noteSent(bytes, on: link) }
         network.transmit(bytes, on: link, from: side)

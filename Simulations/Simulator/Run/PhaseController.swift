@@ -105,6 +105,7 @@ final class PhaseController: Component {
         }
         if try !workloads.composed.isSettled() { return false }
         if !checkers.budgets.hasNoLeaks { return false }
+        if !checkers.inspector.hasMadeFinalVisits() { return false }
         try checkers.snapshots.checkParts()
         try checkers.state.compareFinalStates()
         try checkers.raft.compareAllLogs()

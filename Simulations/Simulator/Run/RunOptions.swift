@@ -135,6 +135,9 @@ package struct RunOptions: Sendable {
     /// Whether new clusters are started from some of the snapshots.
     package var continuesFromCuts = true
 
+    /// Whether the `Inspector` visits the nodes.
+    package var inspects: Bool = false
+
     /// Whether a `ClusterScenario` controls the run, which then has no clients or phases of its own.
     var isScripted = false
 
@@ -218,6 +221,7 @@ package struct RunOptions: Sendable {
             drawStreams(&random)
             mixesReleases = random.chance(1, in: 4)
         }
+        inspects = planted == nil && allowsStress && seed % 5 != 0
         if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
         if planted == nil, allowsStress { drawCorruption(&random) }
         if planted == nil, allowsStress, !statefulClients { drawMemoryLimits(&random) }

@@ -66,7 +66,7 @@ package final class Simulation {
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
         checkers = Checkers(
             raft: raftChecker, state: stateChecker, divergence: divergence, budgets: budgets, whiteBox: whiteBox,
-            members: membershipTracker, snapshots: snapshots, continuations: continuations)
+            members: membershipTracker, snapshots: snapshots, continuations: continuations, inspector: Inspector(world))
         let clusterOperator = ClusterOperator(
             world, activeFaults: activeFaults, connections: connections, membershipTracker: membershipTracker)
         triggers = FaultTriggers(
