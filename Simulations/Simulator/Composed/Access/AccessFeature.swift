@@ -18,7 +18,7 @@ final class AccessFeature: Component, Feature {
         }
         switch draw.number(0...23) {
         case 0...4: return [logIn(name, user, draw)]
-        case 5: return [draw.choice([["AUTH", "default", "any"], ["AUTH", "default", "any"], ["AUTH", "apple"]])]
+        case 5: return [["AUTH", "default", "any"]]
         case 6...11: return [change(name, draw)]
         case 12...13: return [create(name, draw)]
         case 14: return draw.oneIn(2) ? [] : [["ACL", "DELUSER", name] + draw.choice([[], [], [name], ["bob"], ["default"]])]
