@@ -84,6 +84,17 @@ import Testing
         #expect(listener.taken() == ["event@0__:expired c"])
     }
 
+    @Test(arguments: [
+        "RENAME a b", "RENAMENX a b", "COPY a b REPLACE", "MSET b 1", "SUNIONSTORE b s", "ZUNIONSTORE b 1 s", "SORT s STORE b",
+        "BITOP NOT b a", "SMOVE s b 1",
+    ])
+    func anExpiredDestinationPublishesItsEvent(command: String) {
+        let listener = Listener("Ex")
+        for setup in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1", "SADD s 1", "SET b 1 PX 10"] { listener.machine.run(setup) }
+        listener.machine.advance(milliseconds: 20)
+        #expect(listener.events(command) == ["event@0__:expired b"])
+    }
+
     @Test func fieldExpiryPublishesEvents() {
         let listener = Listener("Ehg")
         #expect(listener.events("HSET h a 1 b 2") == ["event@0__:hset h"])
