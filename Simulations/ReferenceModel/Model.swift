@@ -129,7 +129,9 @@ package struct Model: Sendable {
             pubSub.configure(parameters, at: data.now)
             return .ok
         case "SELECT":
-            caller.database = Int(words[1]) ?? caller.database
+            guard let database = Int(words[1]) else { return .error("ERR value is not an integer") }
+            guard (0...15).contains(database) else { return .error("ERR DB index is out of range") }
+            caller.database = database
             return .ok
         case "CLIENT" where words[1] == "UNBLOCK": return unblockClient(words, caller)
         default:

@@ -16,6 +16,11 @@ package struct Watches: Sendable {
 
     package var clients: [ClientID] { Array(intact.keys) + broken }
 
+    /// The keys with an intact watch, in ascending order.
+    package func keys(in database: Int) -> [String] {
+        intact.values.joined().filter { $0.database == database }.map(\.name).sorted()
+    }
+
     /// One for each intact watch, and one for each client whose watches are broken.
     package var systemKeyCount: Int { intact.values.reduce(broken.count) { $0 + $1.count } }
 

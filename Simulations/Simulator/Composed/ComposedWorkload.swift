@@ -47,9 +47,12 @@ final class ComposedWorkload: Component {
         namedSubscribers = NamedSubscribers(world, timeline: timeline)
         super.init(world)
         var random: RandomGenerator = world.randomness.generator(for: .features)
+        // With even weights, the races within one feature are too rare. So one feature dominates most runs.
+        let candidates: [String] = Self.featureTypes.map { $0.name } + [BlockingFeature.name, BlockingFeature.name, ""]
+        let favoured: [String] = options.favouredFeatures.isEmpty ? [random.choice(of: candidates)] : options.favouredFeatures
         for type in Self.featureTypes {
             var weight: Int = random.choice(of: features.isEmpty ? [2, 4, 8] : [0, 1, 1, 2, 4])
-            if options.favouredFeatures.contains(type.name) { weight = 8 }
+            if favoured.contains(type.name) { weight = 20 }
             if features.isEmpty || !options.omittedFeatures.contains(type.name) {
                 let feature: any Feature = type.init(world)
                 distinctFeatures.append(feature)
@@ -192,6 +195,10 @@ final class ComposedWorkload: Component {
         }
         if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
         var batch: Batch = Batch(after: draw.conversation.session)
+        for feature in distinctFeatures where !draw.client.onlyReads && !draw.conversation.session.isInSubscriberMode {
+            batch.add(feature.drawUrgentStep(draw) ?? [])
+            if !batch.commands.isEmpty { return batch.commands }
+        }
         for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(drawStep(draw)) }
         if batch.commands.isEmpty && !draw.client.onlyReads && !draw.conversation.session.isInSubscriberMode {
             batch.add([draw.anyCommand()])

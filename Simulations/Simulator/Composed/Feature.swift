@@ -14,11 +14,16 @@ protocol Feature: AnyObject {
     /// Commands that the client sends in a row. By default, one of `drawCommand`.
     func drawStep(_ draw: Draw) -> [Words]
 
+    /// A step that must be sent now to hit a short-lived state. It becomes the client's whole batch.
+    func drawUrgentStep(_ draw: Draw) -> [Words]?
+
     /// Called for each reply that has passed the comparison with the model, whichever feature drew the command.
     func noteReply(_ reply: Reply, to words: Words, _ client: Client)
 }
 
 extension Feature {
+    func drawUrgentStep(_ draw: Draw) -> [Words]? { nil }
+
     func noteReply(_ reply: Reply, to words: Words, _ client: Client) {}
 
     func drawCommand(_ draw: Draw) -> Words? { nil }

@@ -17,12 +17,18 @@ final class ScriptFeature: Component, Feature {
             ["FCALL" + suffix, isReading ? "reading" : "writing"],
         ])
         // A loop suspends the script, and a long one needs more quotas.
-        let loops: Int = options.latencyBound != nil ? 0 : draw.choice([0, 0, 0, 100, min(options.scriptQuota, 3_000)])
+        let loops: Int =
+            options.latencyBound != nil ? 0 : draw.choice([0, 0, 0, 100, min(options.scriptQuota * (kills ? 8 : 1), 3_000)])
         return start + ["0", "\(loops)"] + drawCalls(draw.without(self), mayWrite: !isReading && suffix.isEmpty)
     }
 
+    func drawUrgentStep(_ draw: Draw) -> [Words]? {
+        guard draw.conversation.conditions.machine.node?.machine.isScriptSuspended == true, draw.oneIn(2) else { return nil }
+        return kills && !draw.oneIn(4) ? [[draw.oneIn(4) ? "FUNCTION" : "SCRIPT", "KILL"]] : [["GET", "string0"]]
+    }
+
     func drawStep(_ draw: Draw) -> [Words] {
-        if kills && draw.oneIn(4) { return [[draw.oneIn(4) ? "FUNCTION" : "SCRIPT", "KILL"]] }
+        if kills && draw.oneIn(16) { return [[draw.choice(["FUNCTION", "SCRIPT"]), "KILL"]] }
         switch draw.number(0...31) {
         case 0...1: return [["SCRIPT", "LOAD", draw.choice([Scripts.writing, Scripts.reading]).text]]
         case 2: return [["SCRIPT", "EXISTS", Scripts.writing.sha1, Scripts.reading.sha1]]
@@ -33,6 +39,7 @@ final class ScriptFeature: Component, Feature {
                     ["SCRIPT", "FLUSH"], ["SCRIPT", "FLUSH"], ["FUNCTION", "DELETE", "model"], ["FUNCTION", "FLUSH"],
                 ])
             ]
+        case 7...9: return [["GET", "string0"]]
         default: return drawCommand(draw).map { [$0] } ?? []
         }
     }
@@ -53,8 +60,10 @@ final class ScriptFeature: Component, Feature {
             commands = commands.filter { draw.model.isReadOnly($0) } + [["PING"]]
         }
         var calls: [Words] = commands.map { [draw.oneIn(3) ? "call" : "pcall", "\($0.count)"] + $0 }
-        if kills && mayWrite && !commands.allSatisfy({ $0 == ["PING"] || draw.model.isReadOnly($0) }) {
+        if mayWrite && (kills ? !commands.allSatisfy({ $0 == ["PING"] || draw.model.isReadOnly($0) }) : draw.oneIn(3)) {
+            // No other client may ever see the first value.
             calls.insert(["call", "3", "SET", "string0", draw.client.nextToken()], at: 0)
+            calls.append(["pcall", "3", "SET", "string0", draw.client.nextToken()])
         }
         return calls.flatMap { $0 }
     }

@@ -5,14 +5,21 @@ final class TransactionFeature: Component, Feature {
     static let name: String = "multi"
 
     func drawStep(_ draw: Draw) -> [Words] {
-        switch draw.number(0...11) {
-        case 0...2: [watch(draw)]
-        case 3: [watch(draw)] + Self.block(draw) + [["EXEC"]]
+        if draw.conversation.session.isWatching && draw.oneIn(3) { return Self.block(draw) + [["EXEC"]] }
+        switch draw.number(0...13) {
+        case 0...2: return [watch(draw)]
+        case 3: return [watch(draw)] + Self.block(draw) + [["EXEC"]]
         case 4:
-            draw.oneIn(2)
+            return draw.oneIn(2)
                 ? [["UNWATCH"]] : draw.oneIn(4) ? [[draw.choice(["EXEC", "DISCARD"])]] : Self.block(draw) + [["DISCARD"]]
-        case 5: Self.block(draw, selects: true) + [["EXEC"]]
-        default: Self.block(draw) + [["EXEC"]]
+        case 5: return Self.block(draw, selects: true) + [["EXEC"]]
+        case 6...8: return change(watchedKey(draw) ?? draw.anyKey(), draw)
+        case 9:
+            // The key expires at about the time of EXEC.
+            let key: String = draw.anyKey()
+            let lease: Words = ["SET", key, draw.client.nextToken(), "PX", "\(draw.number(1...draw.choice([2, 20])))"]
+            return [lease, ["WATCH", key]] + (draw.oneIn(2) ? [] : Self.block(draw) + [["EXEC"]])
+        default: return Self.block(draw) + [["EXEC"]]
         }
     }
 
@@ -22,7 +29,23 @@ final class TransactionFeature: Component, Feature {
         if reply == .null { world.statistics.lostWatches += 1 }
     }
 
+    private func watchedKey(_ draw: Draw) -> String? {
+        let keys: [String] = draw.model.watches.keys(in: draw.conversation.session.database)
+        return keys.isEmpty ? nil : draw.choice(keys)
+    }
+
+    /// Changes that are easy to miss: indirect ones, and those that leave the key as it was.
+    private func change(_ key: String, _ draw: Draw) -> [Words] {
+        let token: String = draw.client.nextToken()
+        return draw.choice([
+            [["SET", "spare", token], ["RENAME", "spare", key]], [["RENAME", key, "spare"], ["RENAME", "spare", key]],
+            [["MULTI"], ["SET", key, token, "NX"], ["DEL", key], ["EXEC"]], [["SWAPDB"] + Model.databases.map(String.init)],
+            [["PEXPIRE", key, "100000"], ["PERSIST", key]], [["DEL", key]],
+        ])
+    }
+
     private func watch(_ draw: Draw) -> Words {
+        if draw.oneIn(3), let key = watchedKey(draw) { return ["WATCH", key] }
         // Keys with a TTL are rare, and must be watched just before and after they expire.
         let stored: [String: Databases.Stored] = draw.model.data.keys[draw.conversation.session.database] ?? [:]
         let expiring: [String] = stored.filter { $0.value.expiryTime != nil }.keys.sorted()
@@ -34,7 +57,7 @@ final class TransactionFeature: Component, Feature {
     static func block(_ draw: Draw, selects: Bool = false) -> [Words] {
         var commands: [Words] = (0..<draw.number(0...3)).map { _ in draw.anyCommand() }
         func insert(_ words: Words) { commands.insert(words, at: draw.number(0...commands.count)) }
-        if selects { insert(["SELECT", "\(draw.choice(Model.databases))"]) }
+        if selects { insert(["SELECT", draw.choice(Model.databases.flatMap { ["\($0)", "\($0)"] } + ["16", "-1", "one"])]) }
         if draw.oneIn(5) {
             insert(
                 draw.choice([["NOSUCH"], ["GET"], ["MULTI"], ["WATCH", "string0"], ["UNWATCH"], ["PING"], ["ECHO", "text"]]))

@@ -11,14 +11,21 @@ final class BlockingFeature: Component, Feature {
             return drawBlocking(on: key(type, draw), type, draw)
         }
         let (key, type): (String, String) = (draw.choice(waiter.wait.keys), waiter.wait.type)
-        return draw.oneIn(2) ? drawBlocking(on: key, type, draw) : drawPush(to: key, type, draw)
+        if draw.oneIn(3) { return drawBlocking(on: key, type, draw) }
+        return drawPush(to: key, type, draw)
     }
 
     func drawStep(_ draw: Draw) -> [Words] {
-        guard let waiter = drawWaiter(draw), draw.oneIn(3) else { return drawCommand(draw).map(withGroup) ?? [] }
+        if draw.oneIn(5) {
+            // Several deliveries are pending for one client at once.
+            let type: String = draw.choice(["list", "list", "zset"])
+            let key: String = key(type, draw)
+            return [drawPush(to: key, type, draw)] + (0..<draw.number(1...3)).map { _ in drawBlocking(on: key, type, draw) }
+        }
+        guard let waiter = drawWaiter(draw), draw.oneIn(2) else { return drawCommand(draw).map(withGroup) ?? [] }
         let (key, type): (String, String) = (draw.choice(waiter.wait.keys), waiter.wait.type)
         let push: Words = drawPush(to: key, type, draw)
-        switch draw.number(0...9) {
+        switch draw.number(0...11) {
         case 0: return [["MULTI"], push, draw.choice([["DEL", key], drawBlocking(on: key, type, draw)]), ["EXEC"]]
         case 1: return [drawPush(to: "spare", type, draw), ["RENAME", "spare", key]]
         case 2:
