@@ -17,6 +17,15 @@ import Testing
         return cluster.take(client, machine)
     }
 
+    @Test func theIdleTimeoutSparesAClientWhoseCommandWaits() throws {
+        let (cluster, machine, client) = try single()
+        #expect(call("CONFIG SET timeout 1", cluster, machine, client) == "+OK\r\n")
+        #expect(call("CLIENT PAUSE 4000", cluster, machine, client) == "+OK\r\n")
+        #expect(call("SET k v", cluster, machine, client) == "")
+        cluster.run(milliseconds: 4_500)
+        #expect(cluster.take(client, machine) == "+OK\r\n")
+    }
+
     @Test func theSlowLogRecordsSlowCommands() throws {
         let (cluster, machine, client) = try single()
         #expect(call("SET quick 1", cluster, machine, client) == "+OK\r\n")

@@ -9,7 +9,7 @@ final class ParameterWorkload: Component {
     /// The parameters that this client does not set or check, with the reason.
     static let exceptions: [String: String] = [
         "maxclients": "rejected connections are not simulated",
-        "timeout": "a node closes clients whose command is waiting, which the check of closes rejects",
+        "timeout": "it is drawn at the start only, so that the cause of a close is known",
         "lua-time-limit": "the check of BUSY must know it for the whole run",
         "client-output-buffer-limit": "its value has a syntax of its own",
         "tracking-table-max-keys": "the check of invalidations must know it for the whole run",
@@ -67,6 +67,8 @@ final class ParameterWorkload: Component {
             let value: String = random.choice(of: commonValues)
             if parameter.expectation(insteadOf: value) == nil { result.append((parameter.name, value)) }
         }
+        if random.chance(1, in: 4) { result.append(("timeout", random.choice(of: ["1", "1", "60"]))) }
+        if random.chance(1, in: 4) { result.append(("busy-reply-threshold", random.choice(of: ["20", "200"]))) }
         return result
     }
 

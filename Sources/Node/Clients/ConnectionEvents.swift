@@ -127,6 +127,8 @@ final class ConnectionEvents: NodeComponent {
         where !connection.isClosing && connection.isIdle && !connection.isMonitor && !subscribers.isSubscribed(connection)
             && now - connection.lastCommandAt > .milliseconds(UInt64(seconds) * 1000)
         {
+            // A client whose command the node holds back is not idle.
+            if connection.isStalled && !connection.isSlowReader { continue }
             context.log(.debug, "closed client \(connection.address): idle for longer than \(seconds) s")
             clients.closeAfterReply(connection)
         }
