@@ -51,6 +51,14 @@ import Testing
         #expect(field("cmdstat_save", machine, cluster).hasSuffix("failed_calls=1"))
     }
 
+    @Test func everyFrameIsCountedAtBothEnds() throws {
+        let cluster: MiniCluster = try MiniCluster(3)
+        _ = cluster.elect()
+        cluster.run(milliseconds: 1_000)
+        let statistics: [NodeStatistics] = cluster.machines.compactMap { $0.node?.context.statistics }
+        #expect(statistics.reduce(0) { $0 + $1.peerFramesOut } == statistics.reduce(0) { $0 + $1.peerFramesIn })
+    }
+
     @Test func keyspaceCountersSurviveAnInstalledStateFile() throws {
         let cluster: MiniCluster = try MiniCluster(3) { options in
             options.log.segmentBytes = 1 << 16
