@@ -116,6 +116,14 @@ import Testing
         #expect(quiet.hear() == "$1 x " + TrackingTests.invalid("from"))
     }
 
+    @Test func noLoopBroadcastIncludesAKeyThatAnotherClientChangedFirst() throws {
+        let scene = try Scene("ON BCAST NOLOOP")
+        #expect(scene.read("BLPOP list 0") == "")
+        // The client's own pop follows the other client's push, before the next broadcast.
+        scene.write("RPUSH list x y")
+        #expect(scene.hear() == "*2 $4 list $1 x " + TrackingTests.invalid("list"))
+    }
+
     @Test(arguments: ["ON NOLOOP", "ON BCAST NOLOOP"]) func noLoopClientIsInvalidatedOnLazyExpiry(tracking: String) throws {
         let scene = try Scene(tracking, nodes: 1)
         #expect(scene.read("SET a 1 PX 500\r\nGET a") == "+OK $1 1 ")

@@ -32,7 +32,7 @@ final class CachingFeature: Component, Feature {
 
     private func drawStart(_ draw: Draw) -> [Words] {
         let mode: Words = draw.choice(draw.oneIn(10) ? Self.invalidModes : Self.modes)
-        let start: Words = ["CLIENT", "TRACKING", "ON"] + mode + (draw.oneIn(3) && !mode.contains("BCAST") ? ["NOLOOP"] : [])
+        let start: Words = ["CLIENT", "TRACKING", "ON"] + mode + (draw.oneIn(3) ? ["NOLOOP"] : [])
         guard draw.oneIn(4), let id = draw.conversation.link.clientID?.connection else { return [["HELLO", "3"], start] }
         return [start + ["REDIRECT", "\(id)"], drawRead(draw), ["SUBSCRIBE", ClientCache.channel]]
     }

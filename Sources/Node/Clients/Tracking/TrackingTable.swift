@@ -148,7 +148,8 @@ struct TrackedPrefixes {
         }
     }
 
-    /// Passes the changes of each prefix to `body` and clears them. Keys are sorted and appear once, with their last writer.
+    /// Passes the changes of each prefix to `body` and clears them. Keys are sorted and appear once. A key that several
+    /// clients have changed has no writer, so that a NOLOOP client learns of the other clients' changes.
     mutating func takeChanges(_ body: (Prefix) -> Void) {
         if !hasChanges { return }
         hasChanges = false
@@ -160,7 +161,13 @@ struct TrackedPrefixes {
                 return order == 0 ? $0 > $1 : order < 0
             }
             var changes: [Change] = []
-            for place in order where changes.last?.key != prefix.changes[place].key { changes.append(prefix.changes[place]) }
+            for change in order.map({ prefix.changes[$0] }) {
+                if changes.last?.key != change.key {
+                    changes.append(change)
+                } else if changes.last?.changedBy != change.changedBy {
+                    changes[changes.count - 1].changedBy = 0
+                }
+            }
             prefix.changes = changes
             body(prefix)
         }
