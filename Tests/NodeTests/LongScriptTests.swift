@@ -167,6 +167,23 @@ import Testing
         #expect(ask("GET queued") == "$-1\r\n")
     }
 
+    @Test func aCommandThatWaitsAndThenRunsIsNotCountedAsRejected() {
+        let machine = cluster.machines[leader]
+        let client = cluster.connect(machine)
+        cluster.run(milliseconds: 1)
+        #expect(cluster.ask("CONFIG SET busy-reply-threshold 10", machine) == "+OK\r\n")
+        cluster.send("\(LongScriptTests.long)\r\n", client, machine)
+        cluster.settle(rounds: 10)
+        cluster.now.instant = cluster.now.instant + .milliseconds(12)
+        cluster.settle(rounds: 1)
+        cluster.send("STRLEN none\r\n", client, machine)
+        cluster.settle(rounds: 1)
+        finish()
+        #expect(cluster.take(client, machine) == ":1\r\n:0\r\n")
+        let line = cluster.ask("INFO commandstats", machine).split(separator: "\r\n").first { $0.hasPrefix("cmdstat_strlen:") }
+        #expect(line?.contains("rejected_calls=0") == true)
+    }
+
     /// The BUSY threshold applies to the running script alone, not to earlier ones.
     @Test func theBusyTimerRestartsWithEachScript() throws {
         let machine = cluster.machines[leader]

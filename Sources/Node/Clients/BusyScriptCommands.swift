@@ -43,6 +43,7 @@ final class BusyScriptCommands {
             return .taken
         }
         if !isBusy(for: command) { return nil }
+        if connection.transaction == nil && !connection.isIdle { return .mustWait }
         recorder.noteRejected(command)
         let local: LocalCommand? = context.traits.local(command)
         if let transaction = connection.transaction {
@@ -52,7 +53,7 @@ final class BusyScriptCommands {
             transactions.refuseQueued(connection, transaction, scripts.busyError)
             return .taken
         }
-        if connection.isIdle { connection.lastCommandAt = context.now.instant }
+        connection.lastCommandAt = context.now.instant
         return clients.refuseInOrder(
             connection,
             scripts.busyError + (local == .snapshotTake ? " A snapshot can't be taken while a script is running." : ""))
