@@ -237,7 +237,7 @@ func main() -> Int32 {
     let fault = Option<Fault>(
         "fault",
         help:
-            "Plant a bug (see docs/internals/simulation.md). Without --shrink, exit with 0 if it is found and 1 if not."
+            "Plant a bug (see docs/internals/mutation-testing.md). Without --shrink, exit with 0 if it is found and 1 if not."
     )
     let statefulClients = Flag(
         "stateful-clients",
