@@ -120,6 +120,7 @@ package struct Model: Sendable {
         case "UNWATCH":
             watches.remove { [client = caller.client] in $0 == client }
             return .ok
+        case "DEBUG": return .ok
         case "ACL": return users.execute(words)
         case "KV.ONCE": return executeOnce(words, &caller)
         case "SCRIPT", "FUNCTION": return scripts.manage(words)

@@ -35,10 +35,14 @@ package struct CommandNeeds: Sendable {
         ("write sortedset blocking", "b", "bzpopmin bzpopmax bzmpop"), ("write sortedset", "wr", "zrangestore"),
         ("read stream", "r", "xrange xrevrange xpending"), ("read stream", "n", "xlen"), ("read stream blocking", "r", "xread"),
         ("write stream", "w", "xadd xdel xtrim xack xgroup|create xgroup|destroy"), ("write stream blocking", "r", "xreadgroup"),
+        ("write list set sortedset", "rw", "sort"), ("write", "rw", "georadius georadiusbymember"),
+        // MIGRATE only returns an error here, so it is not a write.
+        ("keyspace", "b", "migrate"),
         ("pubsub", "", "publish spublish subscribe ssubscribe psubscribe kv.subscribe unsubscribe sunsubscribe punsubscribe"),
         ("scripting", "", "eval eval_ro evalsha evalsha_ro fcall fcall_ro script|load script|exists script|flush"),
         ("scripting write", "", "function|load function|delete function|flush"), ("write blocking", "", "kv.once"),
-        ("transaction", "", "multi exec discard unwatch"), ("transaction", "n", "watch"), ("", "", "time acl|whoami"),
+        ("transaction", "", "multi exec discard unwatch"), ("transaction", "n", "watch"),
+        ("", "", "time acl|whoami acl|cat acl|genpass"),
         ("connection", "", "ping echo select wait waitaof client|setname client|getname auth hello reset quit"),
         ("admin connection", "", "client|pause client|unpause"),
         ("admin", "", "acl|setuser acl|deluser acl|getuser acl|list acl|users acl|dryrun acl|log"),
@@ -48,6 +52,20 @@ package struct CommandNeeds: Sendable {
         uniqueKeysWithValues: rows.flatMap { row in
             row.2.split(separator: " ").map { (String($0), (row.0.split(separator: " "), Array(row.1))) }
         })
+
+    /// Commands that only ACL DRYRUN gets. Their keys follow options, whose values may look like options.
+    package static let dryRuns: [Words] = [
+        "SORT list0 LIMIT 0 1 STORE list1", "SORT list1 BY store GET store ALPHA STORE zset0", "SORT list0 DESC",
+        "GEORADIUS zset0 0 0 1 km STORE list1", "GEORADIUSBYMEMBER zset0 store 1 km ASC STOREDIST list0",
+        "MIGRATE host 1 list1 0 1", "MIGRATE host 1  0 1 AUTH keys KEYS list0 zset0",
+        "MIGRATE host 1  0 1 AUTH2 keys keys KEYS list1",
+    ].map { (command: String) in command.split(separator: " ", omittingEmptySubsequences: false).map(String.init) }
+    private static let dryRunKeys: [String] = ["list0", "list1", "zset0"]
+
+    /// Whether each command that the model knows is in a category.
+    package static func membership(in category: String) -> [(name: String, isMember: Bool)] {
+        table.map { ($0.key, $0.value.categories.contains(category[...])) }
+    }
 
     /// Nil for a command that the model has no permissions for, and for a malformed one.
     package init?(_ words: Words) {
@@ -66,6 +84,7 @@ package struct CommandNeeds: Sendable {
 
     private static func keys(of words: Words) -> [String] {
         switch words[0] {
+        case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "MIGRATE": words.filter(dryRunKeys.contains)
         case "WATCH": Array(words.dropFirst())
         case "BLPOP", "BRPOP", "BZPOPMIN", "BZPOPMAX": Array(words.dropFirst().dropLast())
         case "BLMOVE", "BRPOPLPUSH": Array(words[1...2])
@@ -79,8 +98,9 @@ package struct CommandNeeds: Sendable {
 
     /// Whether the model knows the permissions for a command and for all that it runs.
     package static func areKnown(_ words: Words) -> Bool {
-        if Session.syntaxError(words) != nil || words == Session.protocolError { return true }
+        if Session.syntaxError(words) != nil || Session.closingRequests.contains(words) { return true }
         guard let needs = CommandNeeds(words) else { return false }
+        if ["sort", "georadius", "georadiusbymember", "migrate"].contains(needs.name) { return false }
         if needs.name == "kv.once" { return areKnown(Array(words.dropFirst(2))) }
         guard needs.name.hasPrefix("eval") || needs.name.hasPrefix("fcall") else { return true }
         return words[2] == "0" && Scripts.calls(in: words).allSatisfy { areKnown($0.words) }

@@ -48,7 +48,7 @@ struct Selector: Sendable {
         }
         for (place, key) in needs.keys.enumerated() {
             let isAllowed: Bool = keys.contains {
-                ($0.reads || !key.reads) && ($0.writes || !key.writes) && Selector.matches($0.pattern, key.name)
+                ($0.reads || !key.reads) && ($0.writes || !key.writes) && Glob($0.pattern).matches(key.name)
             }
             if !isAllowed { return User.Denial(reason: "key", object: key.name, user: user, progress: 1 + place) }
         }
@@ -58,13 +58,7 @@ struct Selector: Sendable {
     }
 
     func allows(channel: String, isPattern: Bool) -> Bool {
-        channels.contains { $0 == "*" || (isPattern ? $0 == channel : Selector.matches($0, channel)) }
-    }
-
-    /// Clients use patterns with at most one `*`, at either end.
-    private static func matches(_ pattern: String, _ name: String) -> Bool {
-        if pattern.first == "*" { return name.hasSuffix(String(pattern.dropFirst())) }
-        return pattern.last == "*" ? name.hasPrefix(String(pattern.dropLast())) : name == pattern
+        channels.contains { $0 == "*" || (isPattern ? $0 == channel : Glob($0).matches(channel)) }
     }
 
     // MARK: descriptions

@@ -28,6 +28,7 @@ package struct User: Sendable {
     package let name: String
     private var isEnabled: Bool = false
     private var needsPassword: Bool = true
+    private var payloadFlag: String = "sanitize-payload"
     private var hashes: [String] = []
     /// The main rules first.
     private var selectors: [Selector] = [Selector()]
@@ -42,6 +43,7 @@ package struct User: Sendable {
         switch (rule, rule.first) {
         case ("on", _), ("off", _): isEnabled = rule == "on"
         case ("nopass", _), ("resetpass", _): (needsPassword, hashes) = (rule == "resetpass", [])
+        case ("sanitize-payload", _), ("skip-sanitize-payload", _): payloadFlag = rule
         case ("clearselectors", _): selectors = [selectors[0]]
         case ("reset", _): self = User(id: id, name: name)
         case (_, "#"):
@@ -76,10 +78,10 @@ package struct User: Sendable {
 
     // MARK: descriptions
 
-    private var flags: [String] { [isEnabled ? "on" : "off"] + (needsPassword ? [] : ["nopass"]) + ["sanitize-payload"] }
+    private var flags: [String] { [isEnabled ? "on" : "off"] + (needsPassword ? [] : ["nopass"]) + [payloadFlag] }
 
     /// Its line in ACL LIST.
-    var line: String {
+    package var line: String {
         let others: [String] = selectors.dropFirst().map { "(\($0.text))" }
         return (["user", name] + flags + hashes.map { "#" + $0 } + [selectors[0].text] + others).joined(separator: " ")
     }

@@ -20,7 +20,13 @@ package struct Users: Sendable {
     }
 
     /// The form in which a node logs a command. In ACL SETUSER, it replaces passwords by hashes and joins each selector's rules.
+    /// For ACL LOAD, the model's form of the command has the file as its argument. The node logs the users that the file defines.
     package static func loggedForm(of words: Words) -> Words {
+        if words.starts(with: ["ACL", "LOAD"]) {
+            var users: Users = Users()
+            users.load(words[2])
+            return ["ACL", "LOAD", users.file]
+        }
         guard words.starts(with: ["ACL", "SETUSER"]) else { return words }
         var logged: Words = []
         for word in words {
@@ -48,7 +54,19 @@ package struct Users: Sendable {
         .error("ERR Error in ACL SETUSER modifier '\(rule)': \(reason)")
     }
 
-    static func isReadOnly(_ words: Words) -> Bool { words[0] == "ACL" && words[1] != "SETUSER" && words[1] != "DELUSER" }
+    static func isReadOnly(_ words: Words) -> Bool { words[0] == "ACL" && !["SETUSER", "DELUSER", "LOAD"].contains(words[1]) }
+
+    /// The users as an ACL file.
+    package var file: String { all.map { $0.line + "\n" }.joined() }
+
+    /// Replaces all users but `default` by new ones.
+    private mutating func load(_ file: String) {
+        all.removeAll { $0.id != 0 }
+        changeCount += 1
+        for line in file.split(separator: "\n") where line.hasPrefix("user ") && !line.hasPrefix("user default ") {
+            _ = execute(Users.loggedForm(of: ["ACL", "SETUSER"] + line.split(separator: " ").dropFirst().map(String.init)))
+        }
+    }
 
     mutating func execute(_ words: Words) -> Answer {
         switch words[1] {
@@ -64,6 +82,9 @@ package struct Users: Sendable {
             all.removeAll { names.contains($0.name) }
             if all.count < before { changeCount += 1 }
             return .integer(before - all.count)
+        case "LOAD":
+            load(words[2])
+            return .ok
         case "USERS": return .texts(all.map(\.name))
         case "LIST": return .texts(all.map(\.line))
         case "GETUSER": return self[name: words[2]]?.description ?? .null

@@ -3,6 +3,27 @@ extension Session {
     /// Stands for bytes that are not valid RESP.
     package static let protocolError: Words = ["(protocol error)"]
 
+    package static let httpRequest: Words = ["POST", "/", "HTTP/1.1"]
+    /// After these, a node ignores all input and closes the connection.
+    package static let closingRequests: [Words] = [["QUIT"], protocolError, httpRequest]
+    package static let sleep: Words = ["DEBUG", "SLEEP", "0.01"]
+
+    /// Commands with invalid arguments, and their errors in Redis.
+    package static let invalidCommands: [(words: Words, error: String)] = [
+        ("PING a b", "wrong number of arguments for 'ping'"), ("HELLO two", "Protocol version is not an integer"),
+        ("HELLO 3 SETNAME", "Syntax error in HELLO option"), ("HELLO 2 AUTH ann", "Syntax error in HELLO option"),
+        ("AUTH ann apple pie", "syntax error"), ("CLIENT REPLY MAYBE", "syntax error"),
+        ("CLIENT PAUSE -1", "timeout is negative"),
+        ("CLIENT PAUSE x", "timeout is not an integer"), ("CLIENT PAUSE 1 READ", "CLIENT PAUSE mode must be"),
+        ("WAIT x 1", "value is not an integer"), ("WAIT 1 x", "timeout is not an integer"), ("WAIT 1 -1", "timeout is negative"),
+        ("WAITAOF 2 0 1", "value is out of range"), ("WAITAOF -1 0 1", "value is out of range"),
+        ("WAITAOF 0 -1 1", "value is out of range"), ("WAITAOF 0 x 1", "value is not an integer"),
+        ("WAITAOF 0 0 x", "timeout is not an integer"), ("WAITAOF 0 0 -1", "timeout is negative"),
+        ("ACL CAT nosuch", "Unknown category"), ("ACL GENPASS 0", "ACL GENPASS argument"),
+        ("ACL GENPASS 4097", "ACL GENPASS argument"),
+        ("ACL LOG x", "value is not an integer"),
+    ].map { (command: String, error: String) in (command.split(separator: " ").map(String.init), "ERR " + error) }
+
     /// The error for an unknown command or a wrong number of arguments; nil if the command is well-formed.
     package static func syntaxError(_ words: Words) -> Answer? {
         switch (words[0], words.count) {
@@ -16,7 +37,7 @@ extension Session {
 
     /// Whether CLIENT REPLY suppresses the reply to the next command.
     package func isSilent(_ words: Words) -> Bool {
-        if words.starts(with: ["CLIENT", "REPLY"]) { return words[2] != "ON" }
+        if words.starts(with: ["CLIENT", "REPLY"]) { return words[2] == "OFF" || words[2] == "SKIP" }
         return replyMode != "ON" && words != ["RESET"]
     }
 
@@ -34,13 +55,20 @@ extension Session {
         case ["QUIT"], Session.protocolError:
             isClosed = true
             return words == ["QUIT"] ? .ok : .error("ERR Protocol error")
+        case Session.httpRequest:
+            isClosed = true
+            return .oneOf([])
         default: return nil
         }
     }
 
     /// Answers a command about the connection outside a transaction; nil for other commands.
     mutating func answerSetting(_ words: Words) -> Answer? {
+        if words.count > 1, let invalid = Session.invalidCommands.first(where: { $0.words == words }) {
+            return .error(invalid.error)
+        }
         switch words[0] {
+        case "DEBUG" where words == Session.sleep: return .ok
         case "SELECT":
             guard let index = Int(words[1]) else { return .error("ERR value is not an integer") }
             guard (0...15).contains(index) else { return .error("ERR DB index is out of range") }
@@ -53,7 +81,8 @@ extension Session {
         case "WAIT": return .between(0...Int.max)
         case "WAITAOF": return .array([.integer(1), .between(0...Int.max)])
         case "AUTH": return words.count == 3 ? .ok : .error("ERR AUTH <password> called without any password configured")
-        case "ACL": return words[1] == "WHOAMI" ? .text(userName) : words[1] == "LOG" ? .any : nil
+        case "ACL" where words[1] == "WHOAMI": return .text(userName)
+        case "ACL": return words[1] == "SAVE" ? .ok : ["LOG", "CAT", "GENPASS"].contains(words[1]) ? .any : nil
         case "CLIENT": return client(words)
         default: return nil
         }

@@ -94,6 +94,9 @@ package struct Session: Sendable {
     }
 
     private func store(_ content: StoreOperation.Content) -> Route {
-        .store(StoreOperation(content: content, database: database, usesRESP3: usesRESP3, userID: userID))
+        var database: Int = database
+        // The log doesn't name a database for ACL LOAD.
+        if case .command(let words) = content, words.starts(with: ["ACL", "LOAD"]) { database = Model.databases[0] }
+        return .store(StoreOperation(content: content, database: database, usesRESP3: usesRESP3, userID: userID))
     }
 }

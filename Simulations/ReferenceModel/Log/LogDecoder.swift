@@ -59,6 +59,12 @@ package struct LogDecoder: Sendable {
 
     private static func content(of item: RawItem) throws(Malformed) -> LogEntry.Item.Content {
         if item.kind == 1 || item.kind == 2 { return .fragment }
+        if item.kind == 5, item.arguments[0] == [113] {
+            let load: StoreOperation.Content = .command(["ACL", "LOAD", Array(item.arguments[1]).text])
+            return .operation(
+                StoreOperation(content: load, database: Model.databases[0], usesRESP3: item.flags & 0x80 != 0),
+                userID: item.userID)
+        }
         if item.kind == 5 {
             return .internalCommand(code: item.arguments[0].first ?? 0, item.arguments.dropFirst().map(Array.init))
         }

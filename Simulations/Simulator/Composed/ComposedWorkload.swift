@@ -29,6 +29,7 @@ final class ComposedWorkload: Component {
     /// The run's features, once each and repeated by their weights.
     private var distinctFeatures: [any Feature] = []
     private var features: [any Feature] = []
+    private var members: [Client] = []
     /// The current conversation of each client, by the client's index.
     private var conversations: [Int: Conversation] = [:]
 
@@ -64,6 +65,7 @@ final class ComposedWorkload: Component {
     func addClients() {
         for index in 0..<(isActive ? options.composedClientCount : 0) { world.addClient(.composed, waitsForever: index % 2 == 0) }
         if !isActive { return }
+        defer { members = clients.filter { if case .composed = $0.role { true } else { false } } }
         if feature(PubSubFeature.self) != nil { namedSubscribers.addClients() }
         // A node closes the connections of writers when it installs a state file or loses its leader. These clients stay.
         let hasPushes: Bool = feature(PubSubFeature.self) != nil || feature(CachingFeature.self) != nil
@@ -80,9 +82,12 @@ final class ComposedWorkload: Component {
             conditions[machine.index] = NodeConditions(world, of: machine)
         }
         conditions[machine.index]?.observe(node, at: now)
-        guard conditions[machine.index]?.wasBusy(since: now) == true else { return }
-        for client in clients where client.link != nil && conversations[client.index]?.hasLostTrack == true {
-            connections.disconnect(client)
+        for client in members where client.link?.machines[1] == machine.index {
+            guard let conversation = conversations[client.index], conversation.conditions.generation == machine.generation else {
+                continue
+            }
+            do { try conversation.checkDelay(node) } catch { violation = error }
+            if conversation.hasLostTrack { connections.disconnect(client) }
         }
     }
 
@@ -94,7 +99,7 @@ final class ComposedWorkload: Component {
         try timeline.observe(raft, committed: committed)
         timeline.users.learnIDs(from: node)
         if timeline.latest.users.changeCount > 0 {
-            for client in clients where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
+            for client in members where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
         }
         try blocking.observe(node, on: machine)
         try conditions[machine.index]?.checkPushes(of: node)

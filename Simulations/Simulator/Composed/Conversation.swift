@@ -30,6 +30,7 @@ final class Conversation {
 
     var cache: ClientCache = ClientCache()
     var login: LoginRecord = LoginRecord()
+    var wait: ReplyWait = ReplyWait()
     /// The replies no longer tell the connection's state, so the client must close it.
     var isAbandoned: Bool = false
 
@@ -40,7 +41,8 @@ final class Conversation {
     func sent(_ words: Words) {
         conditions.noteSent(words)
         noteSentForPushes(words)
-        if words == ["QUIT"] || words == Session.protocolError { link.hasQuit = true }
+        if Session.closingRequests.contains(words) { link.hasQuit = true }
+        if words == Session.httpRequest { link.hasSentHTTP = true }
         if Conversation.credentials(in: words) != nil { link.hasSentLogin = true }
         requests.append(
             Request(
@@ -71,6 +73,8 @@ final class Conversation {
         guard !session.isClosed, let request = requests.popFirst() else {
             throw Violation(.reply, "connection \(link.number) gets a reply without a request: \(received.reply)")
         }
+        wait.since = nil
+        conditions.noteEnded(request.words, sentAt: request.sentAt, hasSucceeded: !received.reply.isError)
         if let error = Conversation.refusal(in: received.reply) {
             try checkRefusal(error, of: request)
             session.refuse(request.words)
@@ -102,6 +106,8 @@ final class Conversation {
             try compare(received, with: answer, request)
             return nil
         case .store(let operation):
+            // Only the KILL commands reach the store without a confirmed login.
+            if received != nil && request.words.last != "KILL" { login.isConfirmed = true }
             let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
             guard case (.executed(operation, let answer), let version)? = inbox.outputs.first else {
                 if let received {

@@ -23,6 +23,7 @@ final class Machine {
         case writable(Link, side: Int)
         /// The output that the node was waiting on has been sent.
         case outputSent(Link)
+        case usersFile(ConnectionID, UsersFileJob.Outcome)
         case shutdown
     }
 
@@ -157,7 +158,7 @@ extension Machine.Input {
             .writable(let link, _), .outputSent(let link):
             link.number
         case .closedByItself(let id): machine.peerLinks[Int(id.rawValue) - 1].number
-        case .peerDialFailed, .diskDone, .diskRefused, .diskRead, .shutdown: 0
+        case .peerDialFailed, .diskDone, .diskRefused, .diskRead, .usersFile, .shutdown: 0
         }
     }
 }

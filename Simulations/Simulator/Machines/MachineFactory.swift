@@ -67,6 +67,8 @@ final class MachineFactory: Component {
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
         if options.seed % 8 == 1 { result.parameters.append(("tracking-table-max-keys", "\(2 + machine.index)")) }
+        result.access.secret = [UInt8(machine.index)]
+        if world.hasUsersFile { try? result.access.begin(withUsers: [], path: "users.acl", commands: .standard) }
         return result
     }
 

@@ -210,6 +210,7 @@ final class NodeDriver: Component {
         case .writable(let link, let side): flush(link, side: side, machine)
         case .outputSent(let link):
             if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputSent(id), now: now, into: &machine.effects) }
+        case .usersFile(let id, let outcome): node.handle(.usersFile(id, outcome), now: now, into: &machine.effects)
         case .shutdown: node.handle(.shutdownRequested, now: now, into: &machine.effects)
         }
     }
@@ -325,6 +326,11 @@ final class NodeDriver: Component {
         for (peer, _) in effects.addresses where !machine.addressed.contains(peer) { machine.addressed.append(peer) }
         for peer in effects.dial { network.dial(from: machine, to: peer) }
         for (id, enabled) in effects.reading { network.setReading(machine.connections[Int(id.rawValue) - 1], enabled: enabled) }
+        for job in effects.usersFiles {
+            let link: Link = machine.connections[Int(job.connection.rawValue) - 1]
+            if let text = job.text { link.savedUsers = String(decoding: text, as: UTF8.self) }
+            world.post(.usersFile(job.connection, job.text == nil ? .read(Array(link.usersToLoad.utf8)) : .written), to: machine)
+        }
         let exit = effects.exit
         effects.removeAll()
         swap(&effects, &machine.effects)
@@ -483,7 +489,7 @@ final class NodeDriver: Component {
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
     private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
-        if workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
+        if link.hasSentHTTP || workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
         return link.use == .waits && (workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link))
     }
 

@@ -48,6 +48,10 @@ final class Link {
     var hasQuit = false
     /// The client has sent a user name and password.
     var hasSentLogin: Bool = false
+    var hasSentHTTP: Bool = false
+    /// The ACL file that the node reads for this client's ACL LOAD, and the one that it has written for its ACL SAVE.
+    var usersToLoad: String = ""
+    var savedUsers: String = ""
     enum HalfClose { case sent, reported }
     /// Set if the client has closed only its sending side.
     var halfClose: HalfClose?

@@ -26,8 +26,8 @@ extension NodeOptions {
         "access.protectsNewCluster": "simulated clients have no loopback address, so protected mode would refuse them all",
         "access.protectedMode": "simulated clients have no loopback address, so protected mode would refuse them all",
         "access.secret": "it is random input, not a setting",
-        "access.filePath": "simulated disks have no ACL file",
-        "access.firstUsers": "most clients don't log in; the users are created by commands instead",
+        "access.filePath": "MachineFactory sets it in half of the runs with composed clients",
+        "access.firstUsers": "it is set with access.filePath, and has only the user default",
         "limits.clientsMax": "rejected connections are not simulated",
         "limits.clientInputBytesMax": "the clients' pipelines have no size limit, so no close could be predicted",
     ]

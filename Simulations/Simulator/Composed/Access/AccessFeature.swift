@@ -16,7 +16,7 @@ final class AccessFeature: Component, Feature {
         guard let user = draw.model.users[name: name] else {
             return [draw.oneIn(6) ? logIn(name, nil, draw) : create(name, draw)]
         }
-        switch draw.number(0...23) {
+        switch draw.number(0...25) {
         case 0...4: return [logIn(name, user, draw)]
         case 5: return [["AUTH", "default", "any"]]
         case 6...11: return [change(name, draw)]
@@ -26,7 +26,17 @@ final class AccessFeature: Component, Feature {
         case 17: return [change(name, draw), logIn(name, user, draw), ["ACL", "WHOAMI"]]
         case 18: return [["ACL", "WHOAMI"]]
         case 19: return [["ACL"] + draw.choice([["USERS"], ["LIST"], ["LIST"], ["GETUSER", name], ["GETUSER", "nobody"]])]
-        case 20: return [["ACL", "LOG", "128"]]
+        case 20: return [["ACL", "LOG"] + draw.choice([[], ["1"], ["128"], ["128"]])]
+        case 24: return [["ACL", "DRYRUN", name] + draw.choice(CommandNeeds.dryRuns)]
+        case 25:
+            let others: [Words] = [
+                ["CAT"], ["CAT", draw.choice(CommandNeeds.categories)], ["GENPASS"], ["GENPASS", "\(draw.number(1...4096))"],
+            ]
+            // All loads of a pipeline have the same file. It drops or replaces one user.
+            let lines: [String] = draw.model.users.all.map(\.line).filter { !$0.hasPrefix("user cat ") }
+            let extra: String = draw.model.index % 2 == 0 ? "# no more users" : "user cat on >apple ~* +@all (&c* +publish)"
+            let file: String = (lines + ["", extra]).joined(separator: "\n")
+            return [["ACL"] + draw.choice(others + (world.hasUsersFile ? [["SAVE"], ["LOAD", file]] : []))]
         default:
             let words: Words = draw.anyCommand()
             return CommandNeeds(words) != nil && CommandNeeds.areKnown(words) ? [["ACL", "DRYRUN", name] + words] : []
@@ -63,7 +73,7 @@ final class AccessFeature: Component, Feature {
     private func drawRules(_ draw: Draw) -> Words {
         let (text, hash): (String, String) = draw.choice(User.passwords)
         switch draw.number(0...15) {
-        case 0: return [draw.choice(["on", "on", "off", "nopass", "resetpass"])]
+        case 0: return [draw.choice(["on", "on", "off", "nopass", "resetpass", "skip-sanitize-payload"])]
         case 1...2: return draw.choice([[">" + text], ["<" + text], ["#" + hash], ["!" + hash], ["resetpass", ">" + text]])
         case 3...6: return [drawCommandRule(draw)]
         case 7...9: return (draw.oneIn(4) ? [] : ["resetkeys"]) + (0..<draw.number(1...3)).map { _ in drawKeyRule(draw) }
@@ -88,8 +98,17 @@ final class AccessFeature: Component, Feature {
     }
 
     private func drawKeyRule(_ draw: Draw) -> String {
-        draw.choice(["~", "~", "%R~", "%W~", "%RW~"]) + draw.choice(["*", "*0", "*1", "s*", "string*", "list*", "list0", "z*"])
+        draw.choice(["~", "~", "%R~", "%W~", "%RW~"])
+            + draw.choice(["*", "*0", "*1", "s*", "string*", "list*", "list0", "z*", "[hs]*", "*t?"])
     }
 
     private func drawChannelRule(_ draw: Draw) -> String { "&" + draw.choice(["*0", "*1", "c*", "channel*", "channel0"]) }
+}
+
+extension World {
+    /// Whether the nodes are started with an ACL file. It defines no users, but a new cluster serves no data before it has applied it.
+    var hasUsersFile: Bool {
+        options.seed % 2 == 1 && options.composedClientCount > 0 && options.planted == nil && options.latencyBound == nil
+            && startingPoint == nil && !options.omittedFeatures.contains(AccessFeature.name)
+    }
 }

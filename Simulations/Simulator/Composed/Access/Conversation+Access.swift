@@ -12,7 +12,7 @@ struct LoginRecord {
     /// The last wrong password: its user, and when it was sent.
     var failure: (name: String, sentAt: Instant)?
     /// The last denial, as fields of ACL LOG.
-    var denial: [String: String] = [:]
+    var denial: [(name: String, value: String)] = []
 }
 
 /// The checks of what a node decides about logins and permissions before a command reaches the store
@@ -30,7 +30,7 @@ extension Conversation {
     /// Returns true if the node has denied the command, which then has no other effect.
     func takeAdmission(_ reply: Reply, to request: Request) throws(Violation) -> Bool {
         if request.words == ["RESET"] { login = LoginRecord() }
-        if request.words == ["ACL", "LOG", "128"], !reply.isError { try checkDenialLog(reply, request) }
+        try checkReport(reply, to: request)
         if let (name, password) = Conversation.credentials(in: request.words) {
             return try takeLogin(name, password, reply, request)
         }
@@ -55,7 +55,7 @@ extension Conversation {
     }
 
     /// The index of the last entry that a node must have applied before it decides on a request.
-    private func freshIndex(for request: Request) -> UInt64 { timeline[max(request.version, answeredVersion)].index }
+    func freshIndex(for request: Request) -> UInt64 { timeline[max(request.version, answeredVersion)].index }
 
     private func takeDenial(_ reply: Reply, prefix: String, _ request: Request) throws(Violation) {
         let states: [Users] = timeline.users.states(
@@ -65,8 +65,8 @@ extension Conversation {
             throw mismatch(
                 request, "gets \(reply), but while it was in flight the model gave only \(denials.map(\.message))", .access)
         }
-        login.denial = ["reason": denial.reason, "context": session.queued == nil ? "toplevel" : "multi"]
-        if denials.allSatisfy({ $0.object == denial.object }) { login.denial["object"] = denial.object }
+        login.denial = [("reason", denial.reason), ("context", session.queued == nil ? "toplevel" : "multi")]
+        if denials.allSatisfy({ $0.object == denial.object }) { login.denial.append(("object", denial.object)) }
         session.refuse(request.words)
     }
 
@@ -83,7 +83,7 @@ extension Conversation {
                 throw mismatch(request, "gets \(reply), but the password is right", .access)
             }
             login.failure = (name, request.sentAt)
-            login.denial = ["reason": "auth", "context": "toplevel", "object": "AUTH", "username": name]
+            login.denial = [("reason", "auth"), ("context", "toplevel"), ("object", "AUTH"), ("username", name)]
             return true
         }
         let ids: [UInt64] = outcomes.compactMap { $0 }
@@ -117,19 +117,6 @@ extension Conversation {
             throw mismatch(request, "gets \(reply) after a login as \(stale.name) with a revoked password", .access)
         }
         dropRequest()
-    }
-
-    private func checkDenialLog(_ reply: Reply, _ request: Request) throws(Violation) {
-        guard case .array(let entries) = reply, !login.denial.isEmpty, entries.count < 128 else { return }
-        let isListed: Bool = entries.contains { entry in
-            guard case .array(let fields) = entry else { return false }
-            return login.denial.allSatisfy { name, value in
-                zip(fields, fields.dropFirst()).contains { $0 == (.text(name), .text(value)) }
-            }
-        }
-        if !isListed {
-            throw mismatch(request, "lacks the connection's last denial, \(login.denial.sorted { $0.key < $1.key })", .access)
-        }
     }
 
     // MARK: closing

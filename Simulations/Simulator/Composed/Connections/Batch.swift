@@ -62,7 +62,10 @@ struct Batch {
 
     /// Sends a command: usually as an array, sometimes inline.
     static func send(_ words: Words, from client: Client, to buffer: ByteBuffer) {
-        if words == Session.protocolError {
+        if words.starts(with: ["ACL", "LOAD"]) {
+            client.link?.usersToLoad = words[2]
+            return client.send(["ACL", "LOAD"], .composed, to: buffer)
+        } else if words == Session.protocolError {
             buffer.append(text: client.random.choice(of: ["*1\r\n$x\r\n", "*x\r\n", "*1\r\n:1\r\n", "GET \"open\r\n"]))
         } else if client.random.chance(1, in: 16), words.allSatisfy(isFitForInline) {
             let quote: String = client.random.choice(of: ["", "\"", "'"])

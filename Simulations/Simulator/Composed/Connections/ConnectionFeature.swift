@@ -12,13 +12,13 @@ final class ConnectionFeature: Component, Feature {
 
     func drawStep(_ draw: Draw) -> [Words] {
         // A timed run allows no deliberate delays.
-        switch draw.number(0...(options.latencyBound == nil ? 19 : 13)) {
+        switch draw.number(0...(options.latencyBound == nil ? 20 : 13)) {
         case 0...1: return [["HELLO"] + draw.choice([[], ["2"], ["3"], ["4"], ["2", "SETNAME", draw.client.nextToken()]])]
         case 2...4: return [["SELECT", draw.choice(Model.databases.map(String.init) + ["16", "-1", "one"])]]
         case 5...6: return [draw.choice([["PING"], ["PING", draw.client.nextToken()], ["ECHO", draw.client.nextToken()]])]
         case 7: return [["CLIENT", "SETNAME", draw.choice(["", "two words", draw.client.nextToken()])], ["CLIENT", "GETNAME"]]
         case 8: return [["CLIENT", "GETNAME"]]
-        case 9: return [draw.choice(Self.malformed)]
+        case 9: return [draw.oneIn(2) ? draw.choice(Self.malformed) : draw.choice(Session.invalidCommands).words]
         case 10: return [["MULTI"], draw.anyCommand(), draw.choice(Self.malformed), draw.anyCommand(), ["EXEC"]]
         case 11...13: return drawSilence(draw)
         case 14...15: return [drawWait(draw)]
@@ -27,13 +27,14 @@ final class ConnectionFeature: Component, Feature {
             let pause: Words = ["CLIENT", "PAUSE", "\(draw.number(10...50))"] + draw.choice([[], ["WRITE"], ["ALL"]])
             return [draw.oneIn(5) ? ["CLIENT", "UNPAUSE"] : pause]
         case 17 where phase == .safety && draw.oneIn(2):
-            let last: Words = draw.choice([["RESET"], ["RESET"], ["QUIT"], Session.protocolError])
+            let last: Words = draw.choice([["RESET"], ["RESET"]] + Session.closingRequests)
             return (draw.oneIn(3) ? [["MULTI"], draw.anyCommand()] : []) + [last, ["CLIENT", "GETNAME"]]
         case 18 where options.latencyBound == nil && phase == .safety && draw.oneIn(2):
             let link: Link = draw.conversation.link
             (link.capacity, link.pipes[1].isHeld) = (draw.choice([16, 200, options.capacity]), true)
             world.queue.schedule(.readerRecovers(link: link.number), at: time + .milliseconds(UInt64(draw.number(1...30))))
             return []
+        case 19: return draw.oneIn(2) ? [Session.sleep] : [["MULTI"], Session.sleep, draw.anyCommand(), ["EXEC"]]
         default: return []
         }
     }
@@ -53,6 +54,8 @@ final class ConnectionFeature: Component, Feature {
         let replicas: Int = draw.number(0...machines.count)
         // Without faults every node gets every entry, so a wait without a timeout must end.
         let isEndless: Bool = options.faultWeights.isEmpty && replicas < machines.count && draw.oneIn(2)
-        return draw.choice([["WAIT"], ["WAITAOF", "0"]]) + ["\(replicas)", isEndless ? "0" : "\(draw.number(1...40))"]
+        return draw.choice([["WAIT"], ["WAIT"], ["WAITAOF", "0"], ["WAITAOF", "1"]]) + [
+            "\(replicas)", isEndless ? "0" : "\(draw.number(1...40))",
+        ]
     }
 }

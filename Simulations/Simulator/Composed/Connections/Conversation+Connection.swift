@@ -56,7 +56,8 @@ extension Conversation {
     /// Checks when a reply was written: after a pause, and for WAIT after the replicas had the data or the timeout was over.
     func checkTiming(of reply: Reply, to request: Request) throws(Violation) {
         if reply.isError { return }
-        if !conditions.noteAnswered(request.words, sentAt: request.sentAt) {
+        try checkSleep(reply, to: request)
+        if conditions.isHolding(request.words, sentAt: request.sentAt) {
             throw mismatch(request, "is answered during a CLIENT PAUSE")
         }
         guard request.words[0].hasPrefix("WAIT") else { return }
@@ -92,7 +93,7 @@ extension Conversation {
         guard let client = link.clientID else { return }
         let sent: [Words] = session.isClosed ? [] : (session.queued ?? []) + pending.map(Users.loggedForm)
         let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
-        inbox.remainder = sent.prefix { $0 != ["QUIT"] && $0 != Session.protocolError }
+        inbox.remainder = sent.prefix { !Session.closingRequests.contains($0) }
         for (output, _) in inbox.outputs { try inbox.checkAfterEnd(output, of: client) }
     }
 }

@@ -26,11 +26,12 @@ final class NodeConditions: Component {
     private(set) var clusterVersion: ClusterVersion = .first
     /// The last turn in which each condition held.
     private var heldAt: [Instant?] = Condition.allCases.map { _ in nil }
-    private var leaderlessSince: Instant?
+    /// Since when it has had no leader.
+    private(set) var leaderlessSince: Instant?
     private var suspendedSince: Instant?
     private var isLoading: Bool = true
     private var wasDiskFull: Bool = false
-    private var grace: Nanoseconds = Nanoseconds(0)
+    private(set) var grace: Nanoseconds = Nanoseconds(0)
     private var busyThreshold: Nanoseconds = .milliseconds(5_000)
     private var pause: Pause?
     /// The CLIENT UNPAUSE commands without a reply, and when the last one got its reply.
@@ -41,6 +42,8 @@ final class NodeConditions: Component {
     /// Whether it has been without a leader for so long that it flushes its clients' caches.
     private(set) var wasLeaderlessForCaches: Bool = false
     private var trackedKeysMax: Int?
+    /// For pauses of writes and of all commands: the CLIENT PAUSE commands without a reply, and the latest end of the others.
+    private var pauses: [(open: Int, end: Instant)] = [(0, Instant(nanoseconds: 0)), (0, Instant(nanoseconds: 0))]
 
     init(_ world: World, of machine: Machine) {
         (self.machine, generation) = (machine, machine.generation)
@@ -63,7 +66,8 @@ final class NodeConditions: Component {
         }
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
         if !isHealthy { noteConditions() }
-        isLoading = node.raft.isResyncing || node.isDiverged || node.machine.isBlank
+        isLoading =
+            node.raft.isResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
         let hasLeader: Bool = node.raft.leader != nil && !node.raft.isResyncing && !node.isDiverged
         leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
         suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
@@ -144,17 +148,39 @@ final class NodeConditions: Component {
 
     // MARK: CLIENT PAUSE
 
-    func noteSent(_ words: Words) {
-        if words == ["CLIENT", "UNPAUSE"] { (pause, unpauses.open) = (nil, unpauses.open + 1) }
+    /// 0 for CLIENT PAUSE of writes, 1 for one of all commands, nil for other commands.
+    private static func pauseKind(_ words: Words) -> Int? {
+        words.starts(with: ["CLIENT", "PAUSE"]) ? words.last == "WRITE" ? 0 : 1 : nil
     }
 
-    /// Notes a reply that is not an error. Returns false if a pause should have held the command back.
-    func noteAnswered(_ words: Words, sentAt: Instant) -> Bool {
+    func noteSent(_ words: Words) {
+        if words == ["CLIENT", "UNPAUSE"] { (pause, unpauses.open) = (nil, unpauses.open + 1) }
+        if let kind = Self.pauseKind(words) { pauses[kind].open += 1 }
+    }
+
+    /// A command has got its reply.
+    func noteEnded(_ words: Words, sentAt: Instant, hasSucceeded: Bool) {
         if words == ["CLIENT", "UNPAUSE"] { unpauses = (unpauses.open - 1, now) }
-        if words.starts(with: ["CLIENT", "PAUSE"]), unpauses.open == 0, unpauses.answeredAt < sentAt {
-            pause = Pause(from: now, until: sentAt + .milliseconds(UInt64(words[2]) ?? 0), holdsReads: words.last != "WRITE")
+        guard let kind = Self.pauseKind(words) else { return }
+        pauses[kind].open -= 1
+        guard hasSucceeded, let length = UInt64(words[2]).map(Nanoseconds.milliseconds) else { return }
+        pauses[kind].end = max(pauses[kind].end, now + length)
+        if unpauses.open == 0, unpauses.answeredAt < sentAt {
+            pause = Pause(from: now, until: sentAt + length, holdsReads: kind == 1)
         }
-        guard let pause, sentAt > pause.from, lastTurn < pause.until else { return true }
-        return pause.holdsReads ? words[0] == "CLIENT" : DataCommand.named(words[0])?.isWrite != true
+    }
+
+    /// When all pauses are certainly over; nil if that is unknown. Overlapping pauses have the stricter mode and the later end.
+    func pauseEnd(ofWritesToo: Bool) -> Instant? {
+        if pauses.contains(where: { $0.open > 0 }) { return nil }
+        // A chain of overlapping pauses of writes is much shorter than a second.
+        return ofWritesToo || pauses[0].end < pauses[1].end + .milliseconds(1_000)
+            ? max(pauses[0].end, pauses[1].end) : pauses[1].end
+    }
+
+    /// Whether a pause must have held a command back until now.
+    func isHolding(_ words: Words, sentAt: Instant) -> Bool {
+        guard let pause, sentAt > pause.from, lastTurn < pause.until else { return false }
+        return pause.holdsReads ? words[0] != "CLIENT" : DataCommand.named(words[0])?.isWrite == true
     }
 }
