@@ -23,13 +23,10 @@ final class Inspector: Component {
 
     // MARK: what the driver reports
 
-    /// Gives a node its listeners, and turns on its latency monitor.
+    /// Gives a node its listeners.
     func configure(_ nodeOptions: inout NodeOptions) {
         guard options.inspects else { return }
         Addressing(nodeOptions.id, seed: options.seed).configure(&nodeOptions.server)
-        if !nodeOptions.parameters.contains(where: { $0.name == "latency-monitor-threshold" }) {
-            nodeOptions.parameters.append(("latency-monitor-threshold", "5"))
-        }
     }
 
     func started(_ machine: Machine, _ node: Node, at now: Now) {

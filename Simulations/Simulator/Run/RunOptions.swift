@@ -152,7 +152,7 @@ package struct RunOptions: Sendable {
     /// Draws the options of a run. An argument overrides its option without changing the other draws.
     ///
     /// - Parameters:
-    /// - statefulClients: forces stateful clients, which otherwise one run in three has.
+    /// - statefulClients: forces composed clients, which otherwise most runs have.
     /// - allowsStress: allows high-churn runs and the faults in `FaultKind.stress`.
     package init(
         seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil,
@@ -214,8 +214,7 @@ package struct RunOptions: Sendable {
             faultWeights += FaultKind.losses.map { ($0, random.choice(of: [0, 1, 1, 2])) }.filter { $0.1 > 0 }
         }
         if let planted { favour(planted, nodeCount: nodeCount, &random) }
-        // A run with a planted bug has stateful clients only if it needs them, so that the intended checker finds the bug.
-        if planted == nil, statefulClients || seed % 3 == 0 { drawStatefulClients() }
+        if planted == nil, statefulClients || seed % 3 == 0 { transactionsOneIn = [0, 4, 20][Int(seed / 3 % 3)] }
         if planted == nil {
             if random.chance(1, in: 4), !faultWeights.isEmpty { drawChanges() }
             drawStreams(&random)
@@ -230,6 +229,9 @@ package struct RunOptions: Sendable {
         }
         if planted == nil, allowsStress, latencyBound == nil, nodeRandom.chance(1, in: 2) {
             (changesParameters, node.parameters) = (true, ParameterWorkload.drawInitialValues(&nodeRandom))
+        }
+        if inspects, !node.parameters.contains(where: { $0.name == "latency-monitor-threshold" }) {
+            node.parameters.append(("latency-monitor-threshold", "5"))
         }
         constrainNodeOptions()
         if planted == nil, allowsStress { drawTimeJumps(&random) }
@@ -286,12 +288,6 @@ package struct RunOptions: Sendable {
         faultInterval = min(faultInterval, .milliseconds(400))
         corruptsDisks = false
         takesSnapshots = false
-    }
-
-    /// Draws the options of a run with stateful clients.
-    mutating func drawStatefulClients() {
-        var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
-        transactionsOneIn = random.choice(of: [0, 4, 20])
     }
 
     private static func drawDisk(_ random: inout RandomGenerator) -> SimulatedDisk.Speed {
