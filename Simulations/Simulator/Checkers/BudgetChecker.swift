@@ -100,15 +100,18 @@ final class BudgetChecker: Component {
     }
 
     /// Checks that blocked clients and subscribers get their output soon after the entry that causes it was committed.
-    func checkPushLatency(at machine: Machine, _ node: Node) throws(Violation) {
+    func checkPushLatency(at machine: Machine, _ node: Node, _ composed: ComposedWorkload) throws(Violation) {
         guard let bound = options.latencyBound, node.machine.appliedIndex > machine.seen.appliedIndex,
-            machine.effects.clientOutput.contains(where: { machine.connections[Int($0.rawValue) - 1].use != .any }),
             let committedAt = commitTimes.time(of: node.machine.appliedIndex), isTimed(machine, since: committedAt),
             time - committedAt > bound
         else { return }
+        let links: [Link] = machine.effects.clientOutput.map { machine.connections[Int($0.rawValue) - 1] }
+        guard let link = links.first(where: { composed.awaitsOnlyEntries($0, committedAt: committedAt, bound: bound) }) else {
+            return
+        }
         throw Violation(
             .latency,
-            "node \(machine.id) was late to notify its clients of an entry committed at \(seconds(committedAt))")
+            "node \(machine.id) was late to notify connection \(link.number) of an entry committed at \(seconds(committedAt))")
     }
 
     // MARK: leaks

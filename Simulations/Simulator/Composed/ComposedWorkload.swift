@@ -133,6 +133,14 @@ final class ComposedWorkload: Component {
 
     func owns(_ link: Link) -> Bool { conversations.values.contains { $0.link === link } }
 
+    /// Whether output on the connection can only be the result of a committed entry. The reply to a command that bypasses the log
+    /// is not: its read index makes a follower apply entries that the leader had no reason to announce.
+    func awaitsOnlyEntries(_ link: Link, committedAt: Instant, bound: Nanoseconds) -> Bool {
+        guard link.use != .any, let client = clients.first(where: { $0.link === link }) else { return false }
+        guard let conversation = conversations[client.index] else { return client.waiting.isEmpty }
+        return !conversation.mayGetOtherOutput(committedAt: committedAt, bound: bound)
+    }
+
     /// Whether a node may close the connection because of a user that its client has logged in as.
     func mayCloseForUser(_ link: Link) -> Bool {
         link.hasSentLogin && conversations.values.first { $0.link === link }?.mayBeClosedForUser != false

@@ -127,7 +127,7 @@ final class NodeDriver: Component {
         workloads.composed.observe(node, on: machine, at: now.instant)
         try checkers.inspector.endTurn(machine, node, now)
         try checkers.snapshots.observeChannels(machine)
-        if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node) }
+        if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node, workloads.composed) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
         try executeEffects(machine)
         guard machine.isUp else { return false }

@@ -94,6 +94,9 @@ final class NodeConditions: Component {
 
     func wasSuspended(since: Instant) -> Bool { suspendedSince != nil || held(.suspended, since: since) }
 
+    /// The last entry that the node may have begun to apply. A suspended script interrupts an entry after its earlier commands.
+    var lastStarted: UInt64 { applied.rawValue + (suspendedSince == nil ? 0 : 1) }
+
     /// Whether the tracking table is so small that the node drops keys from it.
     var mayEvictTrackedKeys: Bool { trackedKeysMax != nil || options.limits.trackedKeyBytesMax < 1 << 16 }
 

@@ -1,3 +1,4 @@
+import Base
 import ReferenceModel
 
 /// Checks the invalidations on one connection: a cached key gets one when it changes, and no other key does.
@@ -12,10 +13,11 @@ struct ClientCache {
     private var broadcastsSince: (earliest: UInt64, latest: UInt64) = (0, 0)
     /// The entry that the node had applied before the connection's first CLIENT TRACKING.
     private(set) var firstIndex: UInt64?
+    private(set) var restartedAt: Instant?
 
     /// Call after a reply that has changed the tracking options, or the way in which invalidations arrive.
-    mutating func restart(sentAfter earliest: UInt64, answeredBy latest: UInt64) {
-        firstIndex = firstIndex ?? earliest
+    mutating func restart(sentAfter earliest: UInt64, answeredBy latest: UInt64, at time: Instant) {
+        (firstIndex, restartedAt) = (min(firstIndex ?? earliest, earliest), time)
         (cached, broadcastsSince) = ([:], (firstIndex ?? earliest, latest))
     }
 

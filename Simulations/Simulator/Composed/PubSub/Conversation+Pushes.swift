@@ -72,7 +72,7 @@ extension Conversation {
         guard parts.last == .null, wasFlushed || conditions.hasInstalled || conditions.wasLeaderlessForCaches else {
             throw unjustified
         }
-        cache.takeFlush(applied: conditions.applied.rawValue)
+        cache.takeFlush(applied: conditions.lastStarted)
     }
 
     /// Call after a reply. What the reply reveals must have been pushed before it.
@@ -92,8 +92,17 @@ extension Conversation {
         if request.words == ["RESET"] && !before.topics.isEmpty { subscriber?.noteReset() }
         if request.words.starts(with: ["CLIENT", "TRACKING"]) || Self.getsInvalidations(before) != Self.getsInvalidations(session)
         {
-            cache.restart(sentAfter: sentAfter, answeredBy: applied)
+            // The client also gets the delayed broadcasts for a prefix that it shares with another client.
+            cache.restart(sentAfter: broadcasts, answeredBy: conditions.lastStarted, at: conditions.world.time)
         }
+    }
+
+    /// Whether output may have another cause than an entry that the leader had to announce to this node at `committedAt`.
+    func mayGetOtherOutput(committedAt: Instant, bound: Nanoseconds) -> Bool {
+        // The leader announces commits for tracking clients only once it has learned of them.
+        if let start = cache.restartedAt, committedAt < start + bound { return true }
+        let outputs: [(output: Output, version: Int)] = link.clientID.map { timeline.inbox(of: $0).outputs } ?? []
+        return requests.count > outputs.count { if case .executed = $0.output { true } else { false } }
     }
 
     /// A message or invalidation from the entries through `index` that has not arrived.
