@@ -226,7 +226,7 @@ final class ParameterWorkload: Component {
         guard let seconds = options.parameters.last(where: { $0.name == "timeout" }).flatMap({ UInt64($0.value) }) else {
             return false
         }
-        return machine.clock.now(at: time).instant - link.lastRequestAt > .milliseconds(seconds * 1000)
+        return machine.clock.now(at: time).instant - link.lastRequestAt >= .milliseconds(seconds * 1000)
     }
 
     /// Whether the nodes have closed the connections of the workers that have been idle for too long.

@@ -44,7 +44,9 @@ extension Conversation {
             guard let start = conditions.leaderlessSince, let pauseEnd = conditions.pauseEnd(ofWritesToo: true),
                 !words[0].hasPrefix("WAIT")
             else { return nil }
-            return max(since, start, pauseEnd) + conditions.grace + .milliseconds(100)
+            // A denial waits for confirmed users until the node has had no leader for 1 s (docs/internals/access.md).
+            let limit: Nanoseconds = session.userID == 0 ? conditions.grace : max(conditions.grace, .milliseconds(1_000))
+            return max(since, start, pauseEnd) + limit + .milliseconds(100)
         }
         let timeout: UInt64 = words[0].hasPrefix("WAIT") ? UInt64(words[words.count - 1]) ?? 1 : 1
         guard timeout > 0, let pauseEnd = words[0] == "CLIENT" ? since : conditions.pauseEnd(ofWritesToo: false) else {
