@@ -42,14 +42,16 @@ extension Drill {
         try settle()
         try wait(promptly * 5)
         for machine in machines {
+            // An internal command can make a third file due at any time. The oldest is removed once that one is verified.
+            try expect("two state files on node \(machine.id)", within: promptly * 5) { machine.disk.stateFiles.count == 2 }
             let kept: Int = Int(machine.seen.appliedIndex.rawValue - machine.seen.baseIndex.rawValue) * 4096
             let segment: Int = world.options.log.segmentBytes
             let most: Int = 2 * files.logBytesMin + files.tailBytes + 2 * segment
             let log: Int = machine.disk.files.reduce(0) { $0 + ($1.key.text.hasPrefix("log-") ? $1.value.bytes.count : 0) }
             let spares: Int = world.options.log.spareSegments + world.options.log.recycledSegmentsMax + 2
             try require(
-                machine.disk.stateFiles.count == 2 && kept <= most && kept >= files.tailBytes && log <= kept + spares * segment,
-                "node \(machine.id) has \(machine.disk.stateFiles.count) state files, and \(kept) bytes of entries in \(log)")
+                kept <= most && kept >= files.tailBytes && log <= kept + spares * segment,
+                "node \(machine.id) keeps \(kept) bytes of entries in a log of \(log) bytes")
         }
     }
 
@@ -87,6 +89,14 @@ extension Drill {
         try crash(follower)
         let isLog: Bool = raft.cacheBytesMax == 1 && random.chance(2, in: 3)
         try fill(entries: isLog ? 20 : 110)
+        let filledAt: Instant = world.time
+        if !isLog {
+            // Otherwise the next internal command could make a new state file due, which the follower would fetch instead.
+            while try ask(source, "SAVE", within: promptly * 5) != .ok {
+                try require(world.time - filledAt < promptly * 5, "SAVE keeps failing")
+            }
+            try write(at: source)
+        }
         try wait(promptly * 5)
         let name: FileName? = isLog ? nil : source.disk.stateFiles.last
         if isLog {

@@ -134,6 +134,8 @@ final class Drill {
         let before: Int = elections
         try simulation.nodeDriver.start(machine)
         try expect("links to a restarted node", within: nodeOptions.dialRetryMax + promptly) { isLinked(machine) }
+        // Until the last handshake is done, the node withholds its acknowledgements.
+        try wait(promptly)
         try settle()
         try require(elections == before, "the restart of node \(machine.id) causes an election")
     }

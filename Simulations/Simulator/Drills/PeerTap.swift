@@ -21,6 +21,10 @@ final class PeerTap: Component {
         /// The entries through this index need not be sent again in this term.
         var sentThrough: LogIndex = .zero
         var sentAt: Instant = Instant(nanoseconds: 0)
+        /// The follower has asked the leader to start anew. One probe that the leader sent before it read that does not count.
+        var mayHaveStaleProbe: Bool = false
+
+        func startAnew() { (term, mayHaveStaleProbe) = (.zero, true) }
     }
 
     /// The frames since the drill last emptied this list.
@@ -63,6 +67,9 @@ final class PeerTap: Component {
             if message.term != stream.term || time - stream.sentAt >= options.raft.electionTimeoutMin {
                 (stream.term, stream.unanswered, stream.sentThrough) = (message.term, [], .zero)
             }
+            if stream.mayHaveStaleProbe, !stream.unanswered.isEmpty {
+                (stream.mayHaveStaleProbe, stream.unanswered, stream.sentThrough) = (false, [], .zero)
+            }
             if append.previousIndex < stream.sentThrough { fail("entry \(stream.sentThrough) again") }
             if stream.unanswered.isEmpty { stream.sentAt = time }
             stream.sentThrough = last.index
@@ -73,11 +80,13 @@ final class PeerTap: Component {
             }
         case .appendResponse(let response):
             switch response.outcome {
-            case .accepted(let index): reverse.unanswered.removeAll { $0 <= index }
-            case .rejected: reverse.term = .zero
+            case .accepted(let index):
+                reverse.unanswered.removeAll { $0 <= index }
+                reverse.mayHaveStaleProbe = false
+            case .rejected: reverse.startAnew()
             }
         // A follower that lost data, or installs a state file, starts anew.
-        case .resyncStatus, .installStateFileResponse: reverse.term = .zero
+        case .resyncStatus, .installStateFileResponse: reverse.startAnew()
         default: break
         }
     }
