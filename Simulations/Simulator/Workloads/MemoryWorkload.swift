@@ -35,8 +35,10 @@ final class MemoryWorkload: Component {
     var pause: Nanoseconds { steps.first?.pause ?? .milliseconds(1) }
     var isDone: Bool { steps.isEmpty }
 
-    /// The bytes that count towards `maxmemory`.
-    private var dataBytes: Int { world.leader()?.node?.machine.dataBytes ?? 0 }
+    /// The bytes that count towards `maxmemory`. A follower can apply and answer a command before the leader has applied it.
+    private var dataBytes: Int {
+        machines.compactMap { $0.node?.machine }.max { $0.appliedIndex < $1.appliedIndex }?.dataBytes ?? 0
+    }
 
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {
