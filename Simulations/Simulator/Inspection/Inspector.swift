@@ -117,6 +117,10 @@ final class NodeRecord {
     var diskFree: Int?
     private(set) var leaderships: Int = 0
     private var ledTerm: Term = .zero
+    /// The entries that Raft itself has appended on this leader since the last INFO: membership changes, and no-op entries such as
+    /// the one that a resyncing peer must reach.
+    var raftEntries: Int = 0
+    private var countedThrough: LogIndex = .zero
     /// The number of state files written, and the wall time of the turn that finished the last one.
     private(set) var saves: (count: UInt64, seconds: Int) = (0, 0)
     private var lastTurnAt: Now
@@ -155,11 +159,20 @@ final class NodeRecord {
 
     func beginTurn(_ machine: Machine, _ node: Node, _ now: Now) {
         if machine.seen.ledTerm != ledTerm { (ledTerm, leaderships) = (machine.seen.ledTerm, leaderships + 1) }
+        if ledTerm == machine.seen.term && countedThrough != machine.whiteBox.last.index { countRaftEntries(node.raft) }
         if node.stateFilesWritten != saves.count { saves = (node.stateFilesWritten, Int(lastTurnAt.wall.milliseconds / 1000)) }
         lastTurnAt = now
         if inputSamples.last.map({ now.instant - $0.at >= .milliseconds(100) }) ?? true {
             inputSamples.append((now.instant, traffic.bytesIn))
         }
+    }
+
+    /// The entries of the previous turn are still in memory.
+    private func countRaftEntries(_ raft: Raft) {
+        let first: LogIndex = max(countedThrough.next, raft.firstCachedIndex)
+        countedThrough = raft.lastIndex
+        if first > raft.lastIndex { return }
+        raftEntries += raft.entries(from: first, through: raft.lastIndex)?.count { $0.kind != .command } ?? 0
     }
 }
 

@@ -39,7 +39,7 @@ extension Visit {
         checkStatus(status, memory, info)
         if random.chance(1, in: 3) { checkDashboard(info, keys: status.number("keys")) }
         if random.chance(1, in: 8) { checkMetrics(info, writes: writes) }
-        record.lastInfo = info
+        (record.lastInfo, record.raftEntries) = (info, 0)
         guard isFinal, ask(wire, "CONFIG RESETSTAT") == .ok else { return }
         expect(
             askInfo(wire, "stats errorstats commandstats"),
@@ -84,8 +84,9 @@ extension Visit {
         for name in Visit.counters where !traffic.wasReset { expect(name, info[name], Between(last.number(name))) }
         func growth(_ name: String) -> Int { info.number(name) - last.number(name) }
         expect("run_id", info["run_id"], last["run_id"])
-        if last["raft_role"] == "leader" && role == "leader" && growth("raft_term") == 0 && !world.options.changesMembers {
-            expect("the growth of entries_proposed", "\(growth("entries_proposed"))", growth("raft_last_index"))
+        if last["raft_role"] == "leader" && role == "leader" && growth("raft_term") == 0 {
+            let proposed: Int = growth("raft_last_index") - record.raftEntries
+            expect("the growth of entries_proposed", "\(growth("entries_proposed"))", proposed)
         }
     }
 
