@@ -124,6 +124,9 @@ final class NodeRecord {
     /// The number of state files written, and the wall time of the turn that finished the last one.
     private(set) var saves: (count: UInt64, seconds: Int) = (0, 0)
     private var lastTurnAt: Now
+    /// The previous turn has installed a state file. The node updates its peers from the new membership at the end of this turn.
+    private(set) var hasJustInstalled: Bool = false
+    private var installs: UInt64 = 0
     /// The client input before some turns, at least 100 ms apart.
     private(set) var inputSamples: [(at: Instant, bytes: Int)] = []
 
@@ -159,9 +162,10 @@ final class NodeRecord {
 
     func beginTurn(_ machine: Machine, _ node: Node, _ now: Now) {
         if machine.seen.ledTerm != ledTerm { (ledTerm, leaderships) = (machine.seen.ledTerm, leaderships + 1) }
-        if ledTerm == machine.seen.term && countedThrough != machine.whiteBox.last.index { countRaftEntries(node.raft) }
+        if ledTerm == machine.seen.term && countedThrough != node.raft.lastIndex { countRaftEntries(node.raft) }
         if node.stateFilesWritten != saves.count { saves = (node.stateFilesWritten, Int(lastTurnAt.wall.milliseconds / 1000)) }
         lastTurnAt = now
+        (hasJustInstalled, installs) = (node.stateFilesInstalled != installs, node.stateFilesInstalled)
         if inputSamples.last.map({ now.instant - $0.at >= .milliseconds(100) }) ?? true {
             inputSamples.append((now.instant, traffic.bytesIn))
         }

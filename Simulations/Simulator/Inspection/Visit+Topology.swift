@@ -6,8 +6,10 @@ import Node
 extension Visit {
     func side(of link: Link) -> Int { link.machines[0] == machine.index ? 0 : 1 }
 
-    /// The peers that the node is connected to, in order of id; nil during a handshake, or if one is not a member.
+    /// The peers that the node is connected to, in order of id; nil during a handshake, if one is not a member, or if
+    /// the membership has just been replaced.
     var linked: [NodeID]? {
+        if record.hasJustInstalled { return nil }
         var peers: [NodeID] = []
         for (link, frames) in zip(machine.peerLinks, record.links) where !link.ends[side(of: link)].isGone {
             guard frames.received.hasKeepalive, let peer = link.machines[1 - side(of: link)].map({ world.machines[$0].id }),

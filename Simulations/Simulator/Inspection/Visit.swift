@@ -28,6 +28,8 @@ final class Visit {
     }
 
     var isVoid: Bool { isUnanswered || isRefused }
+    /// Until the users from its ACL file are in its state, a node can't confirm them, so it answers only status commands.
+    private var awaitsUsers: Bool { world.hasUsersFile && !node.machine.users.wereSet }
     var traffic: Traffic { record.traffic }
     var uptime: Int { seconds(since: record.startedAt.instant) }
     /// How far a node's time may be from its own wall clock, in microseconds: it follows the other nodes and the log. Nil if
@@ -115,7 +117,7 @@ final class Visit {
         let replies: [Reply] = send(wire, command)
         if replies.isEmpty {
             // PUBSUB waits for the node's proposals. Without a leader, only some commands wait for the users.
-            let mayWait: Bool = command.hasPrefix("PUBSUB") || raft.leader == nil || node.isRefusingCommands
+            let mayWait: Bool = command.hasPrefix("PUBSUB") || raft.leader == nil || node.isRefusingCommands || awaitsUsers
             require(mayWait || send(open(), "ECHO a").isEmpty, "there is no reply, although ECHO gets one")
         } else {
             require(machine.effects.clientOutput.contains(wire.id), "the driver is not told to send the reply")
@@ -123,6 +125,7 @@ final class Visit {
         }
         isUnanswered = replies.isEmpty
         isRefused = ["NOAUTH", "NOPERM", "DENIED", "BUSY", "LOADING"].contains { replies.first?.isError($0) ?? false }
+        if awaitsUsers && node.isRefusingCommands && replies.contains(where: world.isRefusal) { isRefused = true }
         return replies.count == 1 ? replies[0] : .array(replies)
     }
 
