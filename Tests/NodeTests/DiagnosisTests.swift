@@ -26,6 +26,18 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n")
     }
 
+    @Test func anOversizedCommandAbortsItsTransaction() throws {
+        let cluster = try MiniCluster(1) { $0.limits.commandBytesMax = 100 }
+        try #require(cluster.elect() >= 0)
+        let machine = cluster.machines[0]
+        let client = cluster.connect(machine)
+        #expect(call("MULTI\r\nSET a 1", cluster, machine, client) == "+OK\r\n+QUEUED\r\n")
+        let reply: String = call("SET b " + String(repeating: "x", count: 100), cluster, machine, client)
+        #expect(reply.hasPrefix("-ERR the command has"))
+        #expect(call("EXEC", cluster, machine, client).hasPrefix("-EXECABORT"))
+        #expect(call("EXISTS a", cluster, machine, client) == ":0\r\n")
+    }
+
     @Test func theSlowLogRecordsSlowCommands() throws {
         let (cluster, machine, client) = try single()
         #expect(call("SET quick 1", cluster, machine, client) == "+OK\r\n")

@@ -289,8 +289,10 @@ final class Dispatcher {
 
     private func refuseOversized(_ connection: ClientConnection, _ bytes: Int) -> Dispatch {
         let limit: Int = context.options.limits.commandBytesMax
-        return clients.refuseInOrder(
-            connection, "ERR the command has \(bytes) bytes, over the limit of \(limit); it was not executed")
+        let error: String = "ERR the command has \(bytes) bytes, over the limit of \(limit); it was not executed"
+        guard let transaction = connection.transaction, connection.isIdle else { return clients.refuseInOrder(connection, error) }
+        transactions.refuseQueued(connection, transaction, error)
+        return .taken
     }
 
     /// A RESP2 subscriber may send only a few commands. Nil if this one may proceed.
