@@ -26,6 +26,24 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n")
     }
 
+    @Test func theIdleTimeoutCountsFromTheLastInputOrWait() throws {
+        let cluster = try MiniCluster(1) { $0.limits.commandBytesMax = 100 }
+        try #require(cluster.elect() >= 0)
+        let machine = cluster.machines[0]
+        let (refused, blocked) = (cluster.connect(machine), cluster.connect(machine))
+        #expect(call("CONFIG SET timeout 2", cluster, machine, refused) == "+OK\r\n")
+        #expect(call("BLPOP list 4", cluster, machine, blocked) == "")
+        for _ in 0..<11 {
+            let reply: String = call("ECHO " + String(repeating: "x", count: 100), cluster, machine, refused)
+            #expect(reply.hasPrefix("-ERR the command has"))
+            cluster.run(milliseconds: 500)
+        }
+        #expect(cluster.take(blocked, machine) == "*-1\r\n")
+        #expect(machine.closed.isEmpty)
+        cluster.run(milliseconds: 3_000)
+        #expect(machine.closed == [refused.rawValue, blocked.rawValue])
+    }
+
     @Test func anOversizedCommandAbortsItsTransaction() throws {
         let cluster = try MiniCluster(1) { $0.limits.commandBytesMax = 100 }
         try #require(cluster.elect() >= 0)

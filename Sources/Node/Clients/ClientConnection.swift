@@ -142,6 +142,8 @@ final class ClientConnection {
     /// Full name of the last command, for CLIENT LIST.
     var lastCommandName = "NULL"
     var bytesIn: UInt64 = 0
+    /// For the `timeout` parameter: the first check that saw the connection idle, and `bytesIn` at that time.
+    var idleMark: (since: Instant, bytesIn: UInt64)?
 
     init(id: ConnectionID, address: String, localAddress: String, openedAt: Instant, parser: RequestParser) {
         self.id = id

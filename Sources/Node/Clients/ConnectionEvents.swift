@@ -123,12 +123,19 @@ final class ConnectionEvents: NodeComponent {
         let (now, seconds) = (context.now.instant, context.configuration.timeoutSeconds)
         guard now - idleCheckedAt >= ConnectionEvents.idleCheckInterval else { return }
         idleCheckedAt = now
-        for connection in clients.ordered
-        where !connection.isClosing && connection.isIdle && !connection.isMonitor && !subscribers.isSubscribed(connection)
-            && now - connection.lastCommandAt > .milliseconds(UInt64(seconds) * 1000)
-        {
+        for connection in clients.ordered where !connection.isClosing {
             // A client whose command the node holds back is not idle.
-            if connection.isStalled && !connection.isSlowReader { continue }
+            let isWaiting: Bool = !connection.isIdle || connection.isStalled && !connection.isSlowReader
+            if isWaiting || connection.isMonitor || subscribers.isSubscribed(connection) {
+                connection.idleMark = nil
+                continue
+            }
+            // As in Redis, any input counts as activity, also a refused or incomplete command.
+            guard let mark = connection.idleMark, mark.bytesIn == connection.bytesIn else {
+                connection.idleMark = (now, connection.bytesIn)
+                continue
+            }
+            if now - mark.since < .milliseconds(UInt64(seconds) * 1000) { continue }
             context.log(.debug, "closed client \(connection.address): idle for longer than \(seconds) s")
             clients.closeAfterReply(connection)
         }
