@@ -45,11 +45,13 @@ extension Visit {
         let ids: String = rows.map { $0["id"] }.filter { _ in random.chance(1, in: 4) }.joined(separator: " ")
         require(clientList(own, "ID \(ids) 1000000").map { $0["id"] }.joined(separator: " ") == ids, "other clients are listed")
         expect("the number of subscribers", "\(clientList(own, "TYPE pubsub").count)", count("P"))
+        // A connection that the node is closing is still listed, but gets no more messages.
+        let subscribers: Int = zip(rows, wires).count { $0["flags"].contains("P") && !$1.isClosing }
         expect(
             askInfo(own, "clients"),
             [
                 "blocked_clients": Between(count("b"), wires.count { !$0.isIdle }), "tracking_clients": count("t"),
-                "pubsub_clients": Between(count("P") - (record.sentinelSubscriber == nil ? 0 : 1), count("P")),
+                "pubsub_clients": subscribers,
                 "client_recent_max_input_buffer": rows.map { $0.number("qbuf") }.max() ?? 0,
                 "client_recent_max_output_buffer": rows.map { $0.number("omem") }.max() ?? 0,
             ])
