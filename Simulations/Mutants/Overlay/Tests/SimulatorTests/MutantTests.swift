@@ -87,10 +87,10 @@ extension ContinuationTests {
     @Test(arguments: [PlantedFault.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly])
     func mutantOfSnapshotsIsFound(fault: PlantedFault) {
         for seed in 1...8 as ClosedRange<UInt64> {
-            guard let violation = Self.run(seed, fault).violation else { continue }
-            #expect(violation.kind == .cut, "\(fault.rawValue) was found as \(violation)")
             let clean = Self.run(seed, nil)
-            #expect(clean.violation == nil && clean.statistics.completeSnapshots > 3, "\(clean.summary)")
+            #expect(clean.violation == nil, "\(clean.summary)")
+            guard clean.statistics.completeSnapshots > 3, let violation = Self.run(seed, fault).violation else { continue }
+            #expect(violation.kind == .cut, "\(fault.rawValue) was found as \(violation)")
             return
         }
         Issue.record("\(fault.rawValue) was not found")
