@@ -56,6 +56,30 @@ import Testing
         #expect(cluster.ask("LRANGE jobs 0 -1", fourth) == "*1\r\n$3\r\njob\r\n")
     }
 
+    /// A RESP2 client would take the invalidation for the reply to its SUBSCRIBE.
+    @Test(.long) func aClientWhoseRepliesAreLostGetsNoInvalidation() throws {
+        let cluster: MiniCluster = try cluster(3)
+        let leader: MiniCluster.Machine = cluster.machines[cluster.elect()]
+        let index: Int = Int(leader.id.rawValue) % 3
+        let follower: MiniCluster.Machine = cluster.machines[index]
+        let client: ConnectionID = cluster.connect(follower)
+        cluster.send("CLIENT TRACKING ON REDIRECT \(client.rawValue)\r\n", client, follower)
+        cluster.run(milliseconds: 20)
+        try #require(cluster.take(client, follower) == "+OK\r\n")
+        // The command reaches the leader, but the follower doesn't learn that it is committed.
+        cluster.isDiskRunning = false
+        cluster.send("SUBSCRIBE __redis__:invalidate\r\n", client, follower)
+        cluster.settle()
+        cluster.silent = [index]
+        cluster.isDiskRunning = true
+        cluster.run(milliseconds: 1_500)
+        fill(leader, cluster)
+        cluster.silent = []
+        cluster.run(milliseconds: 3_000)
+        try #require(follower.node?.stateFilesInstalled == 1 && follower.closed.contains(client.rawValue))
+        #expect(cluster.take(client, follower) == "")
+    }
+
     @Test(.long, arguments: [false, true]) func oldKeysAreFreedBeforeStateFileIsLoaded(firstLoadFails: Bool) throws {
         let cluster = try cluster(3)
         let leader = cluster.machines[cluster.elect()]

@@ -203,9 +203,10 @@ final class ClientReplies: ReplySink {
 
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
+        // This comes first, because a RESP2 client would take an invalidation for a missing reply.
+        closeClientsWithUnknownReplies(machine)
         // This node does not know which keys differ between the old state and the new one.
         tracker.invalidateAll()
-        closeClientsWithUnknownReplies(machine)
         authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.changes)
     }
