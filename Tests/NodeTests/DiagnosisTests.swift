@@ -155,6 +155,21 @@ import Testing
         #expect(call("LATENCY HISTOGRAM set", cluster, machine, client) == "*0\r\n")
     }
 
+    @Test func aPopThatMustClaimItsElementHasALatencySample() throws {
+        let cluster = try MiniCluster(1) { $0.deliveryRequeueTimeout = .milliseconds(200) }
+        try #require(cluster.elect() >= 0)
+        let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
+        #expect(call("RPUSH jobs job", cluster, machine, client) == ":1\r\n")
+        // The delivery lease ends while the command waits for the disk.
+        cluster.isDiskRunning = false
+        #expect(call("BLPOP jobs 0", cluster, machine, client) == "")
+        cluster.run(milliseconds: 150)
+        cluster.isDiskRunning = true
+        cluster.settle()
+        #expect(cluster.take(client, machine) == "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n")
+        #expect(call("INFO commandstats", cluster, machine, client).contains("cmdstat_blpop:calls=1,usec=150000,"))
+    }
+
     @Test func monitorsSeeWhatOtherClientsSend() throws {
         let (cluster, machine, client) = try single()
         let monitor = cluster.connect(machine)

@@ -123,9 +123,7 @@ extension Visit {
             let label: String = "{command=\"\(name)\"}"
             expect(metrics, ["commands_total\(label)": row["calls"], "commands_failed_total\(label)": row["failed_calls"]])
             guard info.values["latency_percentiles_usec_\(name)"] != nil else { continue }
-            let timed: Int =
-                traffic.wasReset || traffic.wasConfigured || Visit.mayBlock(name) ? 0 : traffic.calls[name]?.timed ?? 0
-            expect(metrics, ["command_duration_seconds_count\(label)": Between(timed)])
+            expect(metrics, ["command_duration_seconds_count\(label)": Between(samples(of: name))])
             expect("the duration of \(name)", "\(metrics.digits("command_duration_seconds_sum\(label)") / 1000)", row["usec"])
         }
         let proposed: Int = info.number("entries_proposed")

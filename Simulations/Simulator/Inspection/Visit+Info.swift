@@ -175,9 +175,7 @@ extension Visit {
                 succeeded >= sent.succeeded && succeeded <= sent.succeeded + open && failed >= sent.failed
                     && failed <= sent.failed + 2 * open, "\(name) has \(succeeded) successes and \(failed) errors after \(sent)")
             require(sent.open > 0 || microseconds <= sent.nanoseconds / 1000, "\(name) took \(microseconds) µs after \(sent)")
-            if sent.timed > 1 && !Visit.mayBlock(name) && tracksLatency && !traffic.wasConfigured
-                && info.values["cmdstat_\(name)"] != nil
-            {
+            if samples(of: name) > 1 && tracksLatency && info.values["cmdstat_\(name)"] != nil {
                 let times: Fields = info.row("latency_percentiles_usec_\(name)")
                 let (median, high) = (times.digits("p50"), times.digits("p99"))
                 require(0 <= median && median <= high && high <= times.digits("p99.9"), "\(name) has no ordered percentiles")
@@ -192,11 +190,11 @@ extension Visit {
             expect("errorstat_\(code)", "\(count)", Between(seen, seen + open))
             errors += count
         }
-        let samples: [(at: Instant, bytes: Int)] = record.inputSamples
+        let inputs: [(at: Instant, bytes: Int)] = record.inputSamples
         // The rate is an average over the last second at least, and begins no earlier than a turn before the last two seconds.
-        let old = samples.lastIndex { now.instant - $0.at >= .milliseconds(2_000) }.flatMap { $0 > 0 ? samples[$0 - 1] : nil }
+        let old = inputs.lastIndex { now.instant - $0.at >= .milliseconds(2_000) }.flatMap { $0 > 0 ? inputs[$0 - 1] : nil }
         let recent: Int =
-            traffic.bytesIn - (samples.first { now.instant - $0.at <= .milliseconds(1_000) }?.bytes ?? traffic.bytesIn)
+            traffic.bytesIn - (inputs.first { now.instant - $0.at <= .milliseconds(1_000) }?.bytes ?? traffic.bytesIn)
         let span: Int = max(1, Int((now.instant - (old?.at ?? record.startedAt.instant)).rawValue / 1_000_000))
         let gets: Int = traffic.hits + traffic.misses
         expect(
@@ -217,8 +215,12 @@ extension Visit {
             ])
     }
 
-    /// The latencies of blocking commands are not counted here: a pop whose element the node must claim first has no sample.
-    static func mayBlock(_ name: String) -> Bool { ["bl", "br", "bz", "xread"].contains(where: name.hasPrefix) }
+    /// The least number of latency samples of a command. A node times the commands that it executes. If it learns from a state file
+    /// that its client is blocked, it has skipped the command.
+    func samples(of name: String) -> Int {
+        let mayBeSkipped: Bool = node.stateFilesInstalled > 0 && ["bl", "br", "bz", "xread"].contains(where: name.hasPrefix)
+        return mayBeSkipped || traffic.wasReset || traffic.wasConfigured ? 0 : traffic.calls[name]?.timed ?? 0
+    }
 
     private func checkDriver(_ info: Fields, writes: [Int]) {
         /// A percentile is the upper bound of a bucket, which is at most an eighth wide.

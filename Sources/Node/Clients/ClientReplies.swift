@@ -104,10 +104,10 @@ final class ClientReplies: ReplySink {
             if discards { connection.skippedProposal = item.number }
             return blocked.block(connection)
         }
+        if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
         connection.noteReply(bytes: connection.output.count - start)
         if clients.countIfError(connection, from: start), let index { recorder.noteFailed(index) }
-        if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         connection.proposalsInFlight -= 1
         if !discards { clients.didReply(connection) }
         // A proposal that only caches a script's source does not answer the script command.
