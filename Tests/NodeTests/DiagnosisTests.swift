@@ -170,6 +170,30 @@ import Testing
         #expect(call("INFO commandstats", cluster, machine, client).contains("cmdstat_blpop:calls=1,usec=150000,"))
     }
 
+    @Test func theLatencyOfAPostponedReadBeginsAtItsOwnArrival() throws {
+        let cluster = try MiniCluster(3) { $0.limits.clientAheadBytesMax = 1000 }
+        let leader = cluster.elect()
+        let (machine, client) = (cluster.machines[leader], cluster.connect(cluster.machines[leader]))
+        #expect(call("SETRANGE page 1999 x", cluster, machine, client) == ":2000\r\n")
+        // The reads wait for a quorum. Then the first reply fills the output, which postpones the other two.
+        (cluster.silent, cluster.deaf) = ([leader], [client.rawValue])
+        cluster.send("GET page\r\nEXISTS page\r\n", client, machine)
+        cluster.run(milliseconds: 20)
+        cluster.send("STRLEN page\r\n", client, machine)
+        cluster.settle()
+        cluster.silent = []
+        cluster.run(milliseconds: 200)
+        cluster.hear(client, machine)
+        cluster.settle()
+        try #require(cluster.take(client, machine).hasSuffix(":1\r\n:2000\r\n"))
+        let lines = call("INFO commandstats", cluster, machine, client).split(separator: "\r\n")
+        func microseconds(_ name: String) throws -> Int {
+            let line = try #require(lines.first { $0.hasPrefix("cmdstat_\(name):") })
+            return try #require(Int(line.split(separator: ",")[1].dropFirst("usec=".count)))
+        }
+        #expect(try microseconds("exists") - microseconds("strlen") == 20_000)
+    }
+
     @Test func monitorsSeeWhatOtherClientsSend() throws {
         let (cluster, machine, client) = try single()
         let monitor = cluster.connect(machine)

@@ -269,6 +269,7 @@ final class ReadServer: NodeComponent {
                 postpone(read, connection, of: batch)
             } else {
                 waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, offset: 0, argumentCount: 0))
+                waiting.arrivals.append(batch.since)
                 waiting.refusal = error
             }
         }
@@ -285,7 +286,7 @@ final class ReadServer: NodeComponent {
 
     private func postpone(_ read: ReadQueue.Read, _ connection: ClientConnection, of batch: ReadQueue.Batch) {
         let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch()
-        if waiting.reads.isEmpty { waiting.since = batch.since }
+        waiting.arrivals.append(batch.since)
         waiting.append(arguments, connection: connection.id, database: read.database, isTransaction: read.isTransaction)
         waiting.wall = batch.wall
         connection.postponed = waiting
@@ -298,6 +299,7 @@ final class ReadServer: NodeComponent {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
             if hasPendingScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
+            waiting.since = waiting.arrivals[waiting.served]
             waiting.served += 1
             if isRefused {
                 refuseNext(connection, read.isRefused ? waiting.refusal : scripts.refusalOfReads)
@@ -333,7 +335,6 @@ final class ReadServer: NodeComponent {
         awaitScript(connection)
         if let waiting = connection.postponed { return waiting }
         let waiting = ReadQueue.Batch()
-        waiting.since = context.now.instant
         connection.postponed = waiting
         return waiting
     }
@@ -341,10 +342,11 @@ final class ReadServer: NodeComponent {
     /// Makes the read in `arguments` the connection's next one again.
     private func putBack(_ connection: ClientConnection, database: Int, since: Instant, wall: WallTime) {
         let waiting: ReadQueue.Batch = holdReads(of: connection)
-        (waiting.since, waiting.wall) = (since, max(waiting.wall, wall))
+        waiting.wall = max(waiting.wall, wall)
         waiting.append(arguments, connection: connection.id, database: database)
         let read: ReadQueue.Read = waiting.reads.removeLast()
         waiting.reads.insert(read, at: waiting.served)
+        waiting.arrivals.insert(since, at: waiting.served)
     }
 
     // MARK: scripts

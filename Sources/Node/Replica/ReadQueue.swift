@@ -30,6 +30,8 @@ struct ReadQueue {
         var id: UInt64 = 0
         /// When the first read arrived. Used to reject the batch if there is no leader for too long.
         var since = Instant(nanoseconds: 0)
+        /// For a connection's postponed reads, which come from several batches: when each arrived.
+        var arrivals: [Instant] = []
         /// Set by the grant.
         var index: LogIndex?
         /// The leader's wall time in the grant, at which the reads are executed.
