@@ -74,6 +74,7 @@ import Testing
             ("0.0.0.0", "127.0.0.1", "192.168.0.7", "192.168.0.7"), ("0.0.0.0", "127.0.0.1", "127.0.0.1", "127.0.0.1"),
             ("127.0.0.1", "127.0.0.1", "127.0.0.1", "127.0.0.1"), ("127.0.0.1", "127.0.0.1", "192.168.0.7", nil),
             ("localhost", "10.0.0.2", "10.0.0.1", nil), ("127.0.0.1", "10.0.0.2", "127.0.0.1", nil),
+            ("0.0.0.0", "", "10.0.0.1", nil),
         ] as [(String, String, String, String?)])
     func onlyAnAddressReachableByTheClientIsAdvertised(_ listen: String, _ peer: String, _ own: String, _ expected: String?) {
         let address = ClientAddress(host: listen, port: 7001)

@@ -36,7 +36,7 @@ package struct ClientAddress: Equatable, Sendable {
         if ClientAddress.isAny(host) {
             // The node listens on all its addresses, so the one that peers use also works for clients. If both nodes are on one
             // machine, use the address that this client used.
-            return ClientAddress(host: isHere ? ownHost : peerHost, port: port)
+            return peerHost.isEmpty ? nil : ClientAddress(host: isHere ? ownHost : peerHost, port: port)
         }
         // A loopback address works only for a client on the same machine.
         if ClientAddress.isLoopback(host) && !(isHere && ClientAddress.isLoopback(ownHost)) { return nil }
