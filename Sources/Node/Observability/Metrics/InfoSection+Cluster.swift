@@ -147,8 +147,10 @@ extension InfoSection {
             .counter("leaderships", "Times this node became leader.") { $0.statistics.leaderships },
             .gauge("log_bytes", "Size of the Raft log on disk, in bytes.") { $0.log.diskBytes },
             .counter("turns", "Event-loop iterations (turns).") { $0.statistics.turns },
-            .counter("entries_proposed", "Log entries this node appended as leader.") { $0.statistics.entriesProposed },
-            .counter("entry_bytes_proposed", "Bytes of log entries this node appended as leader.") {
+            .counter("entries_proposed", "Log entries this node appended as leader, except no-op and membership entries.") {
+                $0.statistics.entriesProposed
+            },
+            .counter("entry_bytes_proposed", "Bytes of the log entries counted in entries_proposed.") {
                 $0.statistics.entryBytesProposed
             },
             .counter("entries_applied", "Log entries applied.") { $0.statistics.entriesApplied },
