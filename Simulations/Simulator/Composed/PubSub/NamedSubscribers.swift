@@ -17,6 +17,10 @@ final class NamedSubscribers: Component {
         var heardAt: Int = 0
         /// It has sent QUIT and has no reply yet. Messages before that reply count as received, even if the connection breaks.
         var isQuitting: Bool = false
+        /// The connections on which it has sent SUBSCRIBE, in order.
+        var links: [Link] = []
+        /// A connection has ended in a way that may cause duplicates (docs/internals/pubsub.md).
+        var mayGetDuplicates: Bool = false
     }
 
     /// How long the cluster keeps a departure, in milliseconds.
@@ -42,18 +46,34 @@ final class NamedSubscribers: Component {
     func isSubscribed(_ client: Client) -> Bool { client.link != nil && states[client.index]?.link === client.link }
 
     func send(from client: Client, _ link: Link, to buffer: ByteBuffer) {
-        guard let topic = states[client.index]?.topic else { return }
+        guard var state = states[client.index] else { return }
+        defer { states[client.index] = state }
         (link.hasSubscribed, link.getsPushes) = (true, true)
         if !isSubscribed(client) && timeline.latest.clusterVersion >= Model.firstClusterVersion {
-            client.send([topic.kind.rawValue.uppercased() + "SUBSCRIBE", topic.name], .any, to: buffer)
+            if state.links.last !== link {
+                // Even without faults, a node closes its subscribers if an election takes too long.
+                if state.links.last?.hasQuit == false || state.isQuitting { state.mayGetDuplicates = true }
+                state.links.append(link)
+            }
+            client.send([state.topic.kind.rawValue.uppercased() + "SUBSCRIBE", state.topic.name], .any, to: buffer)
         } else if phase == .safety && client.random.chance(1, in: 4) {
             link.hasQuit = true
-            states[client.index]?.isQuitting = true
+            state.isQuitting = true
+            if hasOpenPredecessor(state, link) { state.mayGetDuplicates = true }
             client.send(["QUIT"], .any, to: buffer)
             client.waiting.append(.end)
         } else {
             client.send(["PING"], .any, to: buffer)
         }
+    }
+
+    /// Whether the connection's node has yet to apply the departure of an earlier connection. The next connection then resumes
+    /// from that earlier position, and gets this one's messages again.
+    private func hasOpenPredecessor(_ state: State, _ link: Link) -> Bool {
+        guard let node = link.machines[1].flatMap({ machines[$0].node }),
+            let model = timeline.state(at: node.machine.appliedIndex)
+        else { return true }
+        return state.links.dropLast().compactMap(\.clientID).contains { !model.pubSub.topics(of: $0).isEmpty }
     }
 
     /// Returns false if `received` is the reply to a command.
@@ -81,8 +101,8 @@ final class NamedSubscribers: Component {
         }
         state.received[text, default: 0] += 1
         let count: Int = published.count { $0.text == text && $0.channel.name == texts[texts.count - 2] }
-        // Without faults every connection ends with QUIT, which causes no duplicates.
-        if count == 0 || options.faultWeights.isEmpty && state.received[text, default: 0] > count {
+        // Without faults a connection usually ends with QUIT, which causes no duplicates.
+        if count == 0 || options.faultWeights.isEmpty && !state.mayGetDuplicates && state.received[text, default: 0] > count {
             throw Violation(.channel, "client \(client.index) gets \(received) more often than it was published")
         }
         return true
