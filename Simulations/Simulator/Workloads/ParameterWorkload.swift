@@ -221,16 +221,21 @@ final class ParameterWorkload: Component {
 
     // MARK: idle clients
 
+    private var idleTimeout: Nanoseconds? {
+        options.parameters.last { $0.name == "timeout" }.flatMap { UInt64($0.value) }.map { .milliseconds($0 * 1000) }
+    }
+
     /// Whether the `timeout` parameter allows a node to close a connection.
     func isIdleTooLong(_ link: Link, at machine: Machine) -> Bool {
-        guard let seconds = options.parameters.last(where: { $0.name == "timeout" }).flatMap({ UInt64($0.value) }) else {
-            return false
-        }
-        return machine.clock.now(at: time).instant - link.lastRequestAt >= .milliseconds(seconds * 1000)
+        guard let idleTimeout else { return false }
+        return machine.clock.now(at: time).instant - link.lastRequestAt >= idleTimeout
     }
 
     /// Whether the nodes have closed the connections of the workers that have been idle for too long.
     var idleClientsAreClosed: Bool {
+        // A node counts idle time from its first check after the last input. If it was suspended in between, the whole timeout is
+        // still ahead, and the run can't wait for a long one.
+        guard let idleTimeout, idleTimeout < options.stallBound else { return true }
         for machine in machines where machine.isUp {
             for client in world.workers(at: machine) where client.link.map({ isIdleTooLong($0, at: machine) }) == true {
                 world.unsettledReason = "node \(machine.id) has not closed the idle client \(client.index)"
