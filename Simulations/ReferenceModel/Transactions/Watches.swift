@@ -35,9 +35,12 @@ package struct Watches: Sendable {
     }
 
     /// Whether the client watches keys, and none has changed, expired or lost a hash field to expiry.
-    func areIntact(of client: ClientID, _ data: Databases) -> Bool {
+    package func areIntact(of client: ClientID, _ data: Databases) -> Bool {
         intact[client]?.allSatisfy { $0.expiryTime > data.now } ?? false
     }
+
+    /// Whether a key that the client watches has a TTL.
+    package func mayExpire(of client: ClientID) -> Bool { intact[client]?.contains { $0.expiryTime != .max } ?? false }
 
     func exist(of client: ClientID) -> Bool { intact[client] != nil || broken.contains(client) }
 

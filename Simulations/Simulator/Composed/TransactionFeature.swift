@@ -14,13 +14,22 @@ final class TransactionFeature: Component, Feature {
                 ? [["UNWATCH"]] : draw.oneIn(4) ? [[draw.choice(["EXEC", "DISCARD"])]] : Self.block(draw) + [["DISCARD"]]
         case 5: return Self.block(draw, selects: true) + [["EXEC"]]
         case 6...8: return change(watchedKey(draw) ?? draw.anyKey(), draw)
-        case 9:
+        case 9...10:
             // The key expires at about the time of EXEC.
-            let key: String = draw.anyKey()
-            let lease: Words = ["SET", key, draw.client.nextToken(), "PX", "\(draw.number(1...draw.choice([2, 20])))"]
-            return [lease, ["WATCH", key]] + (draw.oneIn(2) ? [] : Self.block(draw) + [["EXEC"]])
+            let key: String = draw.oneIn(2) ? draw.anyKey() : "lease\(draw.client.index)"
+            let lease: Words = ["SET", key, draw.client.nextToken(), "PX", "\(draw.number(1...draw.choice([2, 10, 30])))"]
+            return [lease, ["WATCH", key]] + (draw.oneIn(4) ? Self.block(draw) + [["EXEC"]] : [])
         default: return Self.block(draw) + [["EXEC"]]
         }
+    }
+
+    /// A second change of a watched key would hide that the first was missed, so EXEC often follows at once.
+    func drawUrgentStep(_ draw: Draw) -> [Words]? {
+        guard draw.conversation.session.isWatching, let client = draw.conversation.link.clientID, draw.oneIn(2) else {
+            return nil
+        }
+        let watches: Watches = draw.model.watches
+        return watches.mayExpire(of: client) || !watches.areIntact(of: client, draw.model.data) ? [["MULTI"], ["EXEC"]] : nil
     }
 
     func noteReply(_ reply: Reply, to words: Words, _ client: Client) {
@@ -45,7 +54,12 @@ final class TransactionFeature: Component, Feature {
     }
 
     private func watch(_ draw: Draw) -> Words {
-        if draw.oneIn(3), let key = watchedKey(draw) { return ["WATCH", key] }
+        if draw.oneIn(2), let key = watchedKey(draw) { return ["WATCH", key] }
+        // SWAPDB and MOVE can make a key appear.
+        let elsewhere: [String] = Model.databases.filter { $0 != draw.conversation.session.database }.flatMap {
+            draw.model.data.keys[$0, default: [:]].keys
+        }
+        if !elsewhere.isEmpty && draw.oneIn(3) { return ["WATCH", draw.choice(elsewhere.sorted())] }
         // Keys with a TTL are rare, and must be watched just before and after they expire.
         let stored: [String: Databases.Stored] = draw.model.data.keys[draw.conversation.session.database] ?? [:]
         let expiring: [String] = stored.filter { $0.value.expiryTime != nil }.keys.sorted()

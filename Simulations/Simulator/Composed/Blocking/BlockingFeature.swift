@@ -5,6 +5,10 @@ import ReferenceModel
 final class BlockingFeature: Component, Feature {
     static let name: String = "blocking"
 
+    /// The last blocking command under KV.ONCE, and how many there were.
+    private var lastOnce: Words = []
+    private var onceCount: Int = 0
+
     func drawCommand(_ draw: Draw) -> Words? {
         guard let waiter = drawWaiter(draw), !draw.oneIn(4) else {
             let type: String = draw.choice(["list", "list", "zset", "stream"])
@@ -16,6 +20,7 @@ final class BlockingFeature: Component, Feature {
     }
 
     func drawStep(_ draw: Draw) -> [Words] {
+        if draw.oneIn(6), !options.omittedFeatures.contains(OnceFeature.name) { return [drawOnce(draw)] }
         if draw.oneIn(5) {
             // Several deliveries are pending for one client at once.
             let type: String = draw.choice(["list", "list", "zset"])
@@ -48,6 +53,16 @@ final class BlockingFeature: Component, Feature {
             let swap: Words = ["SWAPDB"] + Model.databases.map(String.init)
             return [push] + draw.choice([[], [], [], [swap], [["FLUSHDB"]], [push]])
         }
+    }
+
+    /// Several clients block under one id. All must get the same element.
+    private func drawOnce(_ draw: Draw) -> Words {
+        if !draw.model.blocking.waiters.contains(where: { $0.wait.keys == ["shared"] }) || lastOnce.isEmpty {
+            onceCount += 1
+            lastOnce = ["KV.ONCE", "pop\(onceCount)", "BLPOP", "shared", "0.3"]
+            return lastOnce
+        }
+        return draw.oneIn(3) ? drawPush(to: "shared", "list", draw) : lastOnce
     }
 
     private func drawWaiter(_ draw: Draw) -> Blocking.Waiter? {
