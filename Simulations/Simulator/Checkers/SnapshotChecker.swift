@@ -150,7 +150,7 @@ final class SnapshotChecker: Component {
         case .error where reply.isError("ERR \(options.snapshots.recordingsMax) snapshots are open already"): return
         case .error where reply.isError("ERR \(options.snapshots.openMax) snapshots are open already"): return
         // A suspended script cannot continue while there is no quorum.
-        case .error where reply.isError("BUSY a script is running"): return
+        case .error where reply.isError("BUSY a "): return
         // A resyncing node does not know the users yet.
         case .error where reply.isError("LOADING this node lost data"): return
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).

@@ -192,7 +192,7 @@ final class ClientDriver: Component, ClientEndpoint {
         }
         // While a script waits for seconds on a quorum to let it continue, its node answers BUSY even to commands that need no
         // leader, as Redis does.
-        var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is running") }
+        var isBusy: Bool { options.hasScripts && reply.isError("BUSY a ") }
         switch expectation {
         case .echo where isBusy: break
         case .setup where isBusy: connections.disconnect(client)

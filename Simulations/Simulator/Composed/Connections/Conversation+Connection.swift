@@ -41,7 +41,8 @@ extension Conversation {
             } else if error.hasPrefix("CLUSTERDOWN") || error.hasPrefix("DISKFULL this node") {
                 session.queued == nil && ["PING", "ECHO", "SELECT", "MULTI"].contains(name)
             } else {
-                error.hasPrefix("DISKFULL") && DataCommand.named(name)?.isWrite == false
+                // XREAD BLOCK goes through the log, which takes nothing while the disks are exhausted.
+                error.hasPrefix("DISKFULL") && DataCommand.named(name)?.isWrite == false && !request.words.contains("BLOCK")
             }
         if isServed { throw mismatch(request, "gets \(error), but that cause does not prevent this command") }
     }
