@@ -35,10 +35,8 @@ final class MemoryWorkload: Component {
     var pause: Nanoseconds { steps.first?.pause ?? .milliseconds(1) }
     var isDone: Bool { steps.isEmpty }
 
-    /// The bytes that count towards `maxmemory`. A follower can apply and answer a command before the leader has applied it.
-    private var dataBytes: Int {
-        machines.compactMap { $0.node?.machine }.max { $0.appliedIndex < $1.appliedIndex }?.dataBytes ?? 0
-    }
+    /// The bytes that count towards `maxmemory`. The number differs between nodes, and the leader's decides.
+    private var dataBytes: Int { world.leader()?.node?.machine.dataBytes ?? 0 }
 
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {
@@ -68,6 +66,8 @@ final class MemoryWorkload: Component {
             if replies.count < commands.count { return }
             note("memory: \(step.claim), with \(dataBytes) bytes: \(commands.suffix(3)) → \(replies)")
             if elections != world.statistics.elections { return giveUp() }
+            // Late packets continue after healing, and can make the client's node lose the leader without an election.
+            if replies.contains(where: { $0.isError("CLUSTERDOWN ") }) { return giveUp() }
             if step.holds(replies) {
                 (steps, stepBegan) = (steps.dropFirst(), time)
             } else if !step.isEventual || time - stepBegan > options.stallBound {
@@ -88,6 +88,14 @@ final class MemoryWorkload: Component {
             Step(pause: .milliseconds(milliseconds), commands: commands, claim: claim, isEventual: eventually, holds: holds))
     }
 
+    /// Passes `dataBytes` to `holds` once the leader is up to date. A follower can answer a command before the leader applies it.
+    private func addMeasurement(_ claim: String, holds: @escaping (Int) -> Bool) {
+        add(claim, eventually: true, ["PING"]) { [self] _ in
+            guard let leader = world.leader() else { return false }
+            return machines.allSatisfy { !$0.isUp || $0.seen.appliedIndex <= leader.seen.appliedIndex } && holds(dataBytes)
+        }
+    }
+
     private func addSteps(_ policy: EvictionPolicy) {
         let keys: [String] = Self.kept + Self.expiring
         let hot: [String] = keys.enumerated().filter { $0.offset % 2 == 0 }.map(\.element)
@@ -101,15 +109,16 @@ final class MemoryWorkload: Component {
         let settings: String = "maxmemory 0 maxmemory-policy \(name) maxmemory-samples 64 lfu-log-factor 0 lfu-decay-time 1"
         add(
             "writes resume without a limit", after: 50, eventually: true,
-            ["SELECT 1", "CONFIG SET \(settings)", "SET a b", "FLUSHALL SYNC"]
-        ) {
-            empty = self.dataBytes
-            return !$0.contains(where: \.isError)
+            ["SELECT 1", "CONFIG SET \(settings)", "SET a b", "FLUSHALL SYNC"])
+        addMeasurement("the leader applies FLUSHALL") {
+            empty = $0
+            return true
         }
         let expiries: [String] = Self.expiring.enumerated().map { "EXPIRE \($1) \(1_000 + 100 * $0)" }
-        add("values count as used memory", keys.map { "SETRANGE \($0) \(Self.valueBytes - 1) x" } + expiries) {
-            full = self.dataBytes
-            return !$0.contains(where: \.isError) && (Self.valueBytes...2 * Self.valueBytes).contains(keyBytes)
+        add("keys can be written", keys.map { "SETRANGE \($0) \(Self.valueBytes - 1) x" } + expiries)
+        addMeasurement("values count as used memory") {
+            full = $0
+            return (Self.valueBytes...2 * Self.valueBytes).contains(keyBytes)
         }
         // The LRU clock counts seconds.
         if policy.isLRU || policy.isLFU {
