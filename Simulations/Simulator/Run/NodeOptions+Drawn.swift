@@ -144,6 +144,11 @@ extension RunOptions {
         // A link would be closed again and again if its limit were below the windows of replication and state file transfer.
         let fetchWindow: Int = node.stateFiles.fetchChunkBytes * node.stateFiles.fetchRequestsMax
         raise(&node.limits.peerOutputBytesMax, to: 2 * (fetchWindow + node.raft.inFlightMax * node.raft.appendBytesMax))
+        // A follower also resends its window of proposals on each new link to the leader.
+        let share: Int = node.limits.peerOutputBytesMax / 4
+        node.limits.proposalWindowBytes = min(node.limits.proposalWindowBytes, share)
+        node.limits.fragmentWindowBytes = min(node.limits.fragmentWindowBytes, share)
+        node.limits.batchBytesMax = min(node.limits.batchBytesMax, share)
         // The reference model has no size limits.
         if composedClientCount > 0 {
             (node.limits.commandBytesMax, node.limits.queuedBytesMax) = (
