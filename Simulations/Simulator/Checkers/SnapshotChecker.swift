@@ -153,6 +153,8 @@ final class SnapshotChecker: Component {
         case .error where reply.isError("BUSY a "): return
         // A resyncing node does not know the users yet.
         case .error where reply.isError("LOADING this node lost data"): return
+        // Neither does a node of a new cluster until the users of its ACL file are in the log.
+        case .error where reply.isError("LOADING this node does not have the cluster's users yet"): return
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         default: break
