@@ -8,6 +8,8 @@ struct ReplyWait {
     var since: Instant?
     /// The turns after the reply was due. A node needs a few to resume a connection.
     var overdueTurns: Int = 0
+    /// The first of those turns.
+    var overdueSince: Instant = Instant(nanoseconds: 0)
     /// The earliest end of the last DEBUG SLEEP.
     var sleepEnd: Instant?
 }
@@ -30,7 +32,14 @@ extension Conversation {
         let isOverdue: Bool =
             dueTime(of: request.words, since: since).map { $0 + .milliseconds(2) < conditions.lastTurn } ?? false
         wait.overdueTurns = isOverdue ? wait.overdueTurns + 1 : 0
+        if wait.overdueTurns == 1 { wait.overdueSince = conditions.lastTurn }
         if wait.overdueTurns < 5 { return }
+        // WAIT's timeout starts in the turn that ends the wait for a login or a CLIENT PAUSE. A suspension can delay that turn.
+        if request.words[0].hasPrefix("WAIT"), let timeout = request.words.last.flatMap({ UInt64($0) }),
+            conditions.lastTurn <= wait.overdueSince + .milliseconds(timeout + 2)
+        {
+            return
+        }
         throw mismatch(request, "has had no reply for \((conditions.lastTurn - since).rawValue / 1_000_000) ms", .liveness)
     }
 
