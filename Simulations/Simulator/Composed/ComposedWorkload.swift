@@ -82,6 +82,9 @@ final class ComposedWorkload: Component {
             conditions[machine.index] = NodeConditions(world, of: machine)
         }
         conditions[machine.index]?.observe(node, at: now)
+        if node.isRefusingCommands, !node.openSnapshots.isEmpty {
+            for link in machine.openLinks where link.hasSubscribed { link.mayHaveHeldClose = true }
+        }
         for client in members where client.link?.machines[1] == machine.index {
             guard let conversation = conversations[client.index], conversation.conditions.generation == machine.generation else {
                 continue
@@ -189,7 +192,8 @@ final class ComposedWorkload: Component {
     /// A node closes its subscribers when it is out of service, or when it has skipped messages and there is no history.
     func mayCloseSubscriber(_ link: Link, on machine: Machine) -> Bool {
         guard link.hasSubscribed, let node = machine.node else { return false }
-        return node.isRefusingCommands || node.stateFilesInstalled > 0 && timeline.latest.pubSub.history.wasOff
+        return node.isRefusingCommands || link.mayHaveHeldClose
+            || node.stateFilesInstalled > 0 && timeline.latest.pubSub.history.wasOff
     }
 
     /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.
