@@ -82,8 +82,8 @@ final class ComposedWorkload: Component {
             conditions[machine.index] = NodeConditions(world, of: machine)
         }
         conditions[machine.index]?.observe(node, at: now)
-        if node.isRefusingCommands, !node.openSnapshots.isEmpty {
-            for link in machine.openLinks where link.hasSubscribed { link.mayHaveHeldClose = true }
+        if node.isRefusingCommands {
+            for link in machine.openLinks where link.hasSubscribed { link.wasOutOfService = true }
         }
         for client in members where client.link?.machines[1] == machine.index {
             guard let conversation = conversations[client.index], conversation.conditions.generation == machine.generation else {
@@ -192,7 +192,9 @@ final class ComposedWorkload: Component {
     /// A node closes its subscribers when it is out of service, or when it has skipped messages and there is no history.
     func mayCloseSubscriber(_ link: Link, on machine: Machine) -> Bool {
         guard link.hasSubscribed, let node = machine.node else { return false }
-        return node.isRefusingCommands || link.mayHaveHeldClose
+        // After a jump in time, a full disk can begin and end an outage within one turn.
+        if machine.diskWasFullIn == machine.generation && world.skippedTime > Nanoseconds(0) { return true }
+        return node.isRefusingCommands || link.wasOutOfService
             || node.stateFilesInstalled > 0 && timeline.latest.pubSub.history.wasOff
     }
 
