@@ -78,7 +78,9 @@ final class PhaseController: Component {
     /// Whether the run is deadlocked or livelocked. A lagging node may take long to catch up with tiny batches and slow disks, so
     /// the main bound is on the time without any progress.
     private var isStuck: Bool {
-        let applied = machines.reduce(UInt64(workloads.keys.history.answered)) { $0 + $1.seen.appliedIndex.rawValue }
+        // On a slow connection, a reply can wait behind many messages.
+        let received: Int = workloads.keys.history.answered + world.statistics.messages
+        let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
         world.phases.note(progress: applied, at: time)
         return world.phases.hasStalled(for: options.stallBound, at: time) || world.phases.hasLasted(options.phaseBound, at: time)
     }
