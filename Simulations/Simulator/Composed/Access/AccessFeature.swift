@@ -1,7 +1,7 @@
 import Base
 import ReferenceModel
 
-/// Changes a few users all the time, and logs in as them. A client that is logged in goes on with the other features' commands.
+/// Keeps changing a few users, and logs in as them. A client that is logged in also sends the commands of the other features.
 final class AccessFeature: Component, Feature {
     static let name: String = "acl"
 

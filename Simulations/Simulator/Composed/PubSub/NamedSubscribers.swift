@@ -2,7 +2,7 @@ import Base
 import ReferenceModel
 
 /// Subscribers that resume by name on any node. Each must get every message since its first subscription, possibly late or twice,
-/// unless it is told of a gap.
+/// unless it receives a gap notice.
 final class NamedSubscribers: Component {
     private struct State {
         var topic: Topic
