@@ -11,7 +11,7 @@ import Posix
 /// An edge is reported only once. A connection that used up its share of the turn, or that hung up after the bytes just
 /// delivered, is therefore kept in `unfinished` and read again in the next turn without waiting.
 ///
-/// Where io_uring is available, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
+/// If `Options.mode` selects io_uring, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
 package final class SocketBackend: NetworkBackend {
     /// Sizes and timeouts.
     package struct Options: Sendable {
@@ -32,7 +32,7 @@ package final class SocketBackend: NetworkBackend {
         /// Descriptors from this number up are reserved for files (`DescriptorBudget`).
         package var descriptorCeiling: Int32
 
-        package init(mode: NetworkMode = .auto, descriptorCeiling: Int32 = .max) {
+        package init(mode: NetworkMode = .epoll, descriptorCeiling: Int32 = .max) {
             self.mode = mode
             self.descriptorCeiling = descriptorCeiling
         }

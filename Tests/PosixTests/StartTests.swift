@@ -42,14 +42,16 @@ import Testing
 
         deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
 
-        /// Reads the log until it contains `text`.
-        func wait(for text: String) throws {
+        /// Reads the log until it contains `text`, and returns what it has read.
+        @discardableResult
+        func wait(for text: String) throws -> String {
             var seen = ""
             while !seen.contains(text) {
                 let data = pipe.fileHandleForReading.availableData
                 if data.isEmpty { throw TestError.timedOut("\"\(text)\" in: \(seen)") }
                 seen += String(decoding: data, as: UTF8.self)
             }
+            return seen
         }
 
         /// Waits for the process to exit.
@@ -96,6 +98,20 @@ import Testing
         let outcome = try run([])
         #expect(outcome.code == 64)
         #expect(outcome.output.contains("--id"))
+    }
+
+    @Test(arguments: [[], ["--network", "auto"]]) func ioUringIsUsedOnlyOnRequest(more: [String]) throws {
+        let temporary = try TemporaryDirectory()
+        let node = try Running(arguments(temporary.path, more))
+        let line = try #require(try node.wait(for: ", peers on").components(separatedBy: "serves clients on 127.0.0.1:").last)
+        let client = try TestClient(port: try #require(UInt16(line.prefix { $0.isNumber })))
+        client.send("INFO server\r\n")
+        var input = pollfd(fd: client.descriptor, events: Int16(POLLIN), revents: 0)
+        try #require(poll(&input, 1, 30_000) == 1)
+        let expected: NetworkMode = !more.isEmpty && NetworkMode.available.contains(.ring) ? .ring : .epoll
+        #expect(client.text.contains("multiplexing_api:\(expected.rawValue)"), "\(client.text)")
+        kill(node.process.processIdentifier, SIGTERM)
+        #expect(node.outcome().code == 0)
     }
 
     @Test func aPortInUseGivesOneErrorLine() throws {
