@@ -71,23 +71,23 @@ class Cluster:
 class Redis:
     name = "Redis, 1 node"
 
-    def __init__(self, work, port, aof):
-        self.directory = os.path.join(work, "redis")
-        os.mkdir(self.directory)
+    def __init__(self, work, port, aof, program="redis-server", options=()):
+        self.directory, self.program, self.options = os.path.join(work, "redis"), program, options
+        os.makedirs(self.directory)
         self.port, self.ports = port, [port]
         self.start(aof)
 
     def start(self, aof):
         self.process = subprocess.Popen(
-            ["redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes" if aof else "no",
-             "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--dir", self.directory], stdout=subprocess.DEVNULL)
+            [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes" if aof else "no",
+             "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--dir", self.directory, *self.options], stdout=subprocess.DEVNULL)
         for _ in range(200):
             try:
                 Connection(self.port)
                 return
             except OSError:
                 time.sleep(0.05)
-        sys.exit("redis-server does not answer")
+        sys.exit(f"{self.program} does not answer")
 
     def close(self):
         self.process.terminate()
