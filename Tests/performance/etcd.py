@@ -153,7 +153,9 @@ class Etcd:
             ]
             arguments += [f"--{name}-urls=http://127.0.0.1:{number}" for name, number in urls.items()]
             self.processes.append(
-                subprocess.Popen([self.program, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                subprocess.Popen(
+                    [self.program, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
+                )
             )
         try:
             self.port = self.leader()

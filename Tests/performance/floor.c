@@ -195,6 +195,7 @@ int main(int count, char **arguments) {
     MUST(listen(listener, SOCKETS));
     for (int peer = 0; peer < 2; peer++) {
         if ((followers[peer] = MUST(fork())) == 0) {
+            MUST(setsid());
             close_range(3, ~0U, 0);
             open_log(peer + 1);
             int link = MUST(socket(AF_INET, SOCK_STREAM, 0));

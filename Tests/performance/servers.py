@@ -71,8 +71,9 @@ class Cluster:
 class Redis:
     name = "Redis, 1 node"
 
-    def __init__(self, work, port, aof, program="redis-server", options=()):
+    def __init__(self, work, port, aof, program="redis-server", options=(), own_session=False):
         self.directory, self.program, self.options = os.path.join(work, "redis"), program, options
+        self.own_session = own_session
         os.makedirs(self.directory)
         self.port, self.ports = port, [port]
         self.start(aof)
@@ -80,7 +81,8 @@ class Redis:
     def start(self, aof):
         self.process = subprocess.Popen(
             [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes" if aof else "no",
-             "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--dir", self.directory, *self.options], stdout=subprocess.DEVNULL)
+             "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--dir", self.directory, *self.options],
+            stdout=subprocess.DEVNULL, start_new_session=self.own_session)
         for _ in range(200):
             try:
                 Connection(self.port)
