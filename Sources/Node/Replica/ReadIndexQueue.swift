@@ -45,6 +45,13 @@ final class ReadIndexQueue: NodeComponent {
         request(batch)
     }
 
+    /// A batch that the turn's last round has opened takes no reads of the next turn, whose latency would count from this one.
+    func finishTurn() {
+        guard let batch = queue.openBatch.take() else { return }
+        queue.fail(batch)
+        context.isTurnWanted = true
+    }
+
     private func request(_ batch: ReadQueue.Batch) {
         batch.id = queue.nextID()
         queue.requested.append(batch)
@@ -84,6 +91,13 @@ final class ReadIndexQueue: NodeComponent {
     /// Refuses the reads that have waited too long for a leader or for a script.
     func afterProposing() {
         if replica.leader == nil { while let batch = queue.takeOverdue(isOverdue) { refuse(batch, replica.refusal) } }
+        // Without a leader, the entries up to a granted index can't arrive.
+        while replica.leader == nil, replica.isRefusingCommands, let batch = queue.next,
+            batch.index ?? .zero > replica.raft.commitIndex
+        {
+            queue.removeNext()
+            refuse(batch, replica.refusal)
+        }
         while replica.holdsBackReads, scripts.refusesWaitingReads, let batch = queue.next {
             queue.removeNext()
             refuse(batch, scripts.refusalOfReads)

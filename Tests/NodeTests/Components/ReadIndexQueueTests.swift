@@ -72,4 +72,29 @@ import Testing
         reads.afterProposing()
         #expect(bench.sink.refusals.map { $0.hasPrefix("CLUSTERDOWN") } == [true] && reads.isEmpty)
     }
+
+    @Test func aGrantedReadIsRefusedIfItsEntriesCannotArrive() {
+        bench.follow()
+        grant(request(), at: 5)
+        bench.receive(.timeoutNow)
+        #expect(bench.replica.leader == nil)
+        bench.pass(milliseconds: 4_999)
+        reads.afterProposing()
+        #expect(bench.sink.refusals.isEmpty)
+        bench.pass(milliseconds: 2)
+        reads.afterProposing()
+        #expect(bench.sink.refusals.map { $0.hasPrefix("CLUSTERDOWN") } == [true] && reads.isEmpty)
+    }
+
+    @Test func aReadDoesNotInheritTheArrivalTimeOfAnEarlierTurn() {
+        bench.follow()
+        let first: ReadQueue.Batch = reads.open()
+        reads.finishTurn()
+        bench.pass(milliseconds: 50)
+        let second: ReadQueue.Batch = reads.open()
+        #expect(second.since == bench.context.now.instant)
+        reads.requestIndex()
+        for id in Set([second.id, first.id]).sorted(by: >) { grant(id) }
+        #expect(bench.sink.served == [1, 2])
+    }
 }
