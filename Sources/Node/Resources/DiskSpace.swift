@@ -23,6 +23,8 @@ final class DiskSpace: NodeComponent {
     /// This node's free space and reserve.
     private(set) var own: DiskSpaceReport = DiskSpaceReport()
     private(set) var refused: RefusedWrites = .nothing
+    /// Why writes are refused. A node that it names may have disconnected since.
+    private var refusalReason: String = ""
     /// The log's next segment could not be created.
     private var lacksSegment: Bool = false
     private var checkAt: Instant?
@@ -148,6 +150,7 @@ final class DiskSpace: NodeComponent {
         var wanted: RefusedWrites = .nothing
         if worst != .sufficient, !hasQuorum(atWorst: .sufficient) { wanted = .growing }
         if worst == .exhausted, !hasQuorum(atWorst: .low) { wanted = .all }
+        if wanted != .nothing { refusalReason = shortageText }
         if wanted == refused { return }
         refused = wanted
         checkAt = checkAt ?? context.now.instant
@@ -213,7 +216,7 @@ final class DiskSpace: NodeComponent {
     // MARK: texts
 
     var error: String {
-        "DISKFULL \(shortageText); \(usageText). The command was not executed. Delete data or free disk space, and writes resume"
+        "DISKFULL \(refusalReason); \(usageText). The command was not executed. Delete data or free disk space, and writes resume"
     }
 
     /// How much space this node's files take.

@@ -37,4 +37,11 @@ import Testing
         space.measured(free: reserve + reserve / 4, fileSystem: 1)
         #expect(space.own.level == .sufficient)
     }
+
+    @Test func theErrorNamesTheFullDisksAfterTheirNodesHaveDisconnected() throws {
+        for node: UInt32 in [1, 3] { try #require(bench.transport[NodeID(node)]).diskSpace.level = .low }
+        space.evaluate()
+        for link in bench.transport.orderedLinks { bench.transport.close(link) }
+        #expect(isRefused("SET k v") && space.error.hasPrefix("DISKFULL node 1 has 0 MiB of disk free"), "\(space.error)")
+    }
 }
