@@ -275,6 +275,20 @@ import Testing
         #expect(!areSuspended.contains(true))
     }
 
+    @Test func aBroadcastDoesNotWaitForALaterScript() {
+        let machine = cluster.machines[leader]
+        let (client, reader) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.send("HELLO 3\r\nCLIENT TRACKING ON BCAST\r\n", reader, machine)
+        cluster.run(milliseconds: 60)
+        #expect(cluster.take(reader, machine).hasSuffix("+OK\r\n"))
+        cluster.send("SET earlier 1\r\n\(LongScriptTests.long)\r\n", client, machine)
+        awaitScript()
+        #expect(cluster.take(client, machine) == "+OK\r\n")
+        #expect(cluster.take(reader, machine) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$7\r\nearlier\r\n")
+        finish()
+        #expect(cluster.take(reader, machine) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
+    }
+
     @Test func snapshotsWaitForARunningScript() throws {
         let machine = cluster.machines[leader]
         let (client, operator_) = (cluster.connect(machine), cluster.connect(machine))

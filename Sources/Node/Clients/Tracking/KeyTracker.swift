@@ -208,6 +208,8 @@ final class KeyTracker: NodeComponent {
     /// Runs after the turn's replies: a client must not get an invalidation for a value that it has yet to receive.
     func finishTurn() {
         if clientCount == 0 { return }
+        // A suspended script must not delay the invalidations for the commands before it.
+        broadcastChanges()
         flushIfLeaderless()
         for forgotten in displaced { invalidate(forgotten) }
         displaced.removeAll()
