@@ -147,6 +147,10 @@ enum ParameterTable {
             parameter("pubsub-history-bytes", .memory(0...64 << 20), String(1 << 20), replicated: true),
             parameter("pubsub-history-seconds", .integer(0...604_800), "300", replicated: true),
             parameter("pubsub-resume-by-name", .boolean, "yes", replicated: true),
+            parameter(
+                "read-consistency", .choice(ReadConsistency.allCases.map(\.name.description)), "linearizable", replicated: true),
+            parameter("read-lease-ms", .integer(ReadParameters.leaseMillisecondsRange), "100", replicated: true),
+            parameter("read-max-staleness-ms", .integer(ReadParameters.stalenessMillisecondsRange), "1000", replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),

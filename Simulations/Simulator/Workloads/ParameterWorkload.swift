@@ -21,6 +21,9 @@ final class ParameterWorkload: Component {
         "requirepass": "most clients don't log in", "protected-mode": "simulated clients have no loopback address",
         "acl-pubsub-default": "the clients that create users set it",
         "acllog-max-len": "the check of ACL LOG needs the last denials",
+        "read-consistency": "the clients that check the read modes set it",
+        "read-lease-ms": "the clients that check the read modes set it",
+        "read-max-staleness-ms": "the clients that check the read modes set it",
     ]
 
     /// The values that are tried on every parameter, besides those that its errors name.

@@ -6,6 +6,10 @@ enum ClusterCommands {
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
+            "kv.consistency", "[DEFAULT | LINEARIZABLE | LEASE | LOCAL [max-staleness-ms:i]]",
+            arity: -1, [.noScript, .loading, .stale, .fast], [.connection], group: .coracle, since: "0.4.0", complexity: "O(1)",
+            summary: "Sets or returns the consistency of the connection's reads.", version: .fifth),
+        CommandDefinition(
             "kv.member", arity: -2, [], group: .coracle, since: "0.3.0", complexity: "Depends on the subcommand.",
             summary: "Manages cluster membership.",
             subcommands: [

@@ -7,6 +7,7 @@
     private(set) var scripts: ScriptLimits = ScriptLimits()
     private(set) var history: HistoryLimits = HistoryLimits()
     private(set) var memory: MemoryParameters = MemoryParameters()
+    private(set) var reads: ReadParameters = ReadParameters()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
     /// Whether a live import keeps user keys and hash fields from expiring (`ImportState`).
@@ -26,7 +27,7 @@
 
     /// Sets the parameters that need no follow-up work when they change.
     mutating func setLimits(_ values: ClusterParameter.Values) {
-        (collections, notified, scripts) = (values.collections, values.notified, values.scripts)
+        (collections, notified, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }

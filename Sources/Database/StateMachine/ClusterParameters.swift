@@ -11,6 +11,7 @@ package struct ClusterParameter: Sendable {
         package var notified: KeyspaceEventKinds = []
         package var access = AccessParameters()
         package var memory: MemoryParameters = MemoryParameters()
+        package var reads: ReadParameters = ReadParameters()
         var budget: MemoryBudget = MemoryBudget()
     }
 
@@ -52,6 +53,7 @@ package struct ClusterParameter: Sendable {
 
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
+        + ReadParameters.parameters
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
@@ -90,7 +92,7 @@ extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
-            memory: memory, budget: budget)
+            memory: memory, reads: configuration.reads, budget: budget)
     }
 
     /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal

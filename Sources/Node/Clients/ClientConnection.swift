@@ -126,6 +126,7 @@ final class ClientConnection {
     var rdbRequest: RDBDownloads.Request = []
     var isNoEvict = false
     var isNoTouch = false
+    var readMode: ReadMode = ReadMode()
     /// It has sent MONITOR.
     var isMonitor = false
     /// The client has closed its sending side, and may be gone entirely.

@@ -24,7 +24,7 @@ struct ConnectionCommands: LocalCommandFamily {
         case .monitor:
             monitors.add(connection)
             connection.writer.ok()
-        // Every node serves every key, and no read is stale.
+        // Every node serves every key. Libraries send READONLY unasked, so it must not weaken reads; KV.CONSISTENCY does that.
         case .asking, .readonly, .readwrite: connection.writer.ok()
         default: unreachable("a local command is routed to its own family")
         }
@@ -113,6 +113,7 @@ struct ConnectionCommands: LocalCommandFamily {
         connection.skipsReply = false
         connection.isNoEvict = false
         connection.isNoTouch = false
+        connection.readMode = ReadMode()
         connection.writer.simple("RESET")
     }
 

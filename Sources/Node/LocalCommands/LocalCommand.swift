@@ -104,6 +104,7 @@ enum LocalCommand: String, CaseIterable {
     case memberHelp = "kv.member|help"
     case memberList = "kv.member|list"
     case memberRemove = "kv.member|remove"
+    case kvConsistency = "kv.consistency"
     case kvStatus = "kv.status"
     case kvTransferLeader = "kv.transfer-leader"
     case snapshotTake = "kv.snapshot|take"

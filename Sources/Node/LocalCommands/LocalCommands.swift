@@ -99,6 +99,7 @@ final class LocalCommands: ScriptNode {
             TrackingCommands(call: call, tracker: tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
             ConfigurationCommands(call: call, recorder: recorder, writes: writes).run(local)
+        case .kvConsistency: ConsistencyCommand(call: call).run()
         case .info: InfoCommand(call: call, recorder: recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break
