@@ -86,6 +86,22 @@ import Testing
             }
         }
     }
+
+    /// Long inputs are checksummed in three interleaved streams. The lengths lie around every multiple of the short stripes.
+    @Test func interleavedChecksumsAgreeWithTheBitwiseDefinition() {
+        var random = RandomGenerator(seed: 33)
+        let bytes = (0..<27_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        for start in 0..<9 {
+            let before = UInt32(truncatingIfNeeded: random.next())
+            var state = ~before
+            for count in 1...bytes.count - start {
+                state ^= UInt32(bytes[start + count - 1])
+                for _ in 0..<8 { state = state >> 1 ^ (state & 1) * 0x82F6_3B78 }
+                guard (count + 9) % 768 <= 18 else { continue }
+                #expect(bytes.withView { CRC32C.checksum($0.slice(start, count), continuing: before) } == ~state)
+            }
+        }
+    }
 }
 
 @Suite struct ByteBufferTests {
