@@ -124,7 +124,7 @@ package final class Keyspace {
     /// The size of the hash table, without keys and values.
     package var tableBytes: Int {
         var subtables = 0
-        for count in subtablesOfDepth { subtables += count }
+        for depth in 0...directoryDepth { subtables += subtablesOfDepth[depth] }
         return subtables * StoredKey.allocatedBytes(Subtable.byteCount) + (8 << directoryDepth)
     }
 

@@ -51,6 +51,12 @@ package struct ClusterParameter: Sendable {
             ClusterParameter(name: name, range: range) { path(&$0.scripts, $1) }
         } + later
 
+    /// The default value of each parameter in `all`.
+    fileprivate static let defaults: [Int] = all.map { parameter in
+        var values: Values = Values()
+        return parameter.path(&values, nil)
+    }
+
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
         + ReadParameters.parameters
@@ -124,12 +130,12 @@ extension StateMachine {
 
     /// The parameters to serialize.
     var serializedParameters: [(name: StaticString, value: Int)] {
-        var (values, first) = (execution.parameters, ClusterParameter.Values())
+        var values: ClusterParameter.Values = execution.parameters
         var recorded: [(name: StaticString, value: Int)] = []
         recorded.reserveCapacity(ClusterParameter.all.count + 1)
-        for parameter in ClusterParameter.all {
+        for (parameter, initial) in zip(ClusterParameter.all, ClusterParameter.defaults) {
             let value = parameter.path(&values, nil)
-            if parameter.isAlwaysSerialized || value != parameter.path(&first, nil) { recorded.append((parameter.name, value)) }
+            if parameter.isAlwaysSerialized || value != initial { recorded.append((parameter.name, value)) }
         }
         if execution.clusterVersion != .first {
             recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
