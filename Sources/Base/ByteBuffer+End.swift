@@ -14,11 +14,13 @@ extension ByteBuffer {
 
         /// Number of bytes that can be read.
         @inlinable @inline(__always)
-        package var count: Int { state.pointee.tail - state.pointee.head }
+        package var count: Int { state.pointee.tail &- state.pointee.head }
 
         /// The bytes that can be read.
         @inlinable @inline(__always)
-        package var view: ByteView { ByteView(start: UnsafeRawPointer(state.pointee.storage) + state.pointee.head, count: count) }
+        package var view: ByteView {
+            ByteView(start: UnsafeRawPointer(state.pointee.storage) + state.pointee.head, checkedCount: count)
+        }
 
         /// See `ByteBuffer.reserve`.
         @inlinable @inline(__always)
@@ -39,8 +41,8 @@ extension ByteBuffer {
         @inlinable @inline(__always)
         package func extend(by count: Int) -> UnsafeMutableRawPointer {
             check(count >= 0, "the number of bytes to add is not negative")
-            if state.pointee.capacity - state.pointee.tail < count { state.pointee.grow(count) }
-            defer { state.pointee.tail += count }
+            if state.pointee.capacity &- state.pointee.tail < count { state.pointee.grow(count) }
+            defer { state.pointee.tail &+= count }
             return state.pointee.storage + state.pointee.tail
         }
 
@@ -57,6 +59,21 @@ extension ByteBuffer {
             if view.count == 0 { return }
             (reserve(view.count).baseAddress.unsafelyUnwrapped).copyMemory(from: view.start, byteCount: view.count)
             state.pointee.tail += view.count
+        }
+
+        /// Appends one byte.
+        @inlinable @inline(__always)
+        package func append(byte: UInt8) { extend(by: 1).storeBytes(of: byte, as: UInt8.self) }
+
+        /// See `ByteBuffer.append(variable:)`.
+        @inlinable @inline(__always)
+        package func append(variable value: UInt64) {
+            var rest: UInt64 = value
+            while rest >= 0x80 {
+                append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
+                rest >>= 7
+            }
+            append(byte: UInt8(truncatingIfNeeded: rest))
         }
 
         /// Whether both handles refer to the same buffer.

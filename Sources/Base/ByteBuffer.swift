@@ -104,7 +104,7 @@ package final class ByteBuffer {
 
     /// Number of bytes that can be read.
     @inlinable @inline(__always)
-    package var count: Int { tail - head }
+    package var count: Int { tail &- head }
 
     /// Whether there is nothing to read.
     @inlinable @inline(__always)
@@ -115,7 +115,7 @@ package final class ByteBuffer {
 
     /// The bytes that can be read.
     @inlinable @inline(__always)
-    package var view: ByteView { ByteView(start: UnsafeRawPointer(storage) + head, count: tail - head) }
+    package var view: ByteView { ByteView(start: UnsafeRawPointer(storage) + head, checkedCount: tail &- head) }
 
     /// Drops `count` bytes from the front.
     @inlinable
@@ -224,14 +224,7 @@ package final class ByteBuffer {
     }
 
     @usableFromInline
-    func append(longVariable value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(byte: UInt8(truncatingIfNeeded: rest))
-    }
+    func append(longVariable value: UInt64) { end.append(variable: value) }
 
     /// Appends a signed integer in decimal digits.
     @inlinable

@@ -22,6 +22,9 @@ package struct ByteView {
         self.count = count
     }
 
+    @inlinable @inline(__always)
+    init(start: UnsafeRawPointer, checkedCount: Int) { (self.start, count) = (start, checkedCount) }
+
     /// A view of a buffer pointer.
     @inlinable
     package init(_ buffer: UnsafeRawBufferPointer) {
@@ -50,25 +53,25 @@ package struct ByteView {
     /// The byte at `index`, which must be in `0 ..< count`.
     @inlinable @inline(__always)
     package subscript(index: Int) -> UInt8 {
-        check(index >= 0 && index < count, "an index lies inside its view")
+        check(isIndex(index, below: count), "an index lies inside its view")
         return start.load(fromByteOffset: index, as: UInt8.self)
     }
 
     /// The `count` bytes from `offset`; both must lie inside this view.
     @inlinable @inline(__always)
     package func slice(_ offset: Int, _ count: Int) -> ByteView {
-        check(offset >= 0 && count >= 0 && offset <= self.count - count, "a slice lies inside its view")
-        return ByteView(start: start + offset, count: count)
+        check(isRange(offset, count, within: self.count), "a slice lies inside its view")
+        return ByteView(start: start + offset, checkedCount: count)
     }
 
     /// All bytes from `offset` on.
     @inlinable @inline(__always)
-    package func dropFirst(_ offset: Int) -> ByteView { slice(offset, count - offset) }
+    package func dropFirst(_ offset: Int) -> ByteView { slice(offset, count &- offset) }
 
     /// The little-endian integer at `offset`, unaligned.
     @inlinable @inline(__always)
     package func integer<Value: FixedWidthInteger & BitwiseCopyable>(at offset: Int, as type: Value.Type) -> Value {
-        check(offset >= 0 && offset <= count - MemoryLayout<Value>.size, "an integer lies inside its view")
+        check(offset >= 0 && offset <= count &- MemoryLayout<Value>.size, "an integer lies inside its view")
         return Value(littleEndian: start.loadUnaligned(fromByteOffset: offset, as: Value.self))
     }
 
@@ -145,21 +148,25 @@ package struct ByteView {
     package func equals(_ other: ByteView) -> Bool {
         if count != other.count { return false }
         var index = 0
-        while index <= count - 8 {
-            if start.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-                != other.start.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-            {
-                return false
+        if count < 8 {
+            while index < count {
+                if !matches(other, at: index, as: UInt8.self) { return false }
+                index &+= 1
             }
-            index += 8
+            return true
         }
-        while index < count {
-            if start.load(fromByteOffset: index, as: UInt8.self) != other.start.load(fromByteOffset: index, as: UInt8.self) {
-                return false
-            }
-            index += 1
+        // The last word may overlap the one before it.
+        let last = count &- 8
+        while index < last {
+            if !matches(other, at: index, as: UInt64.self) { return false }
+            index &+= 8
         }
-        return true
+        return matches(other, at: last, as: UInt64.self)
+    }
+
+    @inlinable @inline(__always)
+    func matches<Word: Equatable & BitwiseCopyable>(_ other: ByteView, at offset: Int, as type: Word.Type) -> Bool {
+        start.loadUnaligned(fromByteOffset: offset, as: type) == other.start.loadUnaligned(fromByteOffset: offset, as: type)
     }
 
     /// Whether the bytes equal `literal`, ignoring the case of ASCII letters. `literal` must be lower-case.
@@ -190,6 +197,16 @@ package struct ByteView {
         }
         return count - other.count
     }
+}
+
+/// Whether `index` is in `0 ..< count`, in one comparison. `count` must not be negative.
+@inlinable @inline(__always)
+package func isIndex(_ index: Int, below count: Int) -> Bool { UInt(bitPattern: index) < UInt(bitPattern: count) }
+
+/// Whether `length` elements from `offset` lie in `0 ..< count`, in two comparisons. `count` must not be negative.
+@inlinable @inline(__always)
+package func isRange(_ offset: Int, _ length: Int, within count: Int) -> Bool {
+    UInt(bitPattern: offset) <= UInt(bitPattern: count) && UInt(bitPattern: length) <= UInt(bitPattern: count &- offset)
 }
 
 /// The ASCII lower-case form of a byte. Other bytes are returned unchanged.

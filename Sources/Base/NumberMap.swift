@@ -21,13 +21,17 @@ package struct NumberMap<Value> {
     /// The value of a key; setting nil removes it.
     @inlinable
     package subscript(key: UInt64) -> Value? {
-        get {
-            let position = slots[slot(of: key)]
-            return position < 0 ? nil : values[Int(position)]
-        }
+        get { position(of: key).map { values[$0] } }
         set {
             if let newValue { update(newValue, forKey: key) } else { removeValue(forKey: key) }
         }
+    }
+
+    /// The index of a key's value in `values`.
+    @inlinable @inline(__always)
+    package func position(of key: UInt64) -> Int? {
+        let position: Int32 = slots[slot(of: key)]
+        return position < 0 ? nil : Int(position)
     }
 
     /// Removes a key and returns its value.
