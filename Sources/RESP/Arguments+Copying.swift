@@ -15,12 +15,27 @@ extension Arguments {
     }
 
     /// Replaces the arguments with a range of another list's arguments, without copying their bytes.
+    @inlinable @inline(__always)
     package func take(_ other: Views, from first: Int, count length: Int) {
-        check(first >= 0 && length >= 0 && first + length <= other.count, "the argument range is within bounds")
+        check(isRange(first, length, within: other.count), "the argument range is within bounds")
         removeAll(over: other.state.pointee.base)
-        for index in first..<first + length {
-            let slot = other.state.pointee.slots[index]
-            append(offset: slot.offset, count: slot.count)
+        extend(by: length).update(from: other.state.pointee.slots + first, count: length)
+    }
+
+    /// Appends the arguments of another list, and copies their bytes to `buffer` in one piece. `buffer` becomes the base.
+    @inlinable @inline(__always)
+    package func append(contentsOf other: Arguments, copyingTo buffer: ByteBuffer) {
+        let (source, added): (Views, Int) = (other.views, other.count)
+        let start: Int = source.slot(at: 0).offset
+        let bytes: ByteView = source.state.pointee.base.slice(start, other.byteCountBound)
+        let shift: Int = buffer.count &- start
+        let slots: UnsafeMutablePointer<Slot> = extend(by: added)
+        for index in 0..<added {
+            let slot: Slot = source.state.pointee.slots[index]
+            check(isRange(slot.offset &- start, slot.count, within: bytes.count), "arguments are stored in order")
+            slots[index] = Slot(offset: slot.offset &+ shift, count: slot.count)
         }
+        buffer.end.extend(by: bytes.count).copyMemory(from: bytes.start, byteCount: bytes.count)
+        rebase(buffer.view)
     }
 }

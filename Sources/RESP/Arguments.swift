@@ -18,7 +18,7 @@ package final class Arguments {
     }
 
     /// The capacity that the list shrinks back to after a very large command.
-    static let retainedSlotCount = 1024
+    @inlinable static var retainedSlotCount: Int { 1024 }
 
     /// The mutable state, behind a constant pointer for the same reason as `ByteBuffer.State`.
     @frozen @usableFromInline
@@ -59,10 +59,23 @@ package final class Arguments {
 
         /// The argument at `index`, which must be in `0 ..< count`. The command's name is at 0.
         @inlinable @inline(__always)
-        package subscript(index: Int) -> ByteView {
-            check(index >= 0 && index < state.pointee.count, "an argument's index lies inside its command")
-            let slot = state.pointee.slots[index]
-            return state.pointee.base.slice(slot.offset, slot.count)
+        package subscript(index: Int) -> ByteView { self[index, in: state.pointee.base] }
+
+        /// The argument at `index`, if its offset refers to other bytes than the list's base.
+        @inlinable @inline(__always)
+        package subscript(index: Int, in base: ByteView) -> ByteView {
+            let slot: Slot = slot(at: index)
+            return base.slice(slot.offset, slot.count)
+        }
+
+        /// The size of the argument at `index`.
+        @inlinable @inline(__always)
+        package func byteCount(at index: Int) -> Int { slot(at: index).count }
+
+        @inlinable @inline(__always)
+        func slot(at index: Int) -> Slot {
+            check(isIndex(index, below: state.pointee.count), "an argument's index lies inside its command")
+            return state.pointee.slots[index]
         }
     }
 
@@ -80,11 +93,7 @@ package final class Arguments {
 
     /// The argument at `index`, which must be in `0 ..< count`. The command's name is at 0.
     @inlinable @inline(__always)
-    package subscript(index: Int) -> ByteView {
-        check(index >= 0 && index < state.pointee.count, "an argument's index lies inside its command")
-        let slot = state.pointee.slots[index]
-        return state.pointee.base.slice(slot.offset, slot.count)
-    }
+    package subscript(index: Int) -> ByteView { views[index] }
 
     /// Bytes of all arguments together.
     package var byteCount: Int {
@@ -94,33 +103,65 @@ package final class Arguments {
     }
 
     /// An upper bound on `byteCount` in constant time: the distance from the first argument's start to the last one's end.
-    @inline(__always)
+    @inlinable @inline(__always)
     package var byteCountBound: Int {
         if count == 0 { return 0 }
-        let last = state.pointee.slots[count - 1]
-        return last.offset + last.count - state.pointee.slots[0].offset
+        let last = state.pointee.slots[count &- 1]
+        return last.offset &+ last.count &- state.pointee.slots[0].offset
     }
 
     /// Removes all arguments and sets the base for the next ones.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func removeAll(over view: ByteView) {
         if state.pointee.capacity > Arguments.retainedSlotCount && count <= Arguments.retainedSlotCount / 2 { shrink() }
         state.pointee.base = view
         state.pointee.count = 0
     }
 
+    /// Removes all arguments, and shrinks the capacity to at most `slots` arguments.
+    package func removeAll(keeping slots: Int) {
+        state.pointee.base = .empty
+        state.pointee.count = 0
+        if state.pointee.capacity > slots { reallocate(slots) }
+    }
+
     /// Adds the `count` bytes at `offset` of the base as the next argument. The base need not contain them until the argument is
     /// read.
-    @inlinable
+    @inlinable @inline(__always)
     package func append(offset: Int, count length: Int) {
-        check(offset >= 0 && length >= 0, "an argument is within the input buffer")
-        if state.pointee.count == state.pointee.capacity { grow() }
-        state.pointee.slots[state.pointee.count] = Slot(offset: offset, count: length)
-        state.pointee.count += 1
+        check(offset | length >= 0, "an argument is within the input buffer")
+        extend(by: 1).pointee = Slot(offset: offset, count: length)
+    }
+
+    /// Adds arguments that follow each other from offset 0, and returns their total size. If `lengths` returns nil or 4 GiB or more,
+    /// it adds none and returns nil.
+    @inlinable @inline(__always)
+    package func appendConsecutive(_ added: Int, lengths: () -> UInt64?) -> Int? {
+        check(isIndex(added, below: 1 << 30), "the total size of the arguments fits an Int")
+        let slots: UnsafeMutablePointer<Slot> = extend(by: added)
+        var total: Int = 0
+        for index in 0..<added {
+            guard let length = lengths(), length >> 32 == 0 else {
+                state.pointee.count &-= added
+                return nil
+            }
+            slots[index] = Slot(offset: total, count: Int(truncatingIfNeeded: length))
+            total &+= Int(truncatingIfNeeded: length)
+        }
+        return total
+    }
+
+    /// Adds `added` slots, which the caller must fill.
+    @inlinable @inline(__always)
+    func extend(by added: Int) -> UnsafeMutablePointer<Slot> {
+        let first: Int = state.pointee.count
+        if added > state.pointee.capacity &- first { grow(by: added) }
+        state.pointee.count = first &+ added
+        return state.pointee.slots + first
     }
 
     /// Sets a new base after the bytes have moved. The offsets stay.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func rebase(_ view: ByteView) { state.pointee.base = view }
 
     /// Whether the arguments are copies in this list's own memory, instead of views into the parsed input.
@@ -145,11 +186,11 @@ package final class Arguments {
     }
 
     @inline(never) @usableFromInline
-    func grow() { reallocate(state.pointee.capacity * 2) }
+    func grow(by added: Int) { reallocate(max(state.pointee.capacity * 2, count + added)) }
 
     /// Releases the capacity that a very large command needed.
-    @inline(never)
-    private func shrink() {
+    @inline(never) @usableFromInline
+    func shrink() {
         state.pointee.count = 0
         reallocate(Arguments.retainedSlotCount)
     }

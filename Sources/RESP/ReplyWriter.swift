@@ -25,7 +25,12 @@ package struct ReplyWriter {
 
     /// Creates a writer that appends to `buffer`.
     package init(_ buffer: ByteBuffer, version: RESPVersion = .two, discards: Bool = false) {
-        self.buffer = discards ? ReplyWriter.nowhere.end : buffer.end
+        self.init(buffer.end, version: version, discards: discards)
+    }
+
+    /// The same without retaining the buffer for the call.
+    package init(_ buffer: ByteBuffer.End, version: RESPVersion, discards: Bool) {
+        self.buffer = discards ? ReplyWriter.nowhere.end : buffer
         self.version = version
         isVersionNeutral = false
         self.discards = discards
@@ -69,7 +74,7 @@ package struct ReplyWriter {
     /// A binary-safe bulk string.
     package func bulk(_ bytes: ByteView) {
         if discards { return }
-        guard (0..<100).contains(bytes.count) else { return longBulk(bytes) }
+        guard isIndex(bytes.count, below: 100) else { return longBulk(bytes) }
         let headerBytes = bytes.count < 10 ? 4 : 5
         let space = buffer.extend(by: headerBytes + bytes.count + 2)
         let (tens, ones) = UInt8(truncatingIfNeeded: bytes.count).quotientAndRemainder(dividingBy: 10)

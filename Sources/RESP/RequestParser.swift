@@ -55,6 +55,35 @@ package struct RequestParser {
     package mutating func next(in input: ByteView, arguments: Arguments) -> ParseOutcome {
         if let failure { return .failure(failure) }
         if input.count < need { return .incomplete(need: need) }
+        if need == 1, keptExpected == 0, let consumed = plainCommand(input, arguments) { return .command(consumed: consumed) }
+        return anyCommand(input, arguments)
+    }
+
+    /// The usual case: a complete array with plain headers, within all limits. Returns its size, or nil for anything else.
+    @inline(__always)
+    private func plainCommand(_ input: ByteView, _ arguments: Arguments) -> Int? {
+        var position: Int = 0
+        guard isAuthenticated, input[0] == UInt8(ascii: "*") else { return nil }
+        let count: Int = plainLength(input, &position)
+        // Each argument takes at least six bytes, so the list never grows beyond what the input could fill.
+        if count <= 0 || count > limits.argumentsMax || count > input.count / 6 { return nil }
+        let (end, lengthMax): (Int, Int) = (min(input.count, limits.queryBufferMax), limits.bulkBytesMax)
+        arguments.removeAll(over: input)
+        let slots: UnsafeMutablePointer<Arguments.Slot> = arguments.extend(by: count)
+        for index in 0..<count {
+            let length: Int = position < end && input[position] == UInt8(ascii: "$") ? plainLength(input, &position) : -1
+            if length < 0 || length > lengthMax || length &+ 2 > end &- position {
+                arguments.state.pointee.count = index
+                return nil
+            }
+            slots[index] = Arguments.Slot(offset: position, count: length)
+            position &+= length &+ 2
+        }
+        return position
+    }
+
+    @inline(never)
+    private mutating func anyCommand(_ input: ByteView, _ arguments: Arguments) -> ParseOutcome {
         let outcome: ParseOutcome
         if keptExpected > 0 || input[0] == UInt8(ascii: "*") {
             outcome = multibulk(input, arguments)
@@ -170,30 +199,26 @@ package struct RequestParser {
     /// else, which `parseLengthLine` then handles.
     @inline(__always)
     private func plainLength(_ input: ByteView, _ position: inout Int) -> Int {
-        var cursor = position + 1
-        if input.count - cursor < 3 { return -1 }
-        let first = Int(input[cursor]) - 0x30
-        if first < 0 || first > 9 { return -1 }
-        cursor += 1
-        if input[cursor] == ASCII.carriageReturn {
-            position = cursor + 2
-            return first
+        if position > input.count &- 4 { return -1 }
+        let header: ByteView = input.slice(position, 4)
+        var value: Int = Int(header[1] &- 0x30)
+        if value > 9 { return -1 }
+        if header[2] == ASCII.carriageReturn {
+            position &+= 4
+            return value
         }
-        var value = first
-        let end = min(input.count - 2, position + 10)
-        while cursor <= end {
-            let byte = input[cursor]
-            if byte == ASCII.carriageReturn {
-                if first == 0 && cursor > position + 2 { return -1 }
-                position = cursor + 2
-                return value
-            }
-            let digit = Int(byte) - 0x30
-            if digit < 0 || digit > 9 { return -1 }
-            value = value * 10 + digit
-            cursor += 1
-        }
-        return -1
+        if value == 0 { return -1 }
+        var (cursor, byte): (Int, UInt8) = (position &+ 2, header[2])
+        // The position of the last carriage return that is acceptable, and is followed by another byte.
+        let last: Int = min(input.count &- 2, position &+ 10)
+        repeat {
+            if byte &- 0x30 > 9 || cursor >= last { return -1 }
+            value = value &* 10 &+ Int(byte &- 0x30)
+            cursor &+= 1
+            byte = input[cursor]
+        } while byte != ASCII.carriageReturn
+        position = cursor &+ 2
+        return value
     }
 
     private enum LengthOutcome {
