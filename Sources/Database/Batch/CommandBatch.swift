@@ -94,8 +94,11 @@ package enum CommandBatch {
         check(kind.isUnfragmented, "fragments are appended by their own function, not as complete items")
         appendItemHeader(
             kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
-        let views = arguments.views
-        for index in 0..<views.count { buffer.append(views[index]) }
+        let (views, output): (Arguments.Views, ByteBuffer.End) = (arguments.views, buffer.end)
+        for index in 0..<views.count {
+            let argument: ByteView = views[index]
+            output.extend(by: argument.count).copyMemory(from: argument.start, byteCount: argument.count)
+        }
     }
 
     /// Appends the part of an item that precedes the arguments' bytes.
@@ -105,17 +108,18 @@ package enum CommandBatch {
         to buffer: ByteBuffer
     ) {
         check(arguments.count > 0 && arguments.count <= argumentsMax, "an item's arguments are within their limit")
+        let views: Arguments.Views = arguments.views
+        let output: ByteBuffer.End = buffer.end
         if user != 0 {
-            buffer.append(byte: userMark)
-            buffer.append(variable: user)
+            output.append(byte: userMark)
+            output.append(variable: user)
         }
         // Uses pattern matching, because `==` on another module's enum is a slow generic call.
         let versionBit: UInt8 = if case .three = version { protocolBit } else { 0 }
-        buffer.append(byte: versionBit | kind.rawValue << 4 | UInt8(database))
-        buffer.append(variable: connection)
-        buffer.append(variable: UInt64(arguments.count))
-        let views = arguments.views
-        for index in 0..<views.count { buffer.append(variable: UInt64(views[index].count)) }
+        output.append(byte: versionBit | kind.rawValue << 4 | UInt8(truncatingIfNeeded: database))
+        output.append(variable: connection)
+        output.append(variable: UInt64(truncatingIfNeeded: views.count))
+        for index in 0..<views.count { output.append(variable: UInt64(truncatingIfNeeded: views.byteCount(at: index))) }
     }
 
     // MARK: reading
@@ -161,58 +165,35 @@ package enum CommandBatch {
         var user: UInt64 = 0
     }
 
-    /// Reads an item's optional user id and the byte that holds its kind.
-    @inline(__always)
-    private static func itemStart(_ reader: inout ByteReader) -> (first: UInt8, user: UInt64)? {
-        guard let first = reader.integer(UInt8.self) else { return nil }
-        if first != userMark { return (first, 0) }
-        guard let user = reader.inlinedVariable(), let next = reader.integer(UInt8.self) else { return nil }
-        return (next, user)
-    }
-
-    /// Reads an item into `arguments`, whose base must be the reader's view; nil if the item is malformed or extends past `end`.
+    /// Reads an item and replaces `arguments` with its arguments; nil if the item is malformed or extends past `end`.
     package static func item(_ source: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
-        var reader: ByteReader = source
-        guard reader.offset < end, let (first, user) = itemStart(&reader), let kind = ItemKind(rawValue: first >> 4 & 7),
-            let connection = reader.inlinedVariable(), let count = reader.inlinedVariable(), count > 0, count <= argumentsMax,
-            Int(count) <= end - reader.offset
-        else { return nil }
-        // The arguments' bytes follow all the lengths, so read the lengths twice: first to find their end, then to use them.
-        var lengths = reader
-        for _ in 0..<count where reader.inlinedVariable() == nil { return nil }
-        var offset = reader.offset
-        if offset > end { return nil }
-        for _ in 0..<count {
-            guard let length = lengths.inlinedVariable(), length <= UInt64(truncatingIfNeeded: end &- offset) else { return nil }
-            arguments.append(offset: offset, count: Int(truncatingIfNeeded: length))
-            offset &+= Int(truncatingIfNeeded: length)
-        }
-        source.offset = offset
-        return Item(
-            kind: kind, database: Int(first & 0xF), connection: connection, version: first & protocolBit == 0 ? .two : .three,
-            user: user)
+        guard source.offset < end else { return nil }
+        var reader: ItemReader = ItemReader(source.view.slice(source.offset, end - source.offset))
+        arguments.removeAll(over: .empty)
+        guard let (item, bytes) = item(&reader, appendingTo: arguments) else { return nil }
+        arguments.rebase(bytes)
+        source.offset = end - reader.remaining
+        return item
     }
 
-    /// Skips an item and returns its database and its likely key, for prefetching: the first argument after the name, or the
-    /// third for EVAL, FCALL and their variants. Nil at the end, or if the item has no arguments or many.
-    static func skipItem(_ source: inout ByteReader, end: Int, scriptCalls: ScriptCallFilter) -> (database: Int, key: ByteView)? {
-        var reader: ByteReader = source
-        guard reader.offset < end, let (first, _) = itemStart(&reader), reader.inlinedVariable() != nil,
-            let count = reader.inlinedVariable(), count > 1, count <= 12
-        else { return nil }
-        var skipped = 0
-        var (key, scriptKey) = ((offset: 0, count: 0), (offset: 0, count: 0))
-        for index in 0..<Int(count) {
-            guard let length = reader.inlinedVariable(), length < 1 << 30 else { return nil }
-            if index == 1 { key = (skipped, Int(length)) }
-            if index == 3 { scriptKey = (skipped, Int(length)) }
-            skipped += Int(length)
+    /// Reads an item and appends its arguments, whose offsets refer to the returned bytes. Nil if the item is malformed.
+    @inline(__always)
+    static func item(_ reader: inout ItemReader, appendingTo arguments: Arguments) -> (item: Item, bytes: ByteView)? {
+        guard var first = reader.byte() else { return nil }
+        var user: UInt64 = 0
+        if _slowPath(first == userMark) {
+            guard let id = reader.variable(), let next = reader.byte() else { return nil }
+            (user, first) = (id, next)
         }
-        guard skipped <= end - reader.offset else { return nil }
-        let words = reader.view.slice(reader.offset, skipped)
-        if count > 3 && scriptCalls.matches(words.slice(0, key.offset)) { key = scriptKey }
-        source.offset = reader.offset + skipped
-        return (Int(first & 0xF), words.slice(key.offset, key.count))
+        guard let kind = ItemKind(rawValue: first >> 4 & 7), let connection = reader.variable(), let count = reader.variable(),
+            count &- 1 < UInt64(min(argumentsMax, reader.remaining))
+        else { return nil }
+        guard
+            let total = arguments.appendConsecutive(Int(truncatingIfNeeded: count), lengths: { reader.variable() }),
+            let bytes = reader.bytes(total)
+        else { return nil }
+        let version: RESPVersion = first & protocolBit == 0 ? .two : .three
+        return (Item(kind: kind, database: Int(first & 0xF), connection: connection, version: version, user: user), bytes)
     }
 
     /// Whether `batch` is exactly one well-formed batch. The leader checks batches from other nodes before it proposes them,
@@ -221,10 +202,7 @@ package enum CommandBatch {
         var reader = ByteReader(batch)
         guard let header = batchHeader(&reader), header.byteCount == reader.remaining else { return false }
         let arguments = Arguments()
-        for _ in 0..<header.count {
-            arguments.removeAll(over: batch)
-            if item(&reader, end: batch.count, arguments: arguments) == nil { return false }
-        }
+        for _ in 0..<header.count where item(&reader, end: batch.count, arguments: arguments) == nil { return false }
         return reader.remaining == 0
     }
 
@@ -241,22 +219,5 @@ package enum CommandBatch {
             reader.offset = start + count
         }
         return true
-    }
-}
-
-extension ByteReader {
-    /// As `variable()`, but the reader's address never escapes, so a local reader stays in registers.
-    @inline(__always)
-    fileprivate mutating func inlinedVariable() -> UInt64? {
-        if UInt(bitPattern: offset) < UInt(bitPattern: view.count),
-            case let byte = view.start.load(fromByteOffset: offset, as: UInt8.self),
-            byte < 0x80
-        {
-            offset &+= 1
-            return UInt64(byte)
-        }
-        var copy: ByteReader = self
-        defer { offset = copy.offset }
-        return copy.variable()
     }
 }

@@ -41,7 +41,6 @@ package struct CommandLister {
             guard let batch = CommandBatch.batchHeader(&reader) else { return nil }
             let end = reader.offset + batch.byteCount
             for number in batch.first..<batch.first + UInt64(batch.count) {
-                arguments.removeAll(over: payload)
                 guard let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { return nil }
                 let isRepeat = note(number, of: batch)
                 for var command in describe(item, of: batch.owner, isRepeat: isRepeat) {

@@ -3,7 +3,7 @@ import Base
 /// The log entry or the read that the running command belongs to, and its time.
 @usableFromInline package struct CommandOrigin {
     /// The log item being executed. A read sets only its user and connection.
-    package private(set) var item: StateMachine.Item = StateMachine.Item()
+    @usableFromInline package private(set) var item: StateMachine.Item = StateMachine.Item()
     /// The index and `CommandBatch` format of its entry.
     package private(set) var entryIndex: LogIndex = .zero
     private(set) var entryFormat: UInt8 = CommandBatch.version

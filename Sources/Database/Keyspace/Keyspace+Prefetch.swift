@@ -4,67 +4,46 @@ import Base
 ///
 /// A lookup in a large table has two cache misses: one for the slot and one for the entry. Commands run one after another, so the
 /// misses add up; they took a third of a node's time under a pipelined load of random keys. Independent loads overlap, so the
-/// prefetcher first touches the slots for a window of commands, then their entries, and only then do the commands execute. It
+/// prefetcher first requests the slots for a window of commands, then their entries, and only then do the commands execute. It
 /// affects speed only.
 struct KeyPrefetcher {
     /// The number of commands prefetched together.
     static let window = 16
+    /// A longer argument is probably a script or a fragment, not a key, so it is not hashed.
+    private static let keyBytesMax: Int = 256
+    /// The maximum probe length; less than the spare slots at the end of a subtable.
+    private static let slotsMax: Int = 24
+    /// How many cache lines of an entry are requested.
+    private static let entryLines: Int = 3
 
     /// The slots where the searches begin, and their tags.
-    private var slots: InlineArray<16, UInt> = .init(repeating: 0)
-    private var tags: InlineArray<16, UInt64> = .init(repeating: 0)
-    /// The entries found in the window.
-    private var entries: InlineArray<16, UInt> = .init(repeating: 0)
+    private var searches: InlineArray<16, (home: UnsafePointer<UInt64>?, tag: UInt64)> = .init(repeating: (nil, 0))
     private var count = 0
-    /// Accumulates the loaded bytes, so that the compiler can't optimize the loads away.
-    private(set) var sum: UInt64 = 0
 
-    /// Adds a key to the window, without loading its slot yet.
+    /// Adds a key to the window and requests its slot. The keyspace must not change before `prefetchEntries`.
     @inline(__always)
     mutating func note(_ key: ByteView, in keyspace: Keyspace) {
-        check(count < KeyPrefetcher.window, "the prefetch window is not full")
+        if key.count > KeyPrefetcher.keyBytesMax { return }
         let location = keyspace.locate(keyspace.hashOf(key))
-        slots[count] = location.subtable.slotAddress(of: location.tag)
-        tags[count] = location.tag
-        count += 1
+        let home: UnsafePointer<UInt64> = location.subtable.slotAddress(of: location.tag)
+        prefetch(home, lines: 1)
+        searches[count] = (home, location.tag)
+        count &+= 1
     }
 
-    /// Touches the slots of the noted keys, then their entries.
+    /// Requests the entries of the noted keys, and empties the window.
     @inline(__always)
-    mutating func prefetchAhead() {
-        for index in 0..<count { sum &+= Subtable.slot(at: slots[index]) }
+    mutating func prefetchEntries() {
         for index in 0..<count {
+            guard case (let home?, let tag) = searches[index] else { continue }
             // The key is usually in its home slot or close to it. Longer probes are left to the command.
-            var address = slots[index]
-            entries[index] = 0
-            for _ in 0..<KeyPrefetcher.slotsMax {
-                let slot = Subtable.slot(at: address)
-                if slot == 0 || slot >> 48 > tags[index] { break }
-                if slot >> 48 == tags[index], let entry = UnsafeRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)) {
-                    sum &+= UInt64(entry.load(as: UInt8.self))
-                    entries[index] = UInt(bitPattern: entry)
-                    break
-                }
-                address += 8
+            var offset: Int = 0
+            while home[offset] != 0 && home[offset] >> 48 < tag && offset < KeyPrefetcher.slotsMax { offset &+= 1 }
+            let slot: UInt64 = home[offset]
+            if slot >> 48 == tag, let entry = UnsafeRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)) {
+                prefetch(entry, lines: KeyPrefetcher.entryLines)
             }
-        }
-        // Then touch the rest of each small entry. Otherwise the command would stall on it at its next reference count update.
-        for index in 0..<count {
-            guard let pointer = UnsafeMutableRawPointer(bitPattern: entries[index]) else { continue }
-            let last = min(StoredKey(pointer: pointer).byteCount, KeyPrefetcher.bytesMax) - 1
-            var offset = KeyPrefetcher.lineBytes
-            while offset <= last {
-                sum &+= UInt64(pointer.load(fromByteOffset: offset, as: UInt8.self))
-                offset += KeyPrefetcher.lineBytes
-            }
-            sum &+= UInt64(pointer.load(fromByteOffset: last, as: UInt8.self))
         }
         count = 0
     }
-
-    /// The maximum probe length; less than the spare slots at the end of a subtable.
-    private static let slotsMax = 24
-    private static let lineBytes = 64
-    /// The maximum bytes of an entry to touch.
-    private static let bytesMax = 256
 }

@@ -30,7 +30,7 @@ package struct ChangeStamp {
 // Changes to keys. All code that modifies a `StoredKey` is in this file.
 extension Keyspace {
     /// Sets a string, replacing any value. Returns the old value's `creditBytes`.
-    @discardableResult
+    @discardableResult @inline(__always)
     func setString(
         _ key: ByteView, _ value: ByteView, form: StringForm, expiryTime: ExpiryChange, stamp: ChangeStamp
     ) -> Int {
@@ -47,14 +47,25 @@ extension Keyspace {
         if let old, !isHeld, old.isString, !old.flags.contains(.integer), old.hasExpiry == (newExpiryTime != nil),
             value.count <= old.capacityField, fits(value.count, old)
         {
-            old.bytesStart.copyMemory(from: value.start, byteCount: value.count)
             old.lengthField = value.count
             if form == .raw { old.flags.insert(.raw) } else { old.flags.remove(.raw) }
             changeExpiry(old, newExpiryTime)
             stampEntry(old, stamp)
-            return credit
+            old.bytesStart.copyMemory(from: value.start, byteCount: value.count)
+        } else {
+            placeString(
+                key, value, isRaw: form == .raw, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
         }
-        var flags: StoredKey.Flags = form == .raw ? [.raw] : []
+        return credit
+    }
+
+    /// Stores a string in a new allocation.
+    @inline(never)
+    private func placeString(
+        _ key: ByteView, _ value: ByteView, isRaw: Bool, _ location: Location, _ slot: Int, _ hash: UInt64,
+        expiryTime newExpiryTime: Int64?, _ stamp: ChangeStamp, isOldHeld isHeld: Bool
+    ) {
+        var flags: StoredKey.Flags = isRaw ? [.raw] : []
         if newExpiryTime != nil { flags.insert(.hasExpiry) }
         let fixed = key.count + StoredKey.headerBytes + (newExpiryTime != nil ? StoredKey.expiryBytes : 0)
         let entry = StoredKey.allocate(
@@ -64,7 +75,6 @@ extension Keyspace {
         entry.capacityField = StoredKey.capacity(for: value.count, fixed: fixed)
         entry.bytesStart.copyMemory(from: value.start, byteCount: value.count)
         place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
-        return credit
     }
 
     /// Sets a "raw" string of `byteCount` bytes without a TTL, replacing any value. `fill` must write all bytes; it may still

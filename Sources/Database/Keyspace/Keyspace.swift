@@ -13,6 +13,7 @@ import Base
 package final class Keyspace {
     /// The hash's seed; part of the replicated state, the same for all databases of a group.
     package let seed: UInt64
+    private let hasher: SeededHash
     /// The number of keys, including expired ones that are not yet removed.
     package internal(set) var count = 0
     /// The allocated size of all keys and collections, excluding the hash table.
@@ -50,6 +51,7 @@ package final class Keyspace {
         self.identity = identity
         self.openViews = openViews
         self.seed = seed
+        hasher = SeededHash(seed: seed)
         self.lazyFreeQueue = lazyFreeQueue
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
@@ -83,12 +85,13 @@ package final class Keyspace {
 
     @inline(__always)
     func locate(_ hash: UInt64) -> Location {
-        let word = directory[directoryDepth == 0 ? 0 : Int(hash >> UInt64(64 - directoryDepth))]
+        // Two shifts, because one by 64 bits is undefined for a depth of 0.
+        let word = directory[Int(truncatingIfNeeded: (hash >> 1) &>> (63 &- directoryDepth))]
         return Location(subtable: Keyspace.subtable(word), tag: Subtable.tag(hash, depth: Int(word >> 48)))
     }
 
     @inline(__always)
-    func hashOf(_ key: ByteView) -> UInt64 { hash(key, seed: seed) }
+    func hashOf(_ key: ByteView) -> UInt64 { hasher.hash(key) }
 
     // MARK: reading
 

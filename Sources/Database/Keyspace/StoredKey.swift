@@ -143,7 +143,7 @@ import Base
 
     /// The address of a string's bytes. Not for integer-encoded strings.
     @inline(__always)
-    var bytesStart: UnsafeMutableRawPointer { pointer + keyOffset + keyCount }
+    var bytesStart: UnsafeMutableRawPointer { pointer + (keyOffset &+ keyCount) }
 
     /// The bytes of a string that is not integer-encoded.
     @inline(__always)

@@ -47,7 +47,7 @@ struct Subtable {
 
     /// The tag of a hash in a subtable of this depth.
     @inline(__always)
-    static func tag(_ hash: UInt64, depth: Int) -> UInt64 { (hash << UInt64(depth)) >> 48 }
+    static func tag(_ hash: UInt64, depth: Int) -> UInt64 { (hash &<< depth) >> 48 }
 
     /// The slot where a tag's search begins.
     @inline(__always)
@@ -87,14 +87,7 @@ struct Subtable {
 
     /// The address of a tag's home slot. Overflow slots always follow it (see `slots`).
     @inline(__always)
-    func slotAddress(of tag: UInt64) -> UInt { UInt(bitPattern: base + Subtable.home(tag)) }
-
-    /// The content of the slot at `slotAddress(of:)`, or of one shortly after it.
-    @inline(__always)
-    static func slot(at address: UInt) -> UInt64 {
-        guard let pointer = UnsafePointer<UInt64>(bitPattern: address) else { return 0 }
-        return pointer.pointee
-    }
+    func slotAddress(of tag: UInt64) -> UnsafePointer<UInt64> { UnsafePointer(base + Subtable.home(tag)) }
 
     /// The slot that holds `key`, or -1.
     @inline(__always)

@@ -11,8 +11,11 @@ extension Execution {
     /// What a write is charged for its own arguments.
     @inline(__always)
     private func cost(of command: Command, _ arguments: Arguments.Views) -> Int {
-        var bytes: Int = 0
-        for index in 1..<arguments.count { bytes &+= arguments[index].count &+ MemoryBudget.overheadBytes }
+        var (bytes, index): (Int, Int) = (0, 1)
+        while index < arguments.count {
+            bytes &+= arguments.byteCount(at: index) &+ MemoryBudget.overheadBytes
+            index &+= 1
+        }
         return bytes &* command.growthFactor
     }
 

@@ -152,7 +152,6 @@ extension StateMachine {
         while let batch = CommandBatch.batchHeader(&reader) {
             let end = reader.offset + batch.byteCount
             while reader.offset < end {
-                arguments.removeAll(over: payload)
                 guard let item = CommandBatch.item(&reader, end: end, arguments: arguments) else {
                     unreachable("a committed item can be decoded")
                 }

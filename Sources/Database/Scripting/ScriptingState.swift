@@ -10,7 +10,7 @@ import Base
     @usableFromInline package var meter: ScriptMeter = ScriptMeter()
     package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
-    var suspension: Suspension = Suspension()
+    @usableFromInline var suspension: Suspension = Suspension()
 
     /// Sets or drops the runner. After a drop, the next script creates a new runner and is compiled again.
     mutating func setRunner(_ runner: (any ScriptRunner)?) { self.runner = runner }
@@ -24,7 +24,7 @@ extension Execution {
     }
 
     /// Whether a script is suspended, and with it the command that runs it.
-    @inline(__always) package var isSuspended: Bool { scripting.suspension.isSuspended }
+    @inlinable @inline(__always) package var isSuspended: Bool { scripting.suspension.isSuspended }
 
     /// Suspends the running command. Its callers register their remaining work with `afterScriptEnds`.
     package func suspend() { scripting.suspension.suspend() }

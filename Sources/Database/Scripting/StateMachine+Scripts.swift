@@ -120,8 +120,3 @@ extension StateMachine {
         )
     }
 }
-
-extension Command {
-    /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
-    package var runsScript: Bool { categories.contains(.scripting) && words == 1 }
-}

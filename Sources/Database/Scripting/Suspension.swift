@@ -1,10 +1,10 @@
 import Base
 
 /// Whether a script is suspended, and the continuations to run when it finishes.
-struct Suspension {
+@usableFromInline struct Suspension {
     typealias Continuation = () -> Void
 
-    private(set) var isSuspended: Bool = false
+    @usableFromInline private(set) var isSuspended: Bool = false
     /// The callers' remaining work, innermost caller first.
     private var continuations: [Continuation] = []
 

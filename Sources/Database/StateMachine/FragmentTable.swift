@@ -62,7 +62,6 @@ struct FragmentTable {
         let partial = partials.remove(at: position)
         whole = partial.bytes
         var reader = ByteReader(partial.bytes.view)
-        arguments.removeAll(over: partial.bytes.view)
         guard let item = CommandBatch.item(&reader, end: partial.total, arguments: arguments), reader.remaining == 0,
             item.kind.isUnfragmented
         else { return nil }

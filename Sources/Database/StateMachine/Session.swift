@@ -32,14 +32,21 @@ struct SessionTable {
         sessions.insert(Session(node: node, incarnation: incarnation, lastApplied: 0), at: position)
     }
 
-    /// Marks the node's items up to `number` as applied.
-    mutating func applied(_ node: NodeID, upTo number: UInt64) {
-        for index in sessions.indices where sessions[index].node == node {
-            check(sessions[index].lastApplied <= number, "a session's last applied number never decreases")
-            sessions[index].lastApplied = number
-            return
+    /// The position of a node's session. It is valid until the next `begin`.
+    func position(of node: NodeID) -> Int {
+        guard let position = sessions.firstIndex(where: { $0.node == node }) else {
+            unreachable("items are applied in a session")
         }
-        unreachable("items are applied in a session")
+        return position
+    }
+
+    /// Marks item `number` as applied if it is the session's next one. Otherwise returns false.
+    @inline(__always)
+    mutating func advance(at position: Int, to number: UInt64) -> Bool {
+        let session: Session = sessions[position]
+        guard number == session.lastApplied + 1 else { return false }
+        sessions[position].lastApplied = number
+        return true
     }
 
     /// The digest of all sessions.

@@ -9,26 +9,30 @@ extension StateMachine {
     /// Prefetches keys from `next` until it returns nil, at most `prefetchedKeysMax`.
     @inline(__always)
     package func prefetchKeys(_ next: () -> (database: Int, key: ByteView)?) {
-        var (database, keyspace) = (0, execution.keyspaces[0])
         for _ in 0..<KeyPrefetcher.window {
             guard let found = next() else { break }
-            if found.database != database { (database, keyspace) = (found.database, execution.keyspaces[found.database]) }
-            // A long argument is probably a script or a fragment, not a key, so don't hash it.
-            if found.key.count <= 256 { prefetcher.note(found.key, in: keyspace) }
+            Unmanaged.passUnretained(execution.keyspaces[found.database])._withUnsafeGuaranteedRef {
+                prefetcher.note(found.key, in: $0)
+            }
         }
-        prefetcher.prefetchAhead()
+        prefetcher.prefetchEntries()
     }
 
-    /// Prefetches for the next items of an entry. It crosses batches, because without pipelining a batch has only one or two
-    /// items.
-    func prefetchAhead(_ entry: inout OpenEntry) {
-        var (reader, end) = (entry.reader, entry.batchEnd)
-        let scriptCalls: ScriptCallFilter = table.scriptCalls
+    /// Decodes the next items of the open entry, and prefetches their likely keys: the first argument after the name, or the third for
+    /// EVAL, FCALL and their variants.
+    @inline(never)
+    func decodeAhead(from reader: ByteReader, batchEnd: Int) {
+        window.fill(from: reader, batchEnd: batchEnd)
+        if window.count < 2 { return }
+        let (scriptCalls, views): (ScriptCallFilter, Arguments.Views) = (table.scriptCalls, window.arguments.views)
+        var index: Int = 0
         prefetchKeys {
-            if reader.offset >= end, let batch = CommandBatch.batchHeader(&reader) { end = reader.offset + batch.byteCount }
-            guard let found = CommandBatch.skipItem(&reader, end: end, scriptCalls: scriptCalls) else { return nil }
-            entry.prefetchedEnd = reader.offset
-            return found
+            if index == window.count { return nil }
+            let decoded: ItemWindow.Decoded = window[index]
+            index &+= 1
+            let isScript: Bool = decoded.argumentCount > 3 && scriptCalls.matches(views[decoded.firstArgument, in: decoded.bytes])
+            let place: Int = isScript ? 3 : min(1, decoded.argumentCount &- 1)
+            return (decoded.item.database, views[decoded.firstArgument &+ place, in: decoded.bytes])
         }
     }
 

@@ -4,7 +4,7 @@ import Base
 /// finishes, nothing else is executed, read or serialized (docs/internals/scripting.md).
 extension StateMachine {
     /// Whether a command is suspended.
-    @inline(__always)
+    @inlinable @inline(__always)
     package var isSuspended: Bool { execution.isSuspended }
 
     /// The time slice: the number of instructions that all scripts together may run until it is set again.

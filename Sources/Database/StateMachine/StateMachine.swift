@@ -5,9 +5,9 @@ import RESP
 ///
 /// To apply an entry, call `begin`, then `nextItem` and `execute` for each item, then `end`. An entry is atomic: no read may run
 /// between `begin` and `end` (docs/design.md, 4.9).
-package final class StateMachine {
+@usableFromInline package final class StateMachine {
     /// One command, transaction or internal command of a log entry.
-    package struct Item: Sendable {
+    @usableFromInline package struct Item: Sendable {
         package var kind = CommandBatch.ItemKind.command
         /// The node that proposed the item and has the client's connection.
         package var owner = NodeID(0)
@@ -34,16 +34,16 @@ package final class StateMachine {
         var index: LogIndex
         var term: Term
         var reader: ByteReader
-        var batch: CommandBatch.BatchHeader?
-        var batchEnd = 0
-        /// How many items of the batch have been decoded.
-        var batchItems = 0
-        /// Whether the batch comes from an earlier incarnation of its node and must be skipped.
-        var batchIsStale = false
+        /// The proposer of the current batch, and the position of its session.
+        var owner: NodeID = NodeID(0)
+        var incarnation: Incarnation = Incarnation(0)
+        var session: Int = 0
+        var batchEnd: Int = CommandBatch.payloadHeaderBytes
+        /// The number of the batch's next item, and how many items remain.
+        var nextNumber: UInt64 = 0
+        var itemsLeft: Int = 0
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
-        /// Keys are already prefetched for the items before this offset.
-        var prefetchedEnd = 0
     }
 
     /// The maximum number of expired keys removed at the end of an entry.
@@ -54,7 +54,7 @@ package final class StateMachine {
     /// The seed of all hashes: part of the replicated state.
     package let seed: UInt64
     /// The context in which commands execute.
-    package let execution: Execution
+    @usableFromInline package let execution: Execution
     /// The last entry applied.
     package internal(set) var appliedIndex = LogIndex.zero
     /// The term of that entry.
@@ -68,7 +68,7 @@ package final class StateMachine {
     var fragments = FragmentTable()
 
     /// The item that `nextItem` found.
-    package var current: Item { execution.item }
+    @inlinable @inline(__always) package var current: Item { execution.origin.item }
     /// The current item's arguments.
     package let arguments = Arguments()
     /// The arguments of the running command inside a transaction.
@@ -86,6 +86,7 @@ package final class StateMachine {
     var host: (any TransactionHost)?
 
     var table: CommandTable
+    var window: ItemWindow = ItemWindow()
     var prefetcher = KeyPrefetcher()
 
     /// Creates an empty state.
@@ -120,26 +121,27 @@ package final class StateMachine {
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         open = OpenEntry(index: index, term: term, reader: reader)
+        window.removeAll()
     }
 
     /// Advances to the next item to execute and sets `current`, `arguments` and `resolution`. Returns false at the end of the
     /// entry.
     package func nextItem() -> Bool {
-        check(open != nil, "items are read between begin and end")
         // The entry is changed in place: a copy out and back for every item is expensive.
+        check(open != nil, "items are read between begin and end")
         check(!open!.itemIsOpen && !execution.isSuspended, "every item is executed")
-        if open!.reader.offset >= open!.prefetchedEnd { prefetchAhead(&open!) }
         fragments.executed()
-        let found: Item? = StateMachine.advance(&open!, arguments, &sessions, &fragments, &execution.statistics, &newIncarnations)
+        let found: Item? = advance()
         if !newIncarnations.isEmpty { endEarlierIncarnations() }
         guard let found else { return false }
         execution.origin.setItem(found)
-        sessions.applied(found.owner, upTo: found.number)
-        resolved = found.kind == .command ? table.command(for: arguments.views) : nil
+        resolved = found.kind == .command ? unretainedTable._withUnsafeGuaranteedRef { $0.command(for: arguments.views) } : nil
         if resolved == nil { failedResolution = found.kind == .command ? table.resolve(arguments) : .unknownCommand }
         open!.itemIsOpen = true
         return true
     }
+
+    @inline(__always) private var unretainedTable: Unmanaged<CommandTable> { .passUnretained(table) }
 
     private func endEarlierIncarnations() {
         for started in newIncarnations { incarnationsEnded(of: started.owner, before: started.incarnation) }
@@ -147,64 +149,56 @@ package final class StateMachine {
     }
 
     /// Returns the next item, skipping duplicates, out-of-order items and items of earlier incarnations; nil at the end.
-    private static func advance(
-        _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ fragments: inout FragmentTable,
-        _ statistics: inout DatabaseStatistics, _ newIncarnations: inout [(owner: NodeID, incarnation: Incarnation)]
-    ) -> Item? {
+    @inline(__always)
+    private func advance() -> Item? {
         while true {
-            guard let batch = entry.batch, entry.batchItems < batch.count else {
-                if !beginBatch(&entry, &sessions, &fragments, &statistics, &newIncarnations) { return nil }
+            if open!.itemsLeft == 0 {
+                if !beginBatch() { return nil }
                 continue
             }
-            if entry.batchIsStale {
-                entry.reader.offset = entry.batchEnd
-                entry.batchItems = batch.count
-                continue
-            }
-            arguments.removeAll(over: entry.reader.view)
-            guard var item = CommandBatch.item(&entry.reader, end: entry.batchEnd, arguments: arguments) else {
-                unreachable("a committed item can be decoded")
-            }
-            let number = batch.first + UInt64(entry.batchItems)
-            entry.batchItems += 1
-            guard let session = sessions[batch.owner], session.incarnation == batch.incarnation,
-                number == session.lastApplied + 1
-            else {
+            if !window.hasItem(at: open!.reader.offset) { decodeAhead(from: open!.reader, batchEnd: open!.batchEnd) }
+            let decoded: ItemWindow.Decoded = window.next()
+            let number: UInt64 = open!.nextNumber
+            open!.reader.offset = decoded.bytes.start + decoded.bytes.count - open!.reader.view.start
+            open!.nextNumber &+= 1
+            open!.itemsLeft &-= 1
+            if !sessions.advance(at: open!.session, to: number) {
                 markCoverage("carriedOutOnce")
-                statistics.itemsSkipped += 1
+                execution.statistics.itemsSkipped += 1
                 continue
             }
+            arguments.take(window.arguments.views, from: decoded.firstArgument, count: decoded.argumentCount)
+            arguments.rebase(decoded.bytes)
+            var item: CommandBatch.Item = decoded.item
             if !item.kind.isUnfragmented {
-                sessions.applied(batch.owner, upTo: number)
-                guard let whole = fragments.take(item.kind, of: batch.owner, arguments) else { continue }
+                guard let whole = fragments.take(item.kind, of: open!.owner, arguments) else { continue }
                 item = whole
             }
-            statistics.itemsExecuted += 1
+            execution.statistics.itemsExecuted &+= 1
             return Item(
-                kind: item.kind, owner: batch.owner, incarnation: batch.incarnation, number: number,
-                connection: item.connection, database: item.database, version: item.version, user: item.user)
+                kind: item.kind, owner: open!.owner, incarnation: open!.incarnation, number: number, connection: item.connection,
+                database: item.database, version: item.version, user: item.user)
         }
     }
 
-    /// Reads the next batch's header; false at the end of the payload.
-    private static func beginBatch(
-        _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ fragments: inout FragmentTable,
-        _ statistics: inout DatabaseStatistics, _ newIncarnations: inout [(owner: NodeID, incarnation: Incarnation)]
-    ) -> Bool {
-        if entry.batch != nil { check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes") }
+    /// Reads the next batch's header, and skips the batch if it comes from an earlier incarnation. False at the end of the payload.
+    @inline(never)
+    private func beginBatch() -> Bool {
+        var entry: OpenEntry = open!
+        check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes")
         if entry.reader.remaining == 0 { return false }
         guard let batch = CommandBatch.batchHeader(&entry.reader) else {
             unreachable("a committed batch can be decoded")
         }
-        entry.batch = batch
-        entry.batchItems = 0
+        defer { open = entry }
         entry.batchEnd = entry.reader.offset + batch.byteCount
-        entry.batchIsStale = false
         if let session = sessions[batch.owner] {
             if batch.incarnation < session.incarnation {
-                entry.batchIsStale = true
-                statistics.itemsSkipped += UInt64(batch.count)
-            } else if session.incarnation < batch.incarnation {
+                entry.reader.offset = entry.batchEnd
+                execution.statistics.itemsSkipped += UInt64(batch.count)
+                return true
+            }
+            if session.incarnation < batch.incarnation {
                 sessions.begin(batch.owner, batch.incarnation)
                 newIncarnations.append((batch.owner, batch.incarnation))
                 fragments.drop(batch.owner)
@@ -212,6 +206,8 @@ package final class StateMachine {
         } else {
             sessions.begin(batch.owner, batch.incarnation)
         }
+        (entry.owner, entry.incarnation, entry.session) = (batch.owner, batch.incarnation, sessions.position(of: batch.owner))
+        (entry.nextNumber, entry.itemsLeft) = (batch.first, batch.count)
         return true
     }
 
@@ -250,16 +246,19 @@ package final class StateMachine {
     /// The id of the pending delivery that the last command created (`PendingDeliveries`); 0 for none.
     package var pendingDelivery: UInt64 { execution.blocking.pendingDelivery }
 
+    @inline(__always)
     private func executeCommand(_ reply: ReplyWriter) {
         guard let resolved, resolved._withUnsafeGuaranteedRef({ $0.body != nil }) else {
-            // Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
-            if !table.replyError(resolution, arguments, reply) {
-                reply.error("ERR this command can't be executed from the Raft log")
-            }
-            return
+            return refuseUnknownCommand(reply)
         }
         execution.blocking.mayBlock = true
         run(resolved, arguments: arguments, database: execution.item.database, reply: reply)
+    }
+
+    /// Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
+    @inline(never)
+    private func refuseUnknownCommand(_ reply: ReplyWriter) {
+        if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command can't be executed from the Raft log") }
     }
 
     /// Finishes the entry: removes expired keys and advances `appliedIndex`.
@@ -327,7 +326,7 @@ package final class StateMachine {
         _ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter,
         context: Denial.Context = .toplevel
     ) {
-        check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
+        check(isIndex(database, below: Execution.databases), "a database has a number from 0 to 15")
         if execution.checksPermissions, execution.refuses(command.takeUnretainedValue(), arguments, context, reply) { return }
         if !command._withUnsafeGuaranteedRef({ execution.admits($0, arguments.views, reply) }) { return }
         // These fields are not retained. The previous command's values may dangle, so they are overwritten without being read.

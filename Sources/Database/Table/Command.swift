@@ -31,7 +31,12 @@ package final class Command: Sendable {
     package let movesElement: Bool
     /// See `CommandTraits.claimsEntries`.
     let claimsEntries: Bool
-    private let isConditional: Bool
+    /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
+    package let runsScript: Bool
+    /// Whether its scope depends on its arguments.
+    package let isConditional: Bool
+    /// Whether the command has subcommands.
+    package let isContainer: Bool
     /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
     package let growthFactor: Int
     package let body: CommandFunction?
@@ -42,8 +47,6 @@ package final class Command: Sendable {
     package var name: String { definition.name }
     /// The arguments after the name.
     package var syntax: [ArgumentSyntax] { ArgumentSyntax.arguments(definition.syntax) }
-    /// Whether the command has subcommands.
-    package var isContainer: Bool { !subcommands.isEmpty }
 
     init(_ definition: CommandDefinition, container: CommandDefinition?, index: inout Int) {
         self.definition = definition
@@ -66,7 +69,9 @@ package final class Command: Sendable {
         growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
         movesElement = definition.traits.contains(.movesElement)
         claimsEntries = definition.traits.contains(.claimsEntries)
+        runsScript = categories.contains(.scripting) && container == nil
         isConditional = !definition.readsWithout.isEmpty
+        isContainer = !definition.subcommands.isEmpty
         body = definition.body?.function
         var created: [Command] = []
         for subcommand in definition.subcommands { created.append(Command(subcommand, container: definition, index: &index)) }
@@ -102,7 +107,7 @@ package final class Command: Sendable {
 
     /// Whether this number of arguments satisfies the arity.
     @inline(__always)
-    package func accepts(argumentCount count: Int) -> Bool { arity > 0 ? count == arity : count >= -arity }
+    package func accepts(argumentCount count: Int) -> Bool { arity > 0 ? count == arity : count >= 0 &- arity }
 
     // MARK: keys
 

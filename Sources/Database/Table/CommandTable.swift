@@ -24,6 +24,7 @@ package final class CommandTable: Sendable {
     package let indexCount: Int
     let scriptCalls: ScriptCallFilter
     private let map: NameMap
+    private let shortNames: ShortNameMap
     /// The complete table, if this one is restricted to an older cluster version.
     private let whole: CommandTable?
     /// For containers, by `Command.index`: their subcommands.
@@ -35,7 +36,7 @@ package final class CommandTable: Sendable {
     /// because every state that is loaded or verified needs them.
     private let earlier: [Maps]
 
-    private typealias Maps = (commands: NameMap, subcommands: [NameMap?])
+    private typealias Maps = (commands: NameMap, shortNames: ShortNameMap, subcommands: [NameMap?])
 
     /// Builds a table from command families. Names must be unique. The server's table is `standard`, in the module `Commands`.
     package init(
@@ -52,7 +53,7 @@ package final class CommandTable: Sendable {
             let version = max(ClusterVersion(rawValue: number), .first)
             var maps = [NameMap?](repeating: nil, count: index)
             for command in commands where command.isContainer { maps[command.index] = NameMap(command.subcommands, at: version) }
-            return (NameMap(commands, at: version), maps)
+            return (NameMap(commands, at: version), ShortNameMap(commands, at: version), maps)
         }
         let newest = (commands + commands.flatMap(\.subcommands)).map(\.definition.version.rawValue).max() ?? 0
         self.commands = commands
@@ -60,7 +61,7 @@ package final class CommandTable: Sendable {
         self.makeFirstUsers = makeFirstUsers
         indexCount = index
         scriptCalls = ScriptCallFilter(commands)
-        (map, subcommandMaps) = maps(at: newest)
+        (map, shortNames, subcommandMaps) = maps(at: newest)
         earlier = (0..<newest).map(maps)
         whole = nil
     }
@@ -70,7 +71,7 @@ package final class CommandTable: Sendable {
         commands = table.commands
         indexCount = table.indexCount
         scriptCalls = table.scriptCalls
-        (map, subcommandMaps) = maps
+        (map, shortNames, subcommandMaps) = maps
         whole = table
         earlier = []
         makeScriptRunner = table.makeScriptRunner
@@ -100,6 +101,7 @@ package final class CommandTable: Sendable {
 
     /// Resolves the command that the arguments name. There must be at least one argument.
     package func resolve(_ arguments: Arguments) -> CommandResolution {
+        if let command = command(for: arguments.views) { return .command(command.takeUnretainedValue()) }
         guard let found = map.find(arguments[0]) else { return .unknownCommand }
         let command = commands[found]
         if command.isContainer, arguments.count > 1 {
@@ -107,23 +109,25 @@ package final class CommandTable: Sendable {
                 // A container that is also a command (COMMAND) accepts no arguments other than a subcommand.
                 return .unknownSubcommand(container: command)
             }
-            if subcommand.accepts(argumentCount: arguments.count) { return .command(subcommand) }
             if command.definition.hidesSubcommands { return .unknownSubcommand(container: command) }
             return .wrongArgumentCount(subcommand)
         }
-        return command.accepts(argumentCount: arguments.count) ? .command(command) : .wrongArgumentCount(command)
+        return .wrongArgumentCount(command)
     }
 
     /// The command that `resolve` finds, or nil for any error. Avoids reference counting: the table keeps its commands alive.
     @inline(__always)
-    func command(for arguments: Arguments.Views) -> Unmanaged<Command>? {
-        guard let found = map.find(arguments[0]) else { return nil }
-        var command: Unmanaged<Command> = .passUnretained(commands[found])
-        if command._withUnsafeGuaranteedRef({ $0.isContainer }), arguments.count > 1 {
-            guard let subcommand = find(arguments[1], in: command.takeUnretainedValue()) else { return nil }
-            command = .passUnretained(subcommand)
-        }
+    package func command(for arguments: Arguments.Views) -> Unmanaged<Command>? {
+        guard let command = shortNames.find(arguments[0]) ?? anyCommand(for: arguments) else { return nil }
         return command._withUnsafeGuaranteedRef { $0.accepts(argumentCount: arguments.count) } ? command : nil
+    }
+
+    @inline(never)
+    private func anyCommand(for arguments: Arguments.Views) -> Unmanaged<Command>? {
+        guard let found = map.find(arguments[0]) else { return nil }
+        let command: Unmanaged<Command> = .passUnretained(commands[found])
+        if !command._withUnsafeGuaranteedRef({ $0.isContainer }) || arguments.count == 1 { return command }
+        return find(arguments[1], in: command.takeUnretainedValue()).map { .passUnretained($0) }
     }
 
     /// Replies with the error for a failed lookup. Returns false, without a reply, if the lookup succeeded.
@@ -218,14 +222,16 @@ struct NameMap: Sendable {
         /// Up to eight bytes at `offset`, lower-cased.
         @inline(__always)
         private static func word(_ view: ByteView, _ offset: Int) -> UInt64 {
-            let count = min(8, view.count - offset)
-            var word: UInt64 = 0
-            if count == 8 {
-                word = view.integer(at: offset, as: UInt64.self)
-            } else {
-                for index in 0..<count { word |= UInt64(view[offset + index]) << UInt64(index * 8) }
+            let rest: ByteView = view.dropFirst(offset)
+            if rest.count >= 8 { return lower(rest.integer(at: 0, as: UInt64.self)) }
+            // A shorter name is read as its beginning and its end, which may overlap.
+            if rest.count >= 4 {
+                let end: UInt64 = UInt64(rest.integer(at: rest.count &- 4, as: UInt32.self))
+                return lower(UInt64(rest.integer(at: 0, as: UInt32.self)) | end &<< ((rest.count &- 4) &* 8))
             }
-            return lower(word)
+            if rest.count < 2 { return lower(UInt64(rest[0])) }
+            let end: UInt64 = UInt64(rest.integer(at: rest.count &- 2, as: UInt16.self))
+            return lower(UInt64(rest[0]) | end &<< ((rest.count &- 2) &* 8))
         }
 
         /// Sets bit 5 of every byte that is 'A' to 'Z'.

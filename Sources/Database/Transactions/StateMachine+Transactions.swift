@@ -11,6 +11,9 @@ package protocol TransactionHost: AnyObject {
 
     /// Called after a command of the transaction has executed and replied.
     func didExecute(_ command: Command, _ arguments: Arguments)
+
+    /// Called after output that no executed command wrote: the header of EXEC's array, or the error for a refused command.
+    func didReplyWithoutExecuting()
 }
 
 /// Transactions. A transaction is one log item, so it is atomic and no other command runs in between.
@@ -54,6 +57,7 @@ extension StateMachine {
 
     private func runCommands(_ item: TransactionItem.Reader, _ reply: ReplyWriter) {
         reply.array(item.commands)
+        host?.didReplyWithoutExecuting()
         runCommands(item, after: 0, from: 0, reply)
     }
 
@@ -84,9 +88,13 @@ extension StateMachine {
         let resolution = execution.table.resolve(innerArguments)
         guard case .command(let command) = resolution else {
             execution.table.replyError(resolution, innerArguments, reply)
+            host?.didReplyWithoutExecuting()
             return reply
         }
-        if execution.checksPermissions, execution.refuses(command, innerArguments, .multi, reply) { return reply }
+        if execution.checksPermissions, execution.refuses(command, innerArguments, .multi, reply) {
+            host?.didReplyWithoutExecuting()
+            return reply
+        }
         if execution.isOnceRunning && command.isNodeSpecific {
             reply.error(Execution.nodeSpecificError)
         } else if command.body != nil {

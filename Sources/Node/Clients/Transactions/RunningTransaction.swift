@@ -12,8 +12,6 @@ final class RunningTransaction: TransactionHost {
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int
         var deliveryStart: Int = 0
-        /// `replyStart` is still at the header of EXEC's array.
-        var isAtHeader: Bool = true
         /// The node has answered the current command with an error, and has counted that.
         var isErrorCounted: Bool = false
         var database: Int
@@ -47,7 +45,6 @@ final class RunningTransaction: TransactionHost {
     }
 
     func end() {
-        skipToReply(isExpected: false)
         guard let ended = state.take() else { unreachable("a transaction that ends has begun") }
         ended.connection.skipsReply = false
         recorder.noteTransactionEnded(ended.connection, database: ended.database)
@@ -79,26 +76,13 @@ final class RunningTransaction: TransactionHost {
         return connection.writer
     }
 
-    /// Moves `replyStart` past the array's header, and past the errors of commands that the user may no longer run. The state
-    /// machine writes both without calling its host.
-    ///
-    /// - Parameter isExpected: the output ends with the reply of an executed command.
-    private func skipToReply(isExpected: Bool) {
-        guard let connection = state?.connection else { return }
-        let output: ByteView = connection.output.view
-        while let start = state?.replyStart, start < output.count {
-            let isHeader: Bool = state?.isAtHeader == true
-            guard output.dropFirst(start).rawBuffer.starts(with: (isHeader ? "*" : "-NOPERM ").utf8),
-                let end = output.firstIndex(of: 0x0A, from: start), end + 1 < output.count || !isExpected
-            else { return }
-            if !isHeader { clients.countIfError(connection, from: start) }
-            state?.isAtHeader = false
-            state?.replyStart = end + 1
-        }
+    func didReplyWithoutExecuting() {
+        guard let current = state else { unreachable("a node counts only its own clients' transactions") }
+        clients.countIfError(current.connection, from: current.replyStart)
+        state?.replyStart = current.connection.output.count
     }
 
     func didExecute(_ command: Command, _ commandArguments: Arguments) {
-        skipToReply(isExpected: true)
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
         let database: Int = replica.machine.execution.database
