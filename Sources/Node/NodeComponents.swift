@@ -157,8 +157,8 @@ final class NodeComponents {
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(
             context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, describer,
-            authenticator,
-            admission, busyScript, httpFilter, transactions, writes, readServer, local)
+            authenticator, admission, busyScript, httpFilter, transactions, writes, readServer, local,
+            ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer))
         connections = ConnectionEvents(
             context, clients, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
         keepalives = Keepalives(

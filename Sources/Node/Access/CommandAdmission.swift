@@ -202,7 +202,7 @@ final class CommandAdmission {
 
     private func deny(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ denial: Denial) -> Dispatch {
         if !connection.isIdle { return .mustWait }
-        connection.lastCommandName = command.fullName
+        connection.lastCommand = .passUnretained(command)
         connection.mode.note(context.traits.local(command), arguments)
         denials.note(denial, connection.transaction == nil ? .toplevel : .multi, connection)
         return refuse(command, arguments, connection, "NOPERM \(denial.message)")

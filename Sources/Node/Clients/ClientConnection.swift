@@ -1,4 +1,5 @@
 import Base
+import Database
 import RESP
 
 /// The node's state for one client connection: its buffers, its unanswered commands and its settings.
@@ -140,8 +141,8 @@ final class ClientConnection {
     /// The driver was told to pause reading from it (`ClientTable.regulateReading`).
     var isReadingPaused = false
     var lastCommandAt: Instant
-    /// Full name of the last command, for CLIENT LIST.
-    var lastCommandName = "NULL"
+    /// For CLIENT LIST. The command table keeps it alive.
+    var lastCommand: Unmanaged<Command>?
     var bytesIn: UInt64 = 0
     /// For the `timeout` parameter: the first check that saw the connection idle, and `bytesIn` at that time.
     var idleMark: (since: Instant, bytesIn: UInt64)?
@@ -164,10 +165,16 @@ final class ClientConnection {
     }
 
     /// Whether the reply to a node-local command is deferred. Later commands wait for it.
-    var hasDeferredReply: Bool { waiting != nil }
+    var hasDeferredReply: Bool { if case .none = waiting { false } else { true } }
 
     /// The writer for the next reply.
-    var writer: ReplyWriter { ReplyWriter(output, version: version, discards: repliesAreOff || skipsReply) }
+    var writer: ReplyWriter { ReplyWriter(output.end, version: version, discards: repliesAreOff || skipsReply) }
+
+    /// Whether none of its modes and no unanswered command affects how its next command is taken (`ShortPath`).
+    @inline(__always) var isPlain: Bool {
+        !login.needsAccessCheck && transaction == nil && tracking == nil && !maySubscribe && !isSlowReader && !hasDeferredReply
+            && !awaitsOutcome && !skipsReply && !skipsNextReply
+    }
 
     /// Returns false if the next command must wait, because its meaning or its place among the replies depends on an unanswered one.
     @inline(__always)

@@ -43,7 +43,7 @@ final class ClientDescriber {
             + " multi=\(connection.transaction?.commands ?? -1) watch=\(watched ?? 0) qbuf=\(connection.input.count) qbuf-free=0"
             + " argv-mem=0 multi-mem=\(connection.transaction?.bytes.count ?? 0) rbs=0 rbp=0 obl=0 oll=0"
             + " omem=\(connection.output.count) tot-mem=\(connection.input.capacity + connection.output.capacity) events=r"
-            + " cmd=\(connection.lastCommandName) user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
+            + " cmd=\(connection.lastCommand?.takeUnretainedValue().fullName ?? "NULL") user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
             + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
             + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
     }

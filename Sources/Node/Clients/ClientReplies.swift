@@ -50,12 +50,18 @@ final class ClientReplies: ReplySink {
     // MARK: writes
 
     func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
-        guard let connection = clients[item.connection] else {
+        guard let connection = clients.unretained(item.connection) else {
             if item.kind == .internalCommand, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
             // This is an internal command, or the client has disconnected. Execute it anyway.
             machine.execute(reply: discardingWriter)
             return false
         }
+        connection._withUnsafeGuaranteedRef { execute(item, for: $0, machine) }
+        return tracker.hasPendingReads
+    }
+
+    @inline(__always)
+    private func execute(_ item: StateMachine.Item, for connection: ClientConnection, _ machine: StateMachine) {
         check(connection.proposalsInFlight > 0, "a command is answered once")
         var writer: ReplyWriter = connection.writer
         if connection.skippedProposal == item.number {
@@ -83,7 +89,6 @@ final class ClientReplies: ReplySink {
         } else {
             finish(item, connection, discards: writer.discards, from: start, machine)
         }
-        return tracker.hasPendingReads
     }
 
     /// Completes an executed item, whose reply begins at `start` in the output.

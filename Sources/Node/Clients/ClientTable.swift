@@ -42,6 +42,10 @@ final class ClientTable: NodeComponent {
 
     @inline(__always) subscript(number: UInt64) -> ClientConnection? { connections[number] }
     @inline(__always) subscript(id: ConnectionID) -> ClientConnection? { connections[id.rawValue] }
+    /// The connection without reference counting. It stays alive until the driver reports `clientClosed`.
+    @inline(__always) func unretained(_ number: UInt64) -> Unmanaged<ClientConnection>? {
+        connections.position(of: number).map { .passUnretained(connections.values[$0]) }
+    }
     var count: Int { connections.count }
     var all: [ClientConnection] { connections.values }
     var ordered: [ClientConnection] { connections.values.ordered { $0.id < $1.id } }

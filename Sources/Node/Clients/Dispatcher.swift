@@ -35,6 +35,7 @@ final class Dispatcher {
     private let writes: WriteSubmitter
     private let reads: ReadServer
     private let local: LocalCommands
+    private let shortPath: ShortPath
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
 
@@ -44,7 +45,7 @@ final class Dispatcher {
         _ describer: ClientDescriber, _ authenticator: Authenticator, _ admission: CommandAdmission,
         _ busyScript: BusyScriptCommands,
         _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
-        _ local: LocalCommands
+        _ local: LocalCommands, _ shortPath: ShortPath
     ) {
         self.context = context
         self.replica = replica
@@ -64,6 +65,7 @@ final class Dispatcher {
         self.writes = writes
         self.reads = reads
         self.local = local
+        self.shortPath = shortPath
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
@@ -107,13 +109,26 @@ final class Dispatcher {
 
     /// Takes commands from the front of `input` until one must wait or is incomplete; returns the number of bytes taken.
     private func dispatchCommands(_ connection: ClientConnection, _ input: ByteView) -> Int {
+        // The table changes only when an entry is applied.
+        let table: CommandTable = replica.table
         var offset: Int = 0
+        var run: ShortPath.Run = shortPath.beginRun(of: connection)
         while offset < input.count && !connection.isClosing {
             switch connection.parser.next(in: input.dropFirst(offset), arguments: arguments) {
             case .command(let consumed):
-                let outcome: Dispatch =
-                    consumed > context.options.limits.commandBytesMax
-                    ? refuseOversized(connection, consumed) : dispatch(connection, rest: input.count - offset)
+                let isOversized: Bool = consumed > context.options.limits.commandBytesMax
+                let command: Unmanaged<Command>? = table.command(for: arguments.views)
+                let outcome: Dispatch
+                if !isOversized,
+                    let taken = command?._withUnsafeGuaranteedRef({ shortPath.take($0, arguments, from: connection, in: &run) })
+                {
+                    outcome = taken
+                } else {
+                    outcome =
+                        isOversized
+                        ? refuseOversized(connection, consumed) : dispatch(command, connection, rest: input.count - offset)
+                    run = shortPath.beginRun(of: connection)
+                }
                 switch outcome {
                 case .taken:
                     offset += consumed
@@ -139,30 +154,35 @@ final class Dispatcher {
         return offset
     }
 
-    /// Dispatches the command in `arguments`, which begins `rest` bytes before the end of the input.
-    private func dispatch(_ connection: ClientConnection, rest: Int) -> Dispatch {
+    /// The general path for the command in `arguments`, which begins `rest` bytes before the end of the input.
+    @inline(never)
+    private func dispatch(_ found: Unmanaged<Command>?, _ connection: ClientConnection, rest: Int) -> Dispatch {
         if !connection.prepareForNextCommand() { return .mustWait }
-        let resolution: CommandResolution = replica.table.resolve(arguments)
-        guard case .command(let command) = resolution else { return dispatchMalformed(resolution, connection, rest: rest) }
+        guard let command = found?.takeUnretainedValue() else {
+            return dispatchMalformed(replica.table.resolve(arguments), connection, rest: rest)
+        }
         if connection.login.needsAccessCheck || context.traits.needsAdmission(command.index),
-            let outcome = admit(resolution, connection, rest: rest)
+            let outcome = admit(.command(command), connection, rest: rest)
         {
             return outcome
         }
         if scripts.runningSince != nil, let outcome = busyScript.take(command, arguments, from: connection) { return outcome }
-        if connection.isSlowReader && mustWaitForReader(connection, resolution) { return .mustWaitForClientRead }
+        if connection.isSlowReader && mustWaitForReader(connection, .command(command)) { return .mustWaitForClientRead }
         // RESET removes the client from the state machine, including its pending deliveries, so those must be sent first.
         if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
         if let transaction = connection.transaction {
             if isReplyQueueFull(connection) { return .mustWait }
-            return transactions.take(resolution, arguments, in: transaction, of: connection) ?? runLocal(command, connection)
+            return transactions.take(.command(command), arguments, in: transaction, of: connection)
+                ?? runLocal(command, connection)
         }
         if connection.maySubscribe, let outcome = refuseWhileSubscribed(command, connection) { return outcome }
         if pause.holds(command, arguments) { return pause.wait(connection) }
         if command.runsScript, let outcome = reads.takeScript(command, arguments, from: connection) { return outcome }
         switch command.scope(of: arguments) {
         case .write:
-            if !command.flags.isDisjoint(with: [.pubsub, .admin]), let outcome = takeOutsideLog(command, connection) {
+            if command.flags.contains(.pubsub) || command.flags.contains(.admin),
+                let outcome = takeOutsideLog(command, connection)
+            {
                 return outcome
             }
             return writes.take(command, arguments, from: connection)
@@ -237,7 +257,7 @@ final class Dispatcher {
     private func runLocal(_ command: Command, _ connection: ClientConnection) -> Dispatch {
         connection.beginReply()
         connection.lastCommandAt = context.now.instant
-        connection.lastCommandName = command.fullName
+        connection.lastCommand = .passUnretained(command)
         recorder.noteBypassedLog()
         let (errors, start) = (context.statistics.errorReplies, connection.output.count)
         let runsAhead: Bool = !connection.isIdle

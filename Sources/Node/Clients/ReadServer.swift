@@ -79,13 +79,32 @@ final class ReadServer: NodeComponent {
             return .taken
         }
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
-        if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
+        if hasTooManyReads(connection) { return .mustWait }
         recorder.noteDispatched(command, arguments, from: connection)
-        recorder.noteBypassedLog()
-        check(connection.login.isAccepted, "only an authenticated client reads")
-        queue.open().append(arguments, connection: connection.id, database: connection.database)
-        connection.readsInFlight += 1
+        enqueue(command, arguments, from: connection, into: queue.open())
         return .taken
+    }
+
+    /// `take` for a read on the `ShortPath`, whose connection has no unanswered write and may have another read.
+    @inline(__always)
+    func takePlain(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, into batch: ReadQueue.Batch) {
+        recorder.notePlainDispatched(command, from: connection)
+        enqueue(command, arguments, from: connection, into: batch)
+    }
+
+    @inline(__always)
+    func hasTooManyReads(_ connection: ClientConnection) -> Bool {
+        connection.readsInFlight >= context.options.limits.clientProposalsMax
+    }
+
+    @inline(__always)
+    private func enqueue(
+        _ command: Command, _ arguments: Arguments, from connection: ClientConnection, into batch: ReadQueue.Batch
+    ) {
+        check(connection.login.isAccepted, "only an authenticated client reads")
+        recorder.noteBypassedLog()
+        batch.append(.passUnretained(command), arguments, connection: connection.id, database: connection.database)
+        connection.readsInFlight += 1
     }
 
     /// Takes a script that only reads, or that this node has not cached yet. Nil if the script goes into the log.
@@ -112,48 +131,72 @@ final class ReadServer: NodeComponent {
         proposer.noteContact(batch.since)
         served?.append((batch.since, machine.appliedIndex))
         while batch.served < batch.reads.count && !machine.isSuspended {
+            guard let connection = clients[batch.reads[batch.served].connection] else {
+                batch.served += 1
+                continue
+            }
+            serveRun(of: batch, for: connection, machine)
+        }
+    }
+
+    /// Serves the next reads of a batch for as long as they belong to one connection.
+    @inline(never)
+    private func serveRun(of batch: ReadQueue.Batch, for connection: ClientConnection, _ machine: StateMachine) {
+        repeat {
             if batch.served % StateMachine.prefetchedKeysMax == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
-            guard let connection = clients[read.connection] else { continue }
-            batch.decode(read, into: arguments)
+            batch.select(read, into: arguments)
             if connection.isSlowReader || connection.postponed != nil {
                 postpone(read, connection, of: batch)
             } else {
                 execute(read, for: connection, of: batch, machine)
             }
-        }
+        } while batch.served < batch.reads.count && batch.reads[batch.served].connection == connection.id && !machine.isSuspended
     }
 
     private func prefetchKeys(of batch: ReadQueue.Batch, _ machine: StateMachine) {
-        var (reader, reads) = (ByteReader(batch.bytes.view), batch.reads[batch.served...].makeIterator())
+        var (reads, views) = (batch.reads[batch.served...].makeIterator(), batch.arguments.views)
         machine.prefetchKeys {
             guard let read = reads.next() else { return nil }
-            reader.offset = read.offset
-            guard read.argumentCount > 1, let name = reader.variable(), reader.bytes(Int(name)) != nil,
-                let length = reader.variable(), let key = reader.bytes(Int(length))
-            else { return (read.database, .empty) }
-            return (read.database, key)
+            return (read.database, views[read.first &+ min(1, read.argumentCount &- 1)])
         }
     }
 
     /// Executes the read in `arguments`.
+    @inline(__always)
     private func execute(
         _ read: ReadQueue.Read, for connection: ClientConnection, of batch: ReadQueue.Batch, _ machine: StateMachine
     ) {
-        let database: Int = read.database
-        if read.isTransaction { return executeTransaction(for: connection, database: database, of: batch, machine) }
-        guard case .command(let command) = replica.table.resolve(arguments) else {
-            unreachable("a queued read is a known command")
-        }
         check(replica.resync == nil, "a state that is being replaced is not read")
-        if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
-        context.statistics.reads += 1
-        let start: Int = connection.output.count
-        clients.limitReply(connection)
+        let database: Int = read.database
+        guard let command = read.command else {
+            return executeTransaction(for: connection, database: database, of: batch, machine)
+        }
+        command._withUnsafeGuaranteedRef { command in
+            if command.runsScript { return executeScript(command, for: connection, database: database, of: batch, machine) }
+            let start: Int = beginReply(connection)
+            run(command, arguments, for: connection, database: database, of: batch, machine)
+            finish(connection, command, database: database, since: batch.since, from: start, machine)
+        }
+    }
+
+    @inline(never)
+    private func executeScript(
+        _ command: Command, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
+    ) {
+        if !prepareScript(command, connection, database: database, of: batch) { return }
+        let start: Int = beginReply(connection)
         run(command, arguments, for: connection, database: database, of: batch, machine)
         if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
         finish(connection, command, database: database, since: batch.since, from: start, machine)
+    }
+
+    /// Returns the offset in the output at which the reply begins.
+    @inline(__always)
+    private func beginReply(_ connection: ClientConnection) -> Int {
+        clients.limitReply(connection)
+        return connection.output.count
     }
 
     @inline(__always)
@@ -161,6 +204,7 @@ final class ReadServer: NodeComponent {
         _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch,
         _ machine: StateMachine, inTransaction: Bool = false
     ) {
+        context.statistics.reads += 1
         if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
@@ -174,10 +218,8 @@ final class ReadServer: NodeComponent {
         for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
     ) {
         guard var table = TransactionItem.Reader(arguments) else { unreachable("a queued transaction is well-formed") }
-        check(replica.resync == nil, "a state that is being replaced is not read")
-        let start: Int = connection.output.count
+        let start: Int = beginReply(connection)
         var first: Int = 0
-        clients.limitReply(connection)
         connection.writer.array(table.commands)
         for _ in 0..<table.commands {
             let count: Int = table.next()
@@ -187,7 +229,6 @@ final class ReadServer: NodeComponent {
                 unreachable("a queued read is a command")
             }
             let replyStart: Int = connection.output.count
-            context.statistics.reads += 1
             run(command, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
             noteExecuted(
                 command, innerArguments, for: connection, database: database, since: batch.since, from: replyStart, machine)
@@ -199,6 +240,7 @@ final class ReadServer: NodeComponent {
     }
 
     /// Completes the executed read in `arguments`, whose reply begins at `start` in the output.
+    @inline(__always)
     private func finish(
         _ connection: ClientConnection, _ command: Command, database: Int, since: Instant, from start: Int,
         _ machine: StateMachine
@@ -265,11 +307,10 @@ final class ReadServer: NodeComponent {
             let waiting: ReadQueue.Batch = holdReads(of: connection)
             if let index = batch.index, index <= replica.machine.appliedIndex {
                 // The read is confirmed, and only waits for earlier replies of its connection.
-                batch.decode(read, into: arguments)
+                batch.select(read, into: arguments)
                 postpone(read, connection, of: batch)
             } else {
-                waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, offset: 0, argumentCount: 0))
-                waiting.arrivals.append(batch.since)
+                waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, since: batch.since))
                 waiting.refusal = error
             }
         }
@@ -286,8 +327,7 @@ final class ReadServer: NodeComponent {
 
     private func postpone(_ read: ReadQueue.Read, _ connection: ClientConnection, of batch: ReadQueue.Batch) {
         let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch()
-        waiting.arrivals.append(batch.since)
-        waiting.append(arguments, connection: connection.id, database: read.database, isTransaction: read.isTransaction)
+        waiting.append(read.command, arguments, connection: connection.id, database: read.database, since: read.since)
         waiting.wall = batch.wall
         connection.postponed = waiting
     }
@@ -299,13 +339,13 @@ final class ReadServer: NodeComponent {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
             if hasPendingScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
-            waiting.since = waiting.arrivals[waiting.served]
+            waiting.since = read.since
             waiting.served += 1
             if isRefused {
                 refuseNext(connection, read.isRefused ? waiting.refusal : scripts.refusalOfReads)
                 continue
             }
-            waiting.decode(read, into: arguments)
+            waiting.select(read, into: arguments)
             execute(read, for: connection, of: waiting, replica.machine)
         }
         if waiting.served < waiting.reads.count { return }
@@ -340,13 +380,12 @@ final class ReadServer: NodeComponent {
     }
 
     /// Makes the read in `arguments` the connection's next one again.
-    private func putBack(_ connection: ClientConnection, database: Int, since: Instant, wall: WallTime) {
+    private func putBack(_ command: Command, _ connection: ClientConnection, database: Int, since: Instant, wall: WallTime) {
         let waiting: ReadQueue.Batch = holdReads(of: connection)
         waiting.wall = max(waiting.wall, wall)
-        waiting.append(arguments, connection: connection.id, database: database)
+        waiting.append(.passUnretained(command), arguments, connection: connection.id, database: database, since: since)
         let read: ReadQueue.Read = waiting.reads.removeLast()
         waiting.reads.insert(read, at: waiting.served)
-        waiting.arrivals.insert(since, at: waiting.served)
     }
 
     // MARK: scripts
@@ -367,7 +406,7 @@ final class ReadServer: NodeComponent {
             if batch === connection.postponed {
                 batch.served -= 1
             } else {
-                putBack(connection, database: database, since: batch.since, wall: batch.wall)
+                putBack(command, connection, database: database, since: batch.since, wall: batch.wall)
             }
         case .read, .readAfterCaching:
             local.serveScripts(of: machine, for: connection)
@@ -432,7 +471,7 @@ final class ReadServer: NodeComponent {
     func restartScript() {
         guard let read = suspended.take() else { return }
         arguments.replace(with: read.commandArguments)
-        putBack(read.connection, database: read.database, since: read.since, wall: read.wall)
+        putBack(read.command, read.connection, database: read.database, since: read.since, wall: read.wall)
         context.isTurnWanted = true
     }
 }

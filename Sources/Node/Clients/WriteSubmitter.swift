@@ -63,9 +63,7 @@ final class WriteSubmitter: NodeComponent {
         if space.refused != .nothing, let error = space.refusal(of: command, arguments) {
             return clients.refuseInOrder(connection, error)
         }
-        if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
-        if !mayRunAhead(command, arguments, of: connection) { return .mustWait }
-        if isQueueFull { return .noCapacity }
+        if let wait = backpressure(command, arguments, on: connection) { return wait }
         subscribers.noteCommand(command, of: connection)
         let unfragmentedBytesMax: Int = context.options.limits.unfragmentedBytesMax
         if arguments.byteCountBound > unfragmentedBytesMax, arguments.byteCount > unfragmentedBytesMax, !arguments.areCopied {
@@ -75,6 +73,26 @@ final class WriteSubmitter: NodeComponent {
         propose(.command, arguments, for: connection, database: connection.database)
         if connection.skipsNextReply { skipLastReply(connection) }
         return .taken
+    }
+
+    /// `take` for a command on the `ShortPath`.
+    @inline(__always)
+    func takePlain(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
+        if connection.readsInFlight > 0 || arguments.byteCountBound > context.options.limits.unfragmentedBytesMax {
+            return take(command, arguments, from: connection)
+        }
+        if let wait = backpressure(command, arguments, on: connection) { return wait }
+        recorder.notePlainDispatched(command, from: connection)
+        propose(.command, arguments, for: connection, database: connection.database)
+        return .taken
+    }
+
+    /// Nil if the command may go into the log now.
+    @inline(__always)
+    private func backpressure(_ command: Command, _ arguments: Arguments, on connection: ClientConnection) -> Dispatch? {
+        if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
+        if !mayRunAhead(command, arguments, of: connection) { return .mustWait }
+        return isQueueFull ? .noCapacity : nil
     }
 
     @inline(__always) var isQueueFull: Bool { proposer.queue.bytes > context.options.limits.proposalBytesMax }
@@ -163,12 +181,12 @@ final class WriteSubmitter: NodeComponent {
             || own.allSatisfy { read in
                 // The estimate covers only one key.
                 if read.isTransaction { return false }
-                batch.decode(read, into: scratch)
+                batch.select(read, into: scratch)
                 return expect(expectedReplyBytes(scratch, database: read.database), from: connection)
             }
         if !fits { return false }
         for read in own {
-            batch.decode(read, into: scratch)
+            batch.select(read, into: scratch)
             propose(read.isTransaction ? .transaction : .command, scratch, for: connection, database: read.database)
         }
         let others: [ReadQueue.Read] = batch.reads[start...].filter { $0.connection != connection.id }

@@ -4,6 +4,13 @@ import RESP
 
 /// Per-command properties that the node uses for dispatch, looked up by `Command.index`.
 final class CommandTraits {
+    /// How `ShortPath` takes a command.
+    enum Route: UInt8 {
+        case read, write
+        /// The command needs decisions of its own.
+        case general
+    }
+
     /// Shown in place of a secret.
     static let redacted: String = "(redacted)"
 
@@ -11,21 +18,34 @@ final class CommandTraits {
     private let locals: [LocalCommand?]
     private let secretHolders: [Bool]
     private let admitted: [Bool]
+    private let routes: [Route]
 
     init(_ table: CommandTable, hasClusterPort: Bool = false) {
         self.table = table
         locals = LocalCommand.map(table)
         var holders = [Bool](repeating: false, count: table.indexCount)
         var admitted: [Bool] = holders
+        var routes: [Route] = Array(repeating: .general, count: table.indexCount)
         for command in table.commands.flatMap({ [$0] + $0.subcommands }) {
             holders[command.index] =
                 command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
                 || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
             admitted[command.index] = holders[command.index] || hasClusterPort && ClusterPort.handles(command)
+            if !admitted[command.index] { routes[command.index] = CommandTraits.route(of: command) }
         }
         secretHolders = holders
         self.admitted = admitted
+        self.routes = routes
     }
+
+    private static func route(of command: Command) -> Route {
+        let flags: CommandFlags = command.flags
+        if flags.contains(.pubsub) || flags.contains(.admin) || flags.contains(.blocking) { return .general }
+        if command.runsScript || command.isConditional || command.categories.contains(.transaction) { return .general }
+        return command.scope == .read ? .read : command.scope == .write ? .write : .general
+    }
+
+    @inline(__always) func route(_ command: Command) -> Route { routes[command.index] }
 
     /// Nil for a command that the state machine executes.
     @inline(__always) func local(_ command: Command) -> LocalCommand? { locals[command.index] }

@@ -41,9 +41,15 @@ final class CommandRecorder: NodeComponent {
 
     @inline(__always)
     func noteDispatchedWithoutMonitoring(_ command: Command, from connection: ClientConnection) {
-        connection.lastCommandAt = context.now.instant
-        connection.lastCommandName = command.fullName
+        notePlainDispatched(command, from: connection)
         connection.tracking?.noteCommand()
+    }
+
+    /// The part of `noteDispatched` that applies without monitors and tracking.
+    @inline(__always)
+    func notePlainDispatched(_ command: Command, from connection: ClientConnection) {
+        connection.lastCommandAt = context.now.instant
+        connection.lastCommand = .passUnretained(command)
         count(command)
     }
 

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import RESP
 
 /// Reads of this node's clients that wait for a read index (thesis, section 6.4). All reads of a turn share one request. A batch
@@ -9,19 +10,24 @@ struct ReadQueue {
     struct Read {
         let connection: ConnectionID
         let database: Int
-        /// The offset of its first argument in the batch's `bytes`.
-        let offset: Int
-        let argumentCount: Int
-        /// The arguments are those of a `TransactionItem`.
-        var isTransaction: Bool = false
+        /// The position of its first argument in the batch's `arguments`.
+        var first: Int = 0
+        var argumentCount: Int = 0
+        /// Nil for a transaction, whose arguments are those of a `TransactionItem`. The command table keeps it alive.
+        var command: Unmanaged<Command>?
+        /// When it arrived. A connection's postponed reads come from several batches.
+        let since: Instant
+
+        var isTransaction: Bool { command == nil }
         /// The read was rejected. It only holds the position of its error reply among postponed reads.
         var isRefused: Bool { argumentCount == 0 }
     }
 
-    /// The reads of one request.
+    /// The reads of one request. They are stored as they were parsed and resolved.
     final class Batch {
         var reads: [Read] = []
-        /// Encoded arguments: for each its length as a variable integer, then its bytes.
+        /// The arguments of all reads, as views of `bytes`.
+        let arguments: Arguments = Arguments()
         let bytes = ByteBuffer(capacity: 1 << 12)
         /// The batch's sequence number. Batches are answered in this order, even if their requests are granted out of order or
         /// retried.
@@ -30,8 +36,6 @@ struct ReadQueue {
         var id: UInt64 = 0
         /// When the first read arrived. Used to reject the batch if there is no leader for too long.
         var since = Instant(nanoseconds: 0)
-        /// For a connection's postponed reads, which come from several batches: when each arrived.
-        var arrivals: [Instant] = []
         /// Set by the grant.
         var index: LogIndex?
         /// The leader's wall time in the grant, at which the reads are executed.
@@ -45,30 +49,23 @@ struct ReadQueue {
         /// The error reply for rejected reads.
         var refusal = ""
 
-        /// Adds a read.
-        func append(_ arguments: Arguments, connection: ConnectionID, database: Int, isTransaction: Bool = false) {
-            let offset = bytes.count
-            for index in 0..<arguments.count {
-                let argument = arguments[index]
-                bytes.append(variable: UInt64(argument.count))
-                bytes.append(argument)
-            }
+        /// Adds a read. `command` is nil for a transaction.
+        @inline(__always)
+        func append(
+            _ command: Unmanaged<Command>?, _ added: Arguments, connection: ConnectionID, database: Int, since: Instant? = nil
+        ) {
+            let first: Int = arguments.count
+            arguments.append(contentsOf: added, copyingTo: bytes)
             reads.append(
                 Read(
-                    connection: connection, database: database, offset: offset, argumentCount: arguments.count,
-                    isTransaction: isTransaction))
+                    connection: connection, database: database, first: first, argumentCount: added.count, command: command,
+                    since: since ?? self.since))
         }
 
-        /// Points `arguments` at those of a read.
-        func decode(_ read: Read, into arguments: Arguments) {
-            arguments.removeAll(over: bytes.view)
-            var reader = ByteReader(bytes.view)
-            reader.offset = read.offset
-            for _ in 0..<read.argumentCount {
-                guard let length = reader.variable() else { unreachable("an encoded read is complete") }
-                arguments.append(offset: reader.offset, count: Int(length))
-                reader.offset += Int(length)
-            }
+        /// Points `target` at the arguments of a read.
+        @inline(__always)
+        func select(_ read: Read, into target: Arguments) {
+            target.take(arguments.views, from: read.first, count: read.argumentCount)
         }
     }
 
@@ -154,6 +151,7 @@ struct ReadQueue {
     mutating func recycle(_ batch: Batch) {
         batch.reads.removeAll(keepingCapacity: true)
         batch.bytes.removeAll()
+        batch.arguments.removeAll(keeping: 1 << 12)
         batch.index = nil
         batch.probe = nil
         if !batch.logins.isEmpty { batch.logins = [] }

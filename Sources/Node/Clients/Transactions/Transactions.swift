@@ -175,7 +175,7 @@ final class Transactions: NodeComponent {
         }
         connection.beginReply()
         connection.lastCommandAt = context.now.instant
-        connection.lastCommandName = command.fullName
+        connection.lastCommand = .passUnretained(command)
         clients.replyInOrder(connection) { $0.simple("QUEUED") }
     }
 
@@ -304,8 +304,7 @@ final class Transactions: NodeComponent {
         recorder.noteBypassedLog()
         drop(connection)
         transaction.close(watches: false, once: nil)
-        reads.open().append(
-            transaction.commandArguments, connection: connection.id, database: connection.database, isTransaction: true)
+        reads.open().append(nil, transaction.commandArguments, connection: connection.id, database: connection.database)
         connection.readsInFlight += 1
         return .taken
     }
