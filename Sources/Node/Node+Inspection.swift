@@ -14,8 +14,12 @@ package struct DerivedState: Equatable, Sendable {
 
 /// Accessors for the simulator's checkers and for tests. Use them only between events.
 extension Node {
-    /// A copy of the Raft state.
+    /// A copy of the Raft state. It retains every array in it, so code that runs in each turn reads the single fields below.
     package var raft: Raft { components.replica.raft }
+    package var raftRole: Role { components.replica.raft.role }
+    package var raftLeader: NodeID? { components.replica.raft.leader }
+    package var lastIndex: LogIndex { components.replica.raft.log.lastIndex }
+    package var isRaftResyncing: Bool { components.replica.raft.isResyncing }
     package var machine: StateMachine { components.replica.machine }
     /// Whether the cluster still has its initial members, according to this node's configuration.
     package var hasFirstMembers: Bool { components.replica.raft.configuration.newestID == NodeID(0) }

@@ -45,6 +45,7 @@ final class MemoryManager: NodeComponent {
     /// How many bytes of state the background jobs must encode in this turn, because the old values that they hold are filling
     /// memory.
     var catchUpBytes: Int {
+        if report.limitBytes == 0 { return 0 }
         let data: Int = replica.machine.dataBytes
         return report.catchUpBytes(held: replica.machine.usedMemory - data, data: data)
     }

@@ -7,13 +7,14 @@ enum DashboardPage {
     ///   else.
     static func response(nonce: UInt64) -> HTTPResponse {
         let mark = String(nonce, radix: 16)
-        let page = text.split(separator: "NONCE", omittingEmptySubsequences: false).joined(separator: mark)
+        let page = parts.joined(separator: mark)
         return HTTPResponse(
             .ok, type: "text/html; charset=utf-8", page,
             policy: "default-src 'none'; script-src 'nonce-\(mark)'; style-src 'nonce-\(mark)'; connect-src 'self'; img-src data:"
         )
     }
 
+    private static let parts: [String] = text.split(separator: "NONCE", omittingEmptySubsequences: false).map(String.init)
     private static let text = #"""
         <!doctype html>
         <html lang="en">

@@ -107,11 +107,11 @@ struct NodeStatistics {
     /// Counts an error reply by the first word of its text.
     mutating func countError(_ text: String) {
         errorReplies += 1
-        let code = String(text.prefix { $0 != " " })
-        if let known = errors.firstIndex(where: { $0.code.utf8.elementsEqual(code.utf8) }) {
+        let code: Substring.UTF8View = text.utf8.prefix { $0 != UInt8(ascii: " ") }
+        if let known = errors.firstIndex(where: { $0.code.utf8.elementsEqual(code) }) {
             errors[known].count += 1
         } else if errors.count < NodeStatistics.errorCodesMax {
-            errors.append((code, 1))
+            errors.append((String(decoding: code, as: UTF8.self), 1))
         }
     }
 }

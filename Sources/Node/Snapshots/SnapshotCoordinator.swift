@@ -37,7 +37,7 @@ final class SnapshotCoordinator: NodeComponent {
         participant = SnapshotParticipant(options: options, now: context.now.instant)
     }
 
-    var openIDs: [SnapshotID] { participant.openIDs }
+    var openIDs: [SnapshotID] { inPlace(&participant) { $0.openIDs } }
     func newestIncarnation(of peer: NodeID) -> Incarnation { inPlace(&participant) { $0.newestIncarnation(of: peer) } }
     var activeDeadline: Instant { inPlace(&participant) { $0.nextDeadline } }
     var leak: String? { participant.recordedBytes == 0 && parts.isIdle ? nil : "work on snapshots" }
