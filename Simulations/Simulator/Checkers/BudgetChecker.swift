@@ -26,16 +26,16 @@ final class BudgetChecker: Component {
     }
 
     /// Runs the budget checks after each turn.
-    func checkBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
-        if raft.role == .leader { try checkProbes(machine, raft) } else { machine.whiteBox.budgets.probes.clear() }
+    func checkBudgets(_ machine: Machine, _ node: Node, _ raft: Raft, peers: [PeerStatus]) throws(Violation) {
+        if raft.role == .leader { try checkProbes(machine, raft, peers) } else { machine.whiteBox.budgets.probes.clear() }
         if options.changesMembers { try checkPromotion(machine, raft) }
         if node.stateFilesWritten != machine.whiteBox.budgets.stateFiles { try checkStateFiles(machine, node) }
     }
 
     /// Each rejected append must take the leader back by at least a whole term of its log (Raft paper, end of section 5.3).
-    private func checkProbes(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkProbes(_ machine: Machine, _ raft: Raft, _ peers: [PeerStatus]) throws(Violation) {
         let before = machine.whiteBox.budgets.probes
-        machine.whiteBox.budgets.probes = raft.peers.filter { $0.state == .probe }.map { peer in
+        machine.whiteBox.budgets.probes = peers.filter { $0.state == .probe }.map { peer in
             guard let old = before.first(where: { $0.peer == peer.peer }), peer.nextIndex <= old.nextIndex else {
                 return (peer.peer, peer.nextIndex, 0)
             }

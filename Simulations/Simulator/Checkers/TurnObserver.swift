@@ -82,10 +82,10 @@ final class TurnObserver: Component {
 
     /// Records when a node has finished resyncing.
     private func noteResyncProgress(_ machine: Machine, _ node: Node, isResyncing: Bool) {
-        if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
+        if !machine.hasLog, node.lastIndex > .zero { machine.hasLog = true }
         if isResyncing { machine.lacksVote = true } else if machine.lacksVote, node.isHealthyOnDisk { machine.lacksVote = false }
         // A node cannot know what it lost until it has heard from a leader.
-        guard machine.hasLostData, !isResyncing, node.isHealthyOnDisk, node.raft.leader != nil,
+        guard machine.hasLostData, !isResyncing, node.isHealthyOnDisk, node.raftLeader != nil,
             node.machine.appliedIndex >= machine.lostThrough
         else { return }
         note("node \(machine.id) has finished resyncing")

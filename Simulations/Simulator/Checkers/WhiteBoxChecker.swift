@@ -65,9 +65,10 @@ final class WhiteBoxChecker: Component {
         machine.whiteBox.isResyncing = raft.isResyncing && (node.isActive || machine.whiteBox.isResyncing)
         try checkIsolation(machine, node, raft)
         try checkVote(machine, raft)
-        if raft.role == .leader { try checkLeader(machine, raft) }
+        let peers: [PeerStatus] = raft.peers
+        if raft.role == .leader { try checkLeader(machine, raft, peers) }
         try checkReads(machine, node)
-        try budgets.checkBudgets(machine, node, raft)
+        try budgets.checkBudgets(machine, node, raft, peers: peers)
         if options.changesMembers { try checkMembers(machine, raft) }
     }
 
@@ -124,7 +125,7 @@ final class WhiteBoxChecker: Component {
             .vote, "node \(machine.id), whose log ends with \(last), votes for node \(vote), whose log ends with \(other)")
     }
 
-    private func checkLeader(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkLeader(_ machine: Machine, _ raft: Raft, _ peers: [PeerStatus]) throws(Violation) {
         let term = raft.term
         if machine.seen.ledTerm != term,
             !world.isMajority(
@@ -132,7 +133,7 @@ final class WhiteBoxChecker: Component {
         {
             throw Violation(.vote, "node \(machine.id) leads term \(term), without durable votes from a quorum")
         }
-        for peer in raft.peers where peer.matchIndex > .zero {
+        for peer in peers where peer.matchIndex > .zero {
             guard let other = world.machine(peer.peer) else { continue }
             // An acknowledgement from an earlier term is invalid: a leader in between may have overwritten the entries.
             if other.furthest.term < term {

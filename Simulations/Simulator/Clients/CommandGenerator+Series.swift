@@ -24,7 +24,7 @@ extension CommandGenerator {
     private func planned(_ words: [[UInt8]]) -> Planned? {
         let name = String(decoding: words[0], as: UTF8.self)
         let full = "\(name)|\(words.count > 1 ? String(decoding: words[1], as: UTF8.self) : "")"
-        guard let command = commands.first(where: { $0.fullName == name || $0.fullName == full }) else {
+        guard let command = families.joined().first(where: { $0.fullName == name || $0.fullName == full }) else {
             unreachable("a series uses only generated commands: \(name)")
         }
         return Planned(command: command, words: words)

@@ -79,38 +79,44 @@ package struct CommandGenerator: Sendable {
     mutating func words(of command: Command) -> [[UInt8]] {
         if let next = series.popLast() { return next.words }
         let family = CommandGenerator.keyFamily(command.definition.group)
-        var words = command.fullName.split(separator: "|").map { Array($0.utf8) }
-        if let forms = CommandGenerator.forms[command.fullName] {
-            for part in random.choice(of: forms).split(separator: " ") { fill(part, family, &words) }
+        var words = Array(command.fullName.utf8).split(separator: UInt8(ascii: "|")).map(Array.init)
+        if let forms = CommandGenerator.templates[command.fullName] {
+            for part in random.choice(of: forms) { fill(part, family, &words) }
         } else {
-            fill(command.syntax, family, &words)
+            fill(CommandGenerator.syntaxes[command.fullName] ?? command.syntax, family, &words)
         }
         return words
     }
+
+    // Parsing costs more than drawing, so it is done once.
+    private static let templates: [String: [[Substring]]] = forms.mapValues { $0.map { $0.split(separator: " ") } }
+    private static let syntaxes: [String: [ArgumentSyntax]] = Dictionary(
+        uniqueKeysWithValues: standardFamilies.joined().map { ($0.fullName, $0.syntax) })
 
     // MARK: templates
 
     /// Expands one word of a template. `a|b|` is one of several words, or none. `$x` is a random value, and `$x,$y` is two values
     /// in a row. A trailing `+` repeats it one to three times, and a trailing `*` many times.
     private mutating func fill(_ part: Substring, _ family: String, _ words: inout [[UInt8]]) {
-        if !part.hasPrefix("$") {
-            let choices = part.split(separator: "|", omittingEmptySubsequences: false)
-            let choice = choices.count == 1 ? part : choices[random.index(below: choices.count)]
-            if !choice.isEmpty { words.append(Array(choice.utf8)) }
+        if part.utf8.first != UInt8(ascii: "$") {
+            let choices = Array(part.utf8).split(separator: UInt8(ascii: "|"), omittingEmptySubsequences: false)
+            let choice = choices[choices.count == 1 ? 0 : random.index(below: choices.count)]
+            if !choice.isEmpty { words.append(Array(choice)) }
             return
         }
         var part = part
         var times = 1
-        if part.hasSuffix("+") || part.hasSuffix("*") {
-            let isMany = part.hasSuffix("*")
+        let isMany: Bool = part.utf8.last == UInt8(ascii: "*")
+        if isMany || part.utf8.last == UInt8(ascii: "+") {
             times =
                 isMany && random.chance(1, in: 3) ? count(of: type(family), most: 700) : 1 + random.index(below: isMany ? 80 : 3)
             part = part.dropLast()
         }
-        for _ in 0..<times { for kind in part.split(separator: ",") { fill(kind: kind, family, &words) } }
+        let kinds: [String] = part.utf8.split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
+        for _ in 0..<times { for kind in kinds { fill(kind: kind, family, &words) } }
     }
 
-    private mutating func fill(kind: Substring, _ family: String, _ words: inout [[UInt8]]) {
+    private mutating func fill(kind: String, _ family: String, _ words: inout [[UInt8]]) {
         switch kind {
         case "$k": words.append(key(family))
         case "$key": words.append(key(random.choice(of: CommandGenerator.keyFamilies)))

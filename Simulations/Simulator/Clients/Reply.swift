@@ -44,6 +44,11 @@ package indirect enum Reply: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
+/// A repeated ASCII character. `String(repeating:count:)` appends them one by one, which is slow for large values.
+func filler(_ character: Unicode.Scalar, count: Int) -> String {
+    String(decoding: [UInt8](repeating: UInt8(ascii: character), count: count), as: UTF8.self)
+}
+
 /// Formats bytes for a message. Long values show only both ends, and unprintable bytes become dots.
 func abbreviated(_ bytes: [UInt8]) -> String {
     func text(_ part: ArraySlice<UInt8>) -> String {

@@ -34,7 +34,7 @@ final class ComposedWorkload: Component {
     private var conversations: [Int: Conversation] = [:]
 
     /// The conditions of each machine's latest incarnation, by the machine's index.
-    private var conditions: [Int: NodeConditions] = [:]
+    private lazy var conditions: [NodeConditions?] = Array(repeating: nil, count: options.machinesMax)
     /// A violation that was found where it could not be thrown.
     private var violation: Violation?
 

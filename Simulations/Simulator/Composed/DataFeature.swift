@@ -67,7 +67,7 @@ private struct DataDraw {
     /// Mostly a unique token. Integers and values above 64 bytes have other encodings.
     private var text: String {
         if draw.oneIn(8) { return draw.choice([number(-2...9), number(-2...9), number(30_000...40_000), "\(Int.max - 3)"]) }
-        return draw.client.nextToken() + String(repeating: "x", count: draw.oneIn(16) ? draw.number(50...300) : 0)
+        return draw.client.nextToken() + filler("x", count: draw.oneIn(16) ? draw.number(50...300) : 0)
     }
 
     /// Usually an element that the key has.
@@ -246,7 +246,7 @@ private struct DataDraw {
     func bulkCommand(_ type: String) -> Words {
         let many: Words = (0..<draw.choice([20, 126, 140])).map { "many\($0)" }
         switch type {
-        case "list": return ["RPUSH", key] + many.map { $0 + String(repeating: "x", count: 60) }
+        case "list": return ["RPUSH", key] + many.map { $0 + filler("x", count: 60) }
         case "hash": return ["HSET", key] + many.flatMap { [$0, text] }
         case "set": return ["SADD", key] + (draw.oneIn(3) ? (0..<510).map { "\($0)" } : many)
         case "zset": return ["ZADD", key] + many.flatMap { [score, $0] }

@@ -40,7 +40,11 @@ final class Drill {
             let drill: Drill = Drill(seed: main.options.seed &* 32 &+ UInt64(turn), changesMembers: exercise.name == "membership")
             main.note("another cluster runs the drill '\(exercise.name)'")
             drill.world.tracer = main.tracer
-            defer { main.trace.add(drill.world.trace.value) }
+            let began: Instant = drill.world.time
+            defer {
+                main.trace.add(drill.world.trace.value)
+                main.statistics.drillMicroseconds += (drill.world.time - began).rawValue / 1000
+            }
             do throws(Violation) {
                 try drill.begin()
                 try exercise.run(drill)()
@@ -111,10 +115,10 @@ final class Drill {
 
     /// Whether these nodes follow one leader and have applied its whole log.
     func agree(_ group: [Machine]) -> Bool {
-        guard let head = world.leader(), let last = head.node?.raft.lastIndex, group.contains(where: { $0 === head }) else {
+        guard let head = world.leader(), let last = head.node?.lastIndex, group.contains(where: { $0 === head }) else {
             return false
         }
-        return group.allSatisfy { $0.seen.appliedIndex == last && $0.node?.raft.leader == head.id }
+        return group.allSatisfy { $0.seen.appliedIndex == last && $0.node?.raftLeader == head.id }
     }
 
     /// Waits for an election. Votes may split, so this bound is generous.
@@ -215,7 +219,7 @@ final class Drill {
     /// A SET of a new value, which counts as acknowledged.
     func drawWrite(bytes: Int = 10) -> String {
         let key: String = "key\(random.index(below: 8))"
-        let value: String = "\(random.next())" + String(repeating: "v", count: bytes)
+        let value: String = "\(random.next())" + filler("v", count: bytes)
         data[key] = value
         return "SET \(key) \(value)"
     }

@@ -162,7 +162,7 @@ final class NodeRecord {
 
     func beginTurn(_ machine: Machine, _ node: Node, _ now: Now) {
         if machine.seen.ledTerm != ledTerm { (ledTerm, leaderships) = (machine.seen.ledTerm, leaderships + 1) }
-        if ledTerm == machine.seen.term && countedThrough != node.raft.lastIndex { countRaftEntries(node.raft) }
+        if ledTerm == machine.seen.term && countedThrough != node.lastIndex { countRaftEntries(node.raft) }
         if node.stateFilesWritten != saves.count { saves = (node.stateFilesWritten, Int(lastTurnAt.wall.milliseconds / 1000)) }
         lastTurnAt = now
         (hasJustInstalled, installs) = (node.stateFilesInstalled != installs, node.stateFilesInstalled)

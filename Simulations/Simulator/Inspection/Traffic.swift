@@ -43,7 +43,7 @@ final class Wire {
     private static let transactionCommands: [String] = ["multi", "exec", "discard", "reset", "kv.once"]
 
     /// A command that the cluster version does not have yet is as unknown as any other.
-    private static let errorsWithoutCommand: [String] = [
+    private static let errorsWithoutCommand: [StaticString] = [
         "-ERR unknown", "-ERR this command can be used when", "-ERR the command has", "-ERR max number", "-ERR Protocol error",
     ]
 
@@ -130,7 +130,7 @@ final class Wire {
             // The commands that a transaction refuses stay open.
             guard request.name != "multi", Wire.transactionCommands.contains(request.name) else { return countError(reply) }
             queued = nil
-            if isError && !reply.text.hasPrefix("-EXECABORT") {
+            if isError && !reply.begins("-EXECABORT") {
                 // The transaction may or may not have ended.
                 (isPaired, waiting) = (false, RingBuffer())
                 return countError(reply)
@@ -153,10 +153,8 @@ final class Wire {
         if isError {
             countError(reply)
             // Other errors are about the node or the connection, and are not attributed to a command.
-            let text: String = reply.text
-            guard text.hasPrefix("-WRONGTYPE") || text.hasPrefix("-ERR") || text.hasPrefix("-NOSCRIPT"),
-                !Wire.errorsWithoutCommand.contains(
-                    where: text.hasPrefix)
+            guard reply.begins("-WRONGTYPE") || reply.begins("-ERR") || reply.begins("-NOSCRIPT"),
+                !Wire.errorsWithoutCommand.contains(where: reply.begins)
             else { return }
         } else if request.name == "get" {
             if reply[0] == UInt8(ascii: "_") || reply[1] == UInt8(ascii: "-") { traffic.misses += 1 } else { traffic.hits += 1 }
@@ -172,7 +170,7 @@ final class Wire {
 
     private func countError(_ reply: ByteView) {
         // A connection over `maxclients` counts as rejected instead.
-        guard reply[0] == UInt8(ascii: "-"), !reply.text.hasPrefix("-ERR max number") else { return }
+        guard reply[0] == UInt8(ascii: "-"), !reply.begins("-ERR max number") else { return }
         traffic.errors[reply.slice(1, (reply.firstIndex(of: 0x20) ?? reply.count - 2) - 1).text, default: 0] += 1
     }
 
@@ -213,6 +211,10 @@ final class Wire {
             return count
         }
     }
+}
+
+extension ByteView {
+    fileprivate func begins(_ prefix: StaticString) -> Bool { rawBuffer.starts(with: ByteView(prefix).rawBuffer) }
 }
 
 /// Counts the frames in one direction of a peer link.

@@ -145,7 +145,7 @@ extension Visit {
             ["LATENCY RESET none": "0", "LATENCY RESET command": latest == nil ? "0" : "1", "LATENCY HISTORY command": "[]"])
         // Long commands are shortened to 32 arguments of 128 bytes.
         let (length, count) = (127 + random.index(below: 4), 29 + random.index(below: 4))
-        let words: [String] = ["CLIENT", "CAPA", String(repeating: "x", count: length)] + (2...count).map { "\($0)" }
+        let words: [String] = ["CLIENT", "CAPA", filler("x", count: length)] + (2...count).map { "\($0)" }
         var kept: [String] = words.count > 32 ? words.prefix(31) + ["... (\(words.count - 31) more arguments)"] : words
         if length > 128 { kept[2] = kept[2].prefix(128) + "... (\(length - 128) more bytes)" }
         let wallSeconds: Int = askInfo(wire, "server").number("server_time_usec") / 1_000_000

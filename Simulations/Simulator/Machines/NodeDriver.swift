@@ -119,10 +119,14 @@ final class NodeDriver: Component {
             options.latencyBound != nil
             && inputs.contains { if case .bytes(let link, _, _) = $0 { link.use != .any } else { false } }
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
-        if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
+        if limit < inputs.count { inputs.removeFirst(limit) } else { while inputs.popLast() != nil {} }
         if !machine.inbox.isEmpty { inputs += machine.inbox }
         machine.inbox = consume inputs
-        machine.framesOfCut = machine.framesOfCut.filter { !node.send($0.type, $0.payload, to: $0.to, into: &machine.effects) }
+        if !machine.framesOfCut.isEmpty {
+            machine.framesOfCut = machine.framesOfCut.filter {
+                !node.send($0.type, $0.payload, to: $0.to, into: &machine.effects)
+            }
+        }
         node.handle(.turnEnded, now: now, into: &machine.effects)
         workloads.composed.observe(node, on: machine, at: now.instant)
         try checkers.inspector.endTurn(machine, node, now)
@@ -319,7 +323,7 @@ final class NodeDriver: Component {
         }
         // Catch up with the node's count, so that connections closed for two reasons cannot excuse later closes. An open strict
         // snapshot may still delay some closes.
-        if let node = machine.node, node.openSnapshots.isEmpty, !effects.closeClients.isEmpty {
+        if !effects.closeClients.isEmpty, let node = machine.node, node.openSnapshots.isEmpty {
             machine.closedForUnknown = node.clientsClosedForUnknownOutcome
         }
         for id in effects.closePeers { network.close(machine.peerLinks[Int(id.rawValue) - 1], by: machine) }

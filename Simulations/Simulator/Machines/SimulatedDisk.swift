@@ -224,8 +224,7 @@ package final class SimulatedDisk {
         }
         let pending = beside.remove(at: index)
         if case .read(let name, let offset, let count) = pending.operation.action {
-            try requireBlocks(name: name, offset: offset, count: count)
-            guard let file = files[name] else { throw missing(name) }
+            let file: SimulatedFile = try requireBlocks(name: name, offset: offset, count: count)
             if speed.failedReadsOneIn > 0, random.chance(1, in: speed.failedReadsOneIn) {
                 if unreadable == nil, name.text.hasPrefix("log-") { unreadable = file }
                 return .unreadable(number: number)
@@ -244,11 +243,10 @@ package final class SimulatedDisk {
             files[name] = SimulatedFile(zeros: byteCount)
         case .write(let name, let offset, let block):
             let view = block.buffer.view
-            try requireBlocks(name: name, offset: offset, count: view.count)
+            let file: SimulatedFile = try requireBlocks(name: name, offset: offset, count: view.count)
             try require(CRC64.checksum(view) == pending.digest, "a block must not change while it is written to \(name)")
-            guard let file = files[name] else { throw missing(name) }
             file.write(view, from: 0, count: view.count, at: offset)
-            unsynced.removeAll { $0.file === file && (offset..<offset + view.count).contains($0.offset) }
+            if !unsynced.isEmpty { unsynced.removeAll { $0.file === file && (offset..<offset + view.count).contains($0.offset) } }
             remember((file, offset, view.count))
             durable?.written(view)
             trace.add(pending.digest)
@@ -288,13 +286,15 @@ package final class SimulatedDisk {
 
     // MARK: The contract
 
-    private func requireBlocks(name: FileName, offset: Int, count: Int) throws(Violation) {
+    @discardableResult
+    private func requireBlocks(name: FileName, offset: Int, count: Int) throws(Violation) -> SimulatedFile {
         let size = SimulatedDisk.blockBytes
         guard let file = files[name] else { throw missing(name) }
         try require(offset >= 0 && offset % size == 0 && count % size == 0, "\(name): only whole blocks are read and written")
         try require(
             offset + count <= file.bytes.count,
             "\(name) has \(file.bytes.count) bytes; \(count) at \(offset) were requested")
+        return file
     }
 
     func missing(_ name: FileName) -> Violation { Violation(.diskContract, "there is no file \(name)") }

@@ -9,8 +9,7 @@ struct Pipe {
         var due: Instant
     }
 
-    private var chunks: [Chunk] = []
-    private var first = 0
+    private var chunks: RingBuffer<Chunk> = RingBuffer()
     /// The number of bytes sent that the receiver has not read.
     private(set) var inFlight = 0
     /// Nothing was ever sent.
@@ -42,20 +41,10 @@ struct Pipe {
     }
 
     /// When the next chunk, or the end, arrives.
-    var nextDue: Instant? { first < chunks.count ? chunks[first].due : endsAt }
+    var nextDue: Instant? { chunks.isEmpty ? endsAt : chunks[0].due }
 
     /// Takes the next chunk, which is due. Nil when only the end is left.
-    mutating func take() -> [UInt8]? {
-        if first == chunks.count { return nil }
-        let bytes = chunks[first].bytes
-        chunks[first].bytes = []
-        first += 1
-        if first == chunks.count {
-            chunks.removeAll(keepingCapacity: true)
-            first = 0
-        }
-        return bytes
-    }
+    mutating func take() -> [UInt8]? { chunks.popFirst()?.bytes }
 
     /// The receiver has read `count` bytes from its buffer.
     mutating func received(_ count: Int) {
@@ -66,29 +55,21 @@ struct Pipe {
     /// Drops all undelivered data except the first `count` bytes.
     mutating func cut(after count: Int) {
         var left = count
-        var index = first
-        while index < chunks.count {
-            let size = chunks[index].bytes.count
-            if left < size {
-                inFlight -= size - left
-                chunks[index].bytes.removeSubrange(left...)
-            }
-            left = max(0, left - size)
-            index += 1
-        }
-        while first < chunks.count, chunks[chunks.count - 1].bytes.isEmpty { chunks.removeLast() }
-        if first == chunks.count {
-            chunks.removeAll(keepingCapacity: true)
-            first = 0
+        for _ in 0..<chunks.count {
+            guard let chunk = chunks.popFirst() else { return }
+            let kept: Int = min(left, chunk.bytes.count)
+            inFlight -= chunk.bytes.count - kept
+            left -= kept
+            if kept > 0 { chunks.append(Chunk(bytes: Array(chunk.bytes[..<kept]), due: chunk.due)) }
         }
     }
 
     /// Bytes that have not arrived.
-    var undelivered: Int { chunks[first...].reduce(0) { $0 + $1.bytes.count } }
+    var undelivered: Int { (0..<chunks.count).reduce(0) { $0 + chunks[$1].bytes.count } }
 
     /// Delays all pending data and the close until at least `time`.
     mutating func delay(until time: Instant) {
-        for index in first..<max(first, chunks.count) where chunks[index].due < time { chunks[index].due = time }
+        for index in 0..<chunks.count where chunks[index].due < time { chunks[index].due = time }
         lastDue = max(lastDue, time)
         if let end = endsAt, end < time { endsAt = time }
     }

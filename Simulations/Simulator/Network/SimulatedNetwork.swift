@@ -57,8 +57,8 @@ final class SimulatedNetwork: Component {
     }
 
     private func scheduleArrival(_ link: Link, side: Int) {
-        let pipe = link.pipes[side]
-        guard !pipe.isScheduled, !pipe.isHeld, let due = pipe.nextDue, !isBlocked(link, side: side) else { return }
+        if link.pipes[side].isScheduled || link.pipes[side].isHeld { return }
+        guard let due = link.pipes[side].nextDue, !isBlocked(link, side: side) else { return }
         link.pipes[side].isScheduled = true
         world.queue.schedule(.arrive(link: link.number, side: side), at: max(due, time))
     }

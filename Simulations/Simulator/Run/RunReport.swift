@@ -7,6 +7,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var turns: UInt64 = 0
     /// Simulated time, including that of the clusters started from the run's snapshots.
     package var simulatedMicroseconds: UInt64 = 0
+    /// The simulated time of the drills after the run.
+    package var drillMicroseconds: UInt64 = 0
     package var elections = 0
     package var committed: UInt64 = 0
     package var operations = 0
@@ -115,7 +117,8 @@ package struct RunReport: Sendable {
         let numbers: [(String, UInt64)] = [
             ("seed", seed), ("variant", variant), ("fork", fork), ("nodes", UInt64(nodeCount)),
             ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
-            ("simulatedMicroseconds", s.simulatedMicroseconds), ("events", s.events),
+            ("simulatedMicroseconds", s.simulatedMicroseconds), ("drillMicroseconds", s.drillMicroseconds),
+            ("events", s.events),
             ("turns", s.turns), ("operations", UInt64(s.operations)), ("answered", UInt64(s.acknowledged)),
             ("unknown", UInt64(s.unknown)), ("refused", UInt64(s.refused)), ("entries", s.committed),
             ("drawn", UInt64(s.drawn)), ("drawnErrors", UInt64(s.drawnErrors)), ("scans", UInt64(s.scans)),

@@ -76,11 +76,14 @@ final class World {
     /// Whether the reply means that the command, or the whole transaction, was definitely not executed.
     func isRefusal(_ reply: Reply) -> Bool {
         guard reply.isError else { return false }
-        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
         // Clients queue only valid commands, so a refusal is the only possible cause.
         if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
-        return reasons.contains { reply.isError($0) || reply.isError("EXECABORT Transaction discarded because of: \($0)") }
+        return refusals.contains(where: reply.isError)
     }
+
+    private lazy var refusals: [String] =
+        (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "]))
+        .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
 
     /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.
     func triggersPlantedBug() -> Bool {
@@ -97,7 +100,7 @@ final class World {
 
     /// The leader of the newest term.
     func leader() -> Machine? {
-        machines.filter { $0.isUp && $0.node?.raft.role == .leader }.max { $0.seen.term < $1.seen.term }
+        machines.lazy.filter { $0.node?.raftRole == .leader }.max { $0.seen.term < $1.seen.term }
     }
 
     func scheduleRestart(_ machine: Machine, after span: Nanoseconds) {
@@ -148,10 +151,4 @@ final class World {
 
     /// The database that the stateful and streaming clients use.
     static let sharedDatabase = 4
-
-    /// A key prefix that is unique to this run. The run may continue an earlier one with the same seed, so the prefix includes
-    /// the log's time.
-    func uniqueName(_ what: String) -> String {
-        "\(what)\(options.seed)" + (startingPoint.map { "@\($0.wall.microseconds)" } ?? "")
-    }
 }

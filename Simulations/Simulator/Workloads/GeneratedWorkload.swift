@@ -60,7 +60,7 @@ final class GeneratedWorkload: Component {
             let policy: EvictionPolicy = client.random.choice(of: options.evictionPolicies)
             commands.append(["CONFIG", "SET", "maxmemory", "\(limit)", "maxmemory-policy", policy.name.description])
         }
-        let value = String(repeating: "c", count: client.random.index(below: 300))
+        let value = filler("c", count: client.random.index(below: 300))
         commands.append(["SET", "cache:\(client.random.index(below: 200))", value, "EX", "1000"])
         commands.append(["GET", "cache:\(client.random.index(below: 20))"])
         return commands

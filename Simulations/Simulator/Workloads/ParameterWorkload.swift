@@ -208,7 +208,7 @@ final class ParameterWorkload: Component {
                 client.send("DISCARD", .checked { if $0 != .ok { self.connections.disconnect(client) } }, to: buffer)
             }
         }
-        func text(_ count: Int) -> String { String(repeating: "x", count: count) }
+        func text(_ count: Int) -> String { filler("x", count: count) }
         if limits.commandBytesMax < 100_000 {
             let framing: Int = "*2\r\n$6\r\nSELECT\r\n$12345\r\n\r\n".utf8.count
             send(["SELECT", text(limits.commandBytesMax - framing + (isOver ? 1 : 0))], refusedWith: "ERR the command has")

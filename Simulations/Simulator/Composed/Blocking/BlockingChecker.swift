@@ -69,7 +69,7 @@ final class BlockingChecker: Component {
             world.statistics.given += 1
             changed.append(client)
         }
-        departed.removeAll(keepingCapacity: true)
+        departed.clear()
         for client in changed { try checkDeliveries(to: client) }
     }
 

@@ -67,8 +67,8 @@ final class NodeConditions: Component {
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
         if !isHealthy { noteConditions() }
         isLoading =
-            node.raft.isResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
-        let hasLeader: Bool = node.raft.leader != nil && !node.raft.isResyncing && !node.isDiverged
+            node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
+        let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
         leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
         suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
         if machine.disk.capacity != .max { (wasDiskFull, world.hasHadFullDisk) = (true, true) }
@@ -111,7 +111,7 @@ final class NodeConditions: Component {
             throw Violation(
                 .caching, "node \(machine.id) tracks \(node.trackedKeyCount) keys, over its limit of \(trackedKeysMax)")
         }
-        guard let leaderlessSince, node.raft.leader == nil, node.isActive else { return }
+        guard let leaderlessSince, node.raftLeader == nil, node.isActive else { return }
         // The node may have noticed it a turn later.
         let since: Instant = leaderlessSince + options.raft.electionTimeoutMax
         if lastTurn > since + grace && node.hasSubscribers {

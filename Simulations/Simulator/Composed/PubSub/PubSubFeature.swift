@@ -58,7 +58,7 @@ final class PubSubFeature: Component, Feature {
     }
 
     private func drawPublish(to channel: String, _ draw: Draw) -> Words {
-        let padding: String = String(repeating: "x", count: draw.choice([0, 0, 0, 20, 60]))
+        let padding: String = filler("x", count: draw.choice([0, 0, 0, 20, 60]))
         return [draw.oneIn(5) ? "SPUBLISH" : "PUBLISH", channel, draw.client.nextToken() + padding]
     }
 
