@@ -33,9 +33,11 @@ extension Node {
     /// Nil while the node waits for a state file.
     package var derivedState: DerivedState? {
         if isResyncing { return nil }
-        let tracked: [NodeID] = [id] + components.transport.peers.map(\.id) + components.absentNodes.removed.map(\.id)
-        return DerivedState(
-            trackedNodes: machine.nodesWithSessions.filter(tracked.contains), version: components.replica.followedVersion)
+        let tracked: [NodeID] = machine.nodesWithSessions.filter { node in
+            node == id || components.transport.peers.contains { $0.id == node }
+                || components.absentNodes.removed.contains { $0.id == node }
+        }
+        return DerivedState(trackedNodes: tracked, version: components.replica.followedVersion)
     }
 
     /// Describes a resource that the node still holds although everything is applied and no client waits; nil if there is none.
@@ -77,7 +79,9 @@ extension Node {
     /// command.
     package func confirmUsers(for connection: ConnectionID) { components.clients[connection]?.login.confirmed = .max }
 
-    package var hasSubscribers: Bool { !components.subscribers.all.isEmpty }
+    package var hasSubscribers: Bool {
+        components.clients.all.contains { !$0.isClosing && components.subscribers.isSubscribed($0) }
+    }
     package var unknownBlockedClient: ConnectionID? { components.blocked.unknownBlockedClient }
     package var trackedKeyCount: Int { components.tracker.keys.keyCount }
     /// Clients that were closed because the outcome of their commands was not known here.

@@ -35,6 +35,7 @@ final class BudgetChecker: Component {
     /// Each rejected append must take the leader back by at least a whole term of its log (Raft paper, end of section 5.3).
     private func checkProbes(_ machine: Machine, _ raft: Raft, _ peers: [PeerStatus]) throws(Violation) {
         let before = machine.whiteBox.budgets.probes
+        if before.isEmpty && !peers.contains(where: { $0.state == .probe }) { return }
         machine.whiteBox.budgets.probes = peers.filter { $0.state == .probe }.map { peer in
             guard let old = before.first(where: { $0.peer == peer.peer }), peer.nextIndex <= old.nextIndex else {
                 return (peer.peer, peer.nextIndex, 0)
