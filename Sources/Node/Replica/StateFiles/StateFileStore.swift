@@ -59,8 +59,8 @@ final class StateFileStore {
     var newestIndex: LogIndex { files.last?.index ?? .zero }
     var hasUnsavedEntries: Bool { replica.machine.appliedIndex > newestIndex }
     var isPaused: Bool { context.now.instant < retryAt }
-    /// Whether a file is being written, or has been asked for.
-    var isSaving: Bool { writing != nil || isWanted }
+    /// Whether a file is being written, or is about to be. A retry that waits for the end of a pause does not count.
+    var isSaving: Bool { writing != nil || isWanted && !isPaused }
     var writingBytes: Int { writing?.writer.byteCount ?? 0 }
 
     /// The state file that precedes the log was found damaged, so this node can't send its state to a peer.
