@@ -30,6 +30,8 @@ final class DiskSpace: NodeComponent {
     private var checkAt: Instant?
     /// `WriteAheadLog.writtenBytes` at the last measurement.
     private var writtenAtMeasurement: Int = 0
+    /// `WriteAheadLog.writtenBytes` when the log ran out of segments; nil while it has one.
+    private var writtenAtStall: Int?
     private var hasLoggedExhaustion: Bool = false
     private let innerArguments: Arguments = Arguments()
 
@@ -116,8 +118,11 @@ final class DiskSpace: NodeComponent {
     /// Recomputes this node's disk space level, and which writes are refused.
     func evaluate() {
         let (before, shared, log) = (own.level, reserve(on: own), disk.log)
-        disk.noteLog(isBlocked: log.isOutOfSegments)
-        if log.isOutOfSegments {
+        // Another attempt to create a segment does not end a stall until it has succeeded.
+        let isBlocked: Bool = log.isOutOfSegments || writtenAtStall == log.writtenBytes && !log.isSpareReady
+        writtenAtStall = isBlocked ? log.writtenBytes : nil
+        disk.noteLog(isBlocked: isBlocked)
+        if isBlocked {
             own.level = .exhausted
         } else {
             // Hysteresis: a disk that was low needs 25 % more than the reserve to count as sufficient again.

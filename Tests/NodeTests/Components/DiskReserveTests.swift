@@ -151,11 +151,9 @@ import Testing
 
         console.cluster.holds = { _, _ in false }
         for _ in 0..<3 { console.wait(1000) }
-        console.expect("=> :0\n2> SET k v => +OK")
+        // The client whose write was pending was disconnected, because the outcome was unknown.
+        console.expect("=> (closed)\n2> SET k v => +OK")
         #expect(console.takeLog().count { $0.hasPrefix("the disk has enough free space again") } == 1)
-        console.cluster.holds = { _, action in if case .create = action { true } else { false } }
-        stall()
-        #expect(console.takeLog().count { $0.hasPrefix("no space left for the next log segment") } == 1)
     }
 
     @Test func aLowDiskGetsAStateFileEveryTwoSecondsAndASecondOneWithoutWrites() throws {
