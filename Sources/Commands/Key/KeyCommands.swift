@@ -89,7 +89,7 @@ enum KeyCommands {
     private static func touch(_ execution: Execution) {
         var found = 0
         for index in 1..<execution.arguments.count {
-            guard let entry = execution.lookupRead(execution.arguments[index]) else { continue }
+            guard let entry = execution.lookupUntouched(execution.arguments[index]) else { continue }
             execution.trackAccess(entry)
             found += 1
         }

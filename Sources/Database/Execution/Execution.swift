@@ -59,6 +59,10 @@ import RESP
         arguments = indexes.storedArguments.views
         reply = ReplyWriter(scratch, discards: true)
         command = table.commands[0]
+        // SET and the STORE commands replace a key without looking it up first.
+        for keyspace in databases {
+            keyspace.willReplaceExpiry = { [unowned(unsafe) self] in if $0 <= expiryCutoff { statistics.expiredKeys += 1 } }
+        }
     }
 
     @inline(__always) private var selected: Unmanaged<Keyspace> { databaseSet.selected }

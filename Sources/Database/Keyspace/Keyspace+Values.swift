@@ -321,6 +321,7 @@ extension Keyspace {
     @inline(__always)
     private func changeExpiry(_ entry: StoredKey, _ expiryTime: Int64?) {
         guard let expiryTime, expiryTime != entry.expiryField else { return }
+        willReplaceExpiry?(entry.expiryField)
         entry.expiryField = expiryTime
         heap.expiryChanged(entry)
     }
@@ -351,7 +352,10 @@ extension Keyspace {
         }
         entry.usage = old.usage
         stampEntry(entry, stamp)
-        if old.hasExpiry { heap.remove(old) }
+        if old.hasExpiry {
+            willReplaceExpiry?(old.expiryField)
+            heap.remove(old)
+        }
         if old.hasFieldExpiries { removeFieldExpiries(old) }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         if !old.isString {

@@ -40,6 +40,8 @@ package final class Keyspace {
     let identity: Int
     /// An open view may still need keys with this version or older; 0 if no view is open.
     var viewVersion: UInt64 = 0
+    /// Gets the old expiry time of a key that is overwritten or given a new one, because only the caller knows whether it has passed.
+    var willReplaceExpiry: ((Int64) -> Void)?
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40
