@@ -36,6 +36,7 @@ package struct CoverageMark: Sendable {
         .init("readBeforeFirstCommit", "Reads wait for a new leader's first commit."),
         .init("changeUnderReadRound", "The membership changes while a read round is in flight."),
         .init("transferGivenUp", "A leadership transfer times out."),
+        .init("campaignWaitsForPromise", "An election timeout passes while the member is bound by a lease promise."),
         // Storage.
         .init("segmentsLetGo", "Segments are released."),
         .init("frameWithoutSegment", "A frame waits for a segment."),

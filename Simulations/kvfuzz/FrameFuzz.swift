@@ -142,7 +142,10 @@ struct FrameFuzz: FuzzTarget {
     private func message(_ random: inout RandomGenerator) -> Message {
         let small = { (random: inout RandomGenerator) in random.next(below: 100) }
         let body: Message.Body
-        switch random.index(below: 10) {
+        switch random.index(below: 13) {
+        case 10: body = .leaseRequest(.init(duration: .milliseconds(small(&random)), expiry: Instant(nanoseconds: random.next())))
+        case 11: body = .leaseResponse(expiry: Instant(nanoseconds: random.next()))
+        case 12: body = .leaseReadRequest(id: small(&random))
         case 8: body = .resyncStatus(isResyncing: random.chance(1, in: 2))
         case 9: body = .readmission(index: LogIndex(small(&random)))
         case 0:

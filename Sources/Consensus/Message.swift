@@ -42,12 +42,18 @@ package struct Message: Equatable, Sendable {
         /// Leader to a resyncing member: the entry at `index`, appended after the data loss was reported, is committed and is
         /// durable on that member.
         case readmission(index: LogIndex)
+        /// Leader to voter: asks for a promise not to elect another leader (`Raft+Lease`).
+        case leaseRequest(LeaseRequest)
+        /// Voter to leader: the promise is made. `expiry` echoes the request.
+        case leaseResponse(expiry: Instant)
+        /// A `readIndexRequest` that the leader may grant under its lease.
+        case leaseReadRequest(id: UInt64)
 
         /// Whether this is a response or a request to the leader. Only members may send these.
         var isResponse: Bool {
             switch self {
             case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .installStateFileResponse,
-                .readIndexRequest:
+                .readIndexRequest, .leaseResponse, .leaseReadRequest:
                 true
             default: false
             }
@@ -100,6 +106,17 @@ package struct Message: Equatable, Sendable {
         package init(outcome: Outcome, readRound: UInt64) {
             self.outcome = outcome
             self.readRound = readRound
+        }
+    }
+
+    package struct LeaseRequest: Equatable, Sendable {
+        /// How long the promise lasts on the voter's clock, from when the voter makes it.
+        package var duration: Nanoseconds
+        /// Until when the leader will rely on it, on the leader's clock. The voter only echoes it.
+        package var expiry: Instant
+        package init(duration: Nanoseconds, expiry: Instant) {
+            self.duration = duration
+            self.expiry = expiry
         }
     }
 

@@ -64,6 +64,8 @@ package struct Progress: Sendable {
     /// The newest read round that the peer was asked to confirm, and the newest that it confirmed.
     var roundSent: UInt64 = 0
     var roundConfirmed: UInt64 = 0
+    /// Until this time on the leader's clock, the peer is bound by its promise (`Raft+Lease`).
+    var leaseExpiry: Instant = Instant(nanoseconds: 0)
     /// The peer is needed for the next quorum, so it gets each append immediately (`Raft+Thrift`).
     var isNeeded = true
     /// Since when entries have been waiting for this peer, and the value of `framesToNeeded` at that time.

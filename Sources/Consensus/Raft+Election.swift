@@ -25,6 +25,9 @@ extension Raft {
             // The disk is slower than the timeout, and another term would only add more writes. A member that is only writing a
             // term that it learned from a peer also waits: that term's candidate may still be writing its own vote.
             electionDeadline = clock + electionDelay()
+        } else if isBoundByPromise {
+            markCoverage("campaignWaitsForPromise")
+            electionDeadline = lease.promisedUntil + electionDelay()
         } else if configuration.isVoter(options.id), mayVote {
             becomePreCandidate()
         } else {
@@ -163,7 +166,7 @@ extension Raft {
 
     mutating func receivePreVoteRequest(_ request: Message.VoteRequest, from peer: NodeID, campaignTerm: Term) {
         let isGranted =
-            campaignTerm > term && !trustsLeader && mayVote && !isWritingVote
+            campaignTerm > term && !trustsLeader && mayVote && !isWritingVote && !isBoundByPromise
             && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         // A grant carries the campaign's term, and a refusal carries this member's own term (as in etcd).
         pending.messages.append(
@@ -177,7 +180,7 @@ extension Raft {
     }
 
     mutating func receiveVoteRequest(_ request: Message.VoteRequest, from peer: NodeID) {
-        let isFree = vote == peer || (vote == nil && leader == nil)
+        let isFree = vote == peer || (vote == nil && leader == nil && (request.isTransfer || !isBoundByPromise))
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
                 if request.lastTerm == log.lastTerm { markCoverage("voteRefusedForLength") }
@@ -271,6 +274,7 @@ extension Raft {
         canServe = false
         transfer = nil
         leaderCheckAt = .never
+        (lease.renewAt, lease.suspendedThrough) = (.never, .zero)
         failOwnReads()
     }
 

@@ -9,25 +9,33 @@ import Base
 extension Raft {
     /// Requests a read index, on any member. The result appears with this `id` in `effects.readable` or `effects.failedReads`.
     /// The id must be unique within this incarnation. One id may stand for all reads of a turn.
-    package mutating func requestRead(id: UInt64, now: Now) {
+    ///
+    /// - Parameter acceptsLease: lets the leader skip the round while it holds a lease. Ignored while leases are off.
+    package mutating func requestRead(id: UInt64, acceptsLease: Bool = false, now: Now) {
         advance(now)
+        let acceptsLease: Bool = acceptsLease && lease.duration.rawValue > 0
         if role == .leader {
             guard reads.waiting.count < options.readsMax else {
                 pending.failedReads.append(id)
                 return
             }
-            reads.waiting.append(.init(id: id, origin: options.id))
+            enqueue(.init(id: id, origin: options.id, acceptsLease: acceptsLease))
         } else if let leader, !leaderChannelLost, reads.forwarded.count < options.readsMax {
             reads.forwarded.append(id)
-            send(.readIndexRequest(id: id), to: leader)
+            send(acceptsLease ? .leaseReadRequest(id: id) : .readIndexRequest(id: id), to: leader)
         } else {
             pending.failedReads.append(id)
         }
     }
 
-    mutating func receiveReadIndexRequest(_ id: UInt64, from peer: NodeID) {
+    mutating func receiveReadIndexRequest(_ id: UInt64, acceptsLease: Bool, from peer: NodeID) {
         guard role == .leader, position(of: peer) != nil else { return }
-        reads.waiting.append(.init(id: id, origin: peer))
+        enqueue(.init(id: id, origin: peer, acceptsLease: acceptsLease))
+    }
+
+    private mutating func enqueue(_ request: ReadQueue.Request) {
+        reads.waiting.append(request)
+        if request.acceptsLease { lease.hasReads = true }
     }
 
     mutating func receiveReadGrant(_ id: UInt64, index: LogIndex, wall: WallTime) {
@@ -91,17 +99,17 @@ extension Raft {
         guard confirmed else { return }
         check(reads.index <= commitIndex, "a read index is committed")
         reads.isRoundInFlight = false
-        for request in reads.inFlight { grant(request) }
+        for request in reads.inFlight { grant(request, index: reads.index) }
         reads.inFlight.removeAll(keepingCapacity: true)
     }
 
-    private mutating func grant(_ request: ReadQueue.Request) {
+    mutating func grant(_ request: ReadQueue.Request, index: LogIndex) {
         if request.origin == options.id {
-            pending.readable.append(.init(id: request.id, index: reads.index, wall: wall))
+            pending.readable.append(.init(id: request.id, index: index, wall: wall))
             return
         }
-        send(.readIndexResponse(id: request.id, index: reads.index, wall: wall), to: request.origin)
-        if let position = position(of: request.origin), progress[position].commitSent < reads.index {
+        send(.readIndexResponse(id: request.id, index: index, wall: wall), to: request.origin)
+        if let position = position(of: request.origin), progress[position].commitSent < index {
             progress[position].wantsCommit = true
         }
     }

@@ -26,9 +26,10 @@ extension Raft {
         }
         switch message.body {
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .timeoutNow: receiveElection(message)
-        case .append, .heartbeat, .installStateFile, .readmission: receiveAsFollower(message)
-        case .appendResponse, .heartbeatResponse, .installStateFileResponse: receiveAsLeader(message)
-        case .readIndexRequest(let id): receiveReadIndexRequest(id, from: message.from)
+        case .append, .heartbeat, .installStateFile, .readmission, .leaseRequest: receiveAsFollower(message)
+        case .appendResponse, .heartbeatResponse, .installStateFileResponse, .leaseResponse: receiveAsLeader(message)
+        case .readIndexRequest(let id): receiveReadIndexRequest(id, acceptsLease: false, from: message.from)
+        case .leaseReadRequest(let id): receiveReadIndexRequest(id, acceptsLease: true, from: message.from)
         case .readIndexResponse(let id, let index, let wall): receiveReadGrant(id, index: index, wall: wall)
         case .resyncStatus: unreachable("resync messages are handled before the term check")
         }
@@ -57,6 +58,8 @@ extension Raft {
             return index.rawValue <= numberMax && term <= message.term
         case .readmission(let index):
             return index.rawValue <= numberMax
+        case .leaseRequest(let request):
+            return request.duration <= Lease.promiseMax
         default:
             return true
         }
@@ -72,7 +75,7 @@ extension Raft {
         case .voteRequest(let request) where ignores(request, from: message.from):
             markCoverage("voteRequestIgnored")
             return false
-        case .append, .heartbeat, .installStateFile, .readmission:
+        case .append, .heartbeat, .installStateFile, .readmission, .leaseRequest:
             becomeFollower(term: message.term, leader: message.from)
         default:
             becomeFollower(term: message.term, leader: nil)
@@ -129,6 +132,8 @@ extension Raft {
             receiveInstall(index, term, from: message.from)
         case .readmission(let index):
             receiveReadmission(index, from: message.from)
+        case .leaseRequest(let request):
+            lease.unanswered = (request, term)
         default:
             unreachable("only messages from a leader reach this handler")
         }
@@ -144,6 +149,8 @@ extension Raft {
             confirmRound(round, by: position)
         case .installStateFileResponse(let index, let succeeded):
             receiveInstallResponse(index: index, succeeded: succeeded, from: position)
+        case .leaseResponse(let expiry):
+            receiveLeaseResponse(expiry: expiry, from: position)
         default:
             unreachable("only responses from a follower reach this handler")
         }

@@ -260,6 +260,7 @@ extension Raft {
     mutating func tickLeader() {
         check(role == .leader, "only a leader runs the leader timers")
         expireTransfer()
+        if clock >= lease.renewAt { renewLease() }
         guard clock >= leaderCheckAt else { return }
         checkQuorum()
         guard role == .leader else { return }

@@ -30,7 +30,7 @@ extension Raft {
         guard role == .leader else {
             return withheldIndex == nil ? electionDeadline : min(electionDeadline, acknowledgementsWithheldUntil)
         }
-        var deadline = leaderCheckAt
+        var deadline = min(leaderCheckAt, lease.renewAt)
         if let transfer { deadline = min(deadline, transfer.deadline) }
         if reads.isRoundInFlight, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
         for peer in progress {

@@ -38,6 +38,7 @@ extension Raft {
         check(role == .leader, "only a leader transfers leadership")
         guard progress[position].matchIndex == log.lastIndex else { return }
         self.transfer?.hasSentTimeoutNow = true
+        lease.suspendedThrough = log.lastIndex
         send(.timeoutNow, to: transfer.target)
     }
 

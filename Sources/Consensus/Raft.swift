@@ -97,6 +97,7 @@ package struct Raft: Sendable {
 
     // MARK: Reads (`Raft+Read`)
     var reads = ReadQueue()
+    package internal(set) var lease: Lease = Lease()
 
     /// The effects that the next `drain` returns.
     var pending = RaftEffects()

@@ -6,6 +6,8 @@ struct ReadQueue: Sendable {
     struct Request: Sendable {
         var id: UInt64
         var origin: NodeID
+        /// The leader may grant it under its lease, without a round.
+        var acceptsLease: Bool = false
     }
 
     // MARK: On the leader

@@ -79,6 +79,8 @@ package enum NodeEvent {
     /// One of `NodeEffects.usersFiles` is done.
     case usersFile(ConnectionID, UsersFileJob.Outcome)
     /// The driver has no more events for this turn. The node seals its batches and completes its effects.
+    ///
+    /// Its time must be read after the turn's input, or a process that was paused in between would trust an expired lease.
     case turnEnded
     /// The process got SIGTERM or SIGINT. The node transfers leadership and answers the commands that it still can.
     case shutdownRequested

@@ -4,15 +4,15 @@ import Glibc
 
 /// The machine's clocks and its source of randomness.
 package enum SystemClock {
-    /// Both clocks now: CLOCK_MONOTONIC and CLOCK_REALTIME. No system call (vDSO).
+    /// Both clocks now: CLOCK_BOOTTIME and CLOCK_REALTIME. No system call (vDSO).
     package static func now() -> Now {
         Now(instant: instant(), wall: wall())
     }
 
-    /// CLOCK_MONOTONIC now.
+    /// The monotonic clock now. Unlike CLOCK_MONOTONIC, CLOCK_BOOTTIME counts while the machine is suspended, so a lease expires.
     package static func instant() -> Instant {
         var time = timespec()
-        let result = clock_gettime(CLOCK_MONOTONIC, &time)
+        let result = clock_gettime(CLOCK_BOOTTIME, &time)
         check(result == 0, "the monotonic clock can be read")
         return Instant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
     }

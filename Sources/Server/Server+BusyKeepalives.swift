@@ -7,6 +7,8 @@ import Posix
 extension Server {
     /// Ends the node's turn and stops the keepalives.
     func endTurn() {
+        // The process may have been paused since the turn began (`NodeEvent.turnEnded`).
+        now = SystemClock.now()
         deliver(.turnEnded)
         didSendBusyKeepalives = busyKeepaliveTimer?.end() ?? false
         if didSendBusyKeepalives, case let time = SystemClock.instant() - now.instant, time > .milliseconds(500) {

@@ -242,6 +242,12 @@ import Testing
         commands_applied:0
         reads:0
         read_requests:0
+        read_consistency:linearizable
+        lease_held:0
+        lease_read_batches:0
+        lease_read_fallbacks:0
+        local_read_batches:0
+        local_read_fallbacks:0
         proposals_forwarded:0
         proposals_waiting_bytes:0
         peer_frames_in:0

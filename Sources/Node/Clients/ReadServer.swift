@@ -78,10 +78,10 @@ final class ReadServer: NodeComponent {
             connection.noteUnexecutedCommand()
             return .taken
         }
-        if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
+        if queue.refuses(connection) { return clients.refuseInOrder(connection, replica.refusal) }
         if hasTooManyReads(connection) { return .mustWait }
         recorder.noteDispatched(command, arguments, from: connection)
-        enqueue(command, arguments, from: connection, into: queue.open())
+        enqueue(command, arguments, from: connection, into: queue.open(for: connection))
         return .taken
     }
 
@@ -128,8 +128,10 @@ final class ReadServer: NodeComponent {
     /// Serves the reads of a confirmed batch until one is suspended.
     func serve(_ batch: ReadQueue.Batch) {
         let machine: StateMachine = replica.machine
-        proposer.noteContact(batch.since)
-        served?.append((batch.since, machine.appliedIndex))
+        if batch.consistency != .local {
+            proposer.noteContact(batch.since)
+            served?.append((batch.since, machine.appliedIndex))
+        }
         while batch.served < batch.reads.count && !machine.isSuspended {
             guard let connection = clients[batch.reads[batch.served].connection] else {
                 batch.served += 1

@@ -59,7 +59,7 @@ final class ShortPath {
         case .read:
             if connection.proposalsInFlight == 0 {
                 if reads.hasTooManyReads(connection) { return .mustWait }
-                let batch: Unmanaged<ReadQueue.Batch> = run.batch ?? .passUnretained(queue.open())
+                let batch: Unmanaged<ReadQueue.Batch> = run.batch ?? .passUnretained(queue.open(for: connection))
                 run.batch = batch
                 batch._withUnsafeGuaranteedRef { reads.takePlain(command, arguments, from: connection, into: $0) }
                 return .taken

@@ -25,6 +25,9 @@ struct NodeStatistics {
     var commandsApplied: UInt64 = 0
     var reads: UInt64 = 0
     var readRequests: UInt64 = 0
+    /// Batches of local reads that were served from this node's state, and those that needed a read index.
+    var localReadBatches: UInt64 = 0
+    var localReadFallbacks: UInt64 = 0
     var entriesProposed: UInt64 = 0
     var entryBytesProposed: UInt64 = 0
     var entriesApplied: UInt64 = 0

@@ -10,6 +10,8 @@ package enum MessageCodec {
         case preVoteResponse, voteRequest, voteResponse, append, appendAccepted, appendRejected, heartbeat
         case heartbeatResponse, readIndexRequest, readIndexResponse, timeoutNow, installStateFile, installStateFileResponse
         case resyncStatus, readmission
+        // From cluster version 5.
+        case leaseRequest, leaseResponse, leaseReadRequest
     }
 
     /// Appends `message`.
@@ -78,6 +80,16 @@ package enum MessageCodec {
         case .readmission(let index):
             begin(.readmission)
             buffer.append(integer: index.rawValue)
+        case .leaseRequest(let request):
+            begin(.leaseRequest)
+            buffer.append(integer: request.duration.rawValue)
+            buffer.append(integer: request.expiry.nanoseconds)
+        case .leaseResponse(let expiry):
+            begin(.leaseResponse)
+            buffer.append(integer: expiry.nanoseconds)
+        case .leaseReadRequest(let id):
+            begin(.leaseReadRequest)
+            buffer.append(integer: id)
         }
     }
 
@@ -148,6 +160,11 @@ package enum MessageCodec {
             return .installStateFileResponse(index: LogIndex(index), succeeded: succeeded)
         case .resyncStatus: return decodeFlag(&reader).map { .resyncStatus(isResyncing: $0) }
         case .readmission: return reader.integer(UInt64.self).map { .readmission(index: LogIndex($0)) }
+        case .leaseRequest:
+            guard let duration = reader.integer(UInt64.self), let expiry = reader.integer(UInt64.self) else { return nil }
+            return .leaseRequest(.init(duration: Nanoseconds(duration), expiry: Instant(nanoseconds: expiry)))
+        case .leaseResponse: return reader.integer(UInt64.self).map { .leaseResponse(expiry: Instant(nanoseconds: $0)) }
+        case .leaseReadRequest: return reader.integer(UInt64.self).map { .leaseReadRequest(id: $0) }
         }
     }
 

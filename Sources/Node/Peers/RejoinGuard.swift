@@ -52,6 +52,7 @@ final class RejoinGuard {
         // A random first term keeps the log of a node that started alone from being mistaken for that of a cluster that it is added to.
         replica.skipTerms(context.random.next() & 0xFFFF)
         if transport.peers.isEmpty { return }
+        replica.assumeForgottenPromise()
         // By then every running peer has dialled and sent its hello.
         let end: Instant = context.now.instant + context.options.dialRetryMax + context.options.raft.electionTimeoutMax
         replica.withhold(votesUntil: replica.isBlank ? .never : end, acknowledgementsUntil: end)

@@ -2,130 +2,202 @@ import Base
 import Consensus
 import Database
 
-/// Obtains read indexes for linearizable reads (docs/design.md, section 3). All reads of a turn share one request. They are
-/// served when the index is granted and the state machine has reached it.
+/// Obtains the index at which reads are served, in the way that their consistency mode allows (docs/internals/read-path.md).
+///
+/// All reads of a turn that need the leader share one request, which accepts a lease only if all of them do. Local reads have a
+/// lane of their own, so they don't wait behind reads that need the leader. A connection changes lanes only while it has no
+/// unanswered read, which keeps its replies in order.
 final class ReadIndexQueue: NodeComponent {
+    /// Request ids from these numbers on belong to the local lane and to refreshes.
+    private static let firstLocalID: UInt64 = 1 << 62
+    private static let firstRefreshID: UInt64 = 1 << 63
+
     private let context: NodeContext
     private let disk: Disk
     private let replica: Replica
-    private let scripts: ScriptSupervisor
-    private var queue: ReadQueue = ReadQueue()
+    private let confirmedLane: ReadLane
+    private let localLane: ReadLane
+    /// The cluster's parameters as of the applied index.
+    private var parameters: ReadParameters = ReadParameters()
+    /// Whether a read in the confirmed lane's open batch does not accept a lease.
+    private var needsRound: Bool = false
+    /// The smallest staleness bound in the local lane's open batch.
+    private var stalenessMax: Nanoseconds = Nanoseconds(.max)
+    /// Whether a local read of this turn has gone into the confirmed lane.
+    private var hasFallback: Bool = false
+    /// False while `localLane` and `freshness` have nothing to do, so that they cost nothing without local reads.
+    private var hasLocalReads: Bool = false
+    private var freshness: Freshness = Freshness()
+    private var lastRefreshID: UInt64 = ReadIndexQueue.firstRefreshID
 
     init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ scripts: ScriptSupervisor) {
         self.context = context
         self.disk = disk
         self.replica = replica
-        self.scripts = scripts
+        confirmedLane = ReadLane(context, replica, scripts, firstID: 0)
+        localLane = ReadLane(context, replica, scripts, firstID: ReadIndexQueue.firstLocalID)
     }
 
-    /// The batch of this turn's reads, if there is one.
-    var openBatch: ReadQueue.Batch? { queue.openBatch }
-    var hasOpenBatch: Bool { queue.openBatch != nil }
-    var isEmpty: Bool { queue.isEmpty }
+    /// The batch of this turn's reads that need the leader, if there is one.
+    var openBatch: ReadQueue.Batch? { confirmedLane.openBatch }
+    var hasOpenBatch: Bool { confirmedLane.hasOpenBatch || hasLocalReads && localLane.hasOpenBatch }
+    var isEmpty: Bool { confirmedLane.isEmpty && localLane.isEmpty }
 
-    /// The batch of this turn's reads; begins one if necessary.
-    @discardableResult func open() -> ReadQueue.Batch { queue.open(now: context.now.instant) }
+    // MARK: taking
 
-    /// Drops this turn's batch, whose reads have been moved into the log.
+    /// The batch for this turn's linearizable reads; begins one if necessary.
+    @discardableResult func open() -> ReadQueue.Batch {
+        needsRound = true
+        return confirmedLane.open()
+    }
+
+    /// The batch for a connection's next reads. Call it before they are counted in `readsInFlight`.
+    @inline(__always) func open(for connection: ClientConnection) -> ReadQueue.Batch {
+        let consistency: ReadConsistency = connection.readMode.consistency ?? parameters.consistency
+        if consistency == .linearizable && !connection.readMode.isQueuedLocally { return open() }
+        return open(consistency, for: connection)
+    }
+
+    @inline(never)
+    private func open(_ consistency: ReadConsistency, for connection: ClientConnection) -> ReadQueue.Batch {
+        let bound: Nanoseconds = stalenessBound(of: connection)
+        if consistency == .local {
+            hasLocalReads = true
+            freshness.noteLocalRead(bound: bound, at: context.now.instant)
+        }
+        if connection.readsInFlight == 0 { connection.readMode.isQueuedLocally = isFresh(within: bound) }
+        if connection.readMode.isQueuedLocally {
+            stalenessMax = min(stalenessMax, bound)
+            return localLane.open()
+        }
+        if consistency == .lease { return confirmedLane.open() }
+        if consistency == .local { hasFallback = true }
+        return open()
+    }
+
+    /// Whether a connection's next read is refused. A local read needs no leader while the state is within its bound.
+    @inline(__always) func refuses(_ connection: ClientConnection) -> Bool {
+        replica.isRefusingCommands && !isFresh(within: stalenessBound(of: connection))
+    }
+
+    /// 0 unless the connection's reads are local.
+    private func stalenessBound(of connection: ClientConnection) -> Nanoseconds {
+        let mode: ReadMode = connection.readMode
+        guard mode.consistency ?? parameters.consistency == .local else { return Nanoseconds(0) }
+        return .milliseconds(UInt64(mode.stalenessMilliseconds ?? parameters.stalenessMilliseconds))
+    }
+
+    private func isFresh(within bound: Nanoseconds) -> Bool {
+        freshness.isWithin(bound, at: context.now.instant) && isStateUsable
+    }
+
+    private var isStateUsable: Bool { replica.resync == nil && !replica.raft.isResyncing }
+
+    /// Drops `openBatch`, whose reads have been moved into the log.
     func dropOpenBatch() {
-        guard let batch = queue.openBatch else { return }
-        queue.openBatch = nil
-        queue.recycle(batch)
+        confirmedLane.dropOpenBatch()
+        (needsRound, hasFallback) = (false, false)
     }
 
-    /// Requests a read index without any read, and calls `confirmed` when a read would have been served.
-    func probe(_ confirmed: @escaping () -> Void) { request(queue.probing(confirmed, now: context.now.instant)) }
+    // MARK: requesting
 
-    /// Requests an index for this turn's batch, and again for the batches whose request failed.
+    /// Requests a read index without any read, and calls `confirmed` when a linearizable read would have been served.
+    func probe(_ confirmed: @escaping () -> Void) { confirmedLane.probe(confirmed) }
+
+    /// Requests an index for this turn's batches, and again for the batches whose request failed. Call it only at the end of a
+    /// turn: leases and staleness bounds need a time that was read after the input (`NodeEvent.turnEnded`).
     func requestIndex() {
-        if replica.leader != nil { for batch in queue.takeFailed() { request(batch) } }
-        guard let batch = queue.openBatch else { return }
-        queue.openBatch = nil
-        if replica.leader == nil { return queue.fail(batch) }
-        request(batch)
+        followParameters()
+        confirmedLane.retryFailed()
+        confirmedLane.requestIndex(needsRound ? .linearizable : .lease)
+        needsRound = false
+        if hasLocalReads {
+            grantLocalReads()
+            localLane.retryFailed()
+            refreshIfDue()
+        }
+        replica.settleLeases()
     }
 
     /// A batch that the turn's last round has opened takes no reads of the next turn, whose latency would count from this one.
     func finishTurn() {
-        guard let batch = queue.openBatch.take() else { return }
-        queue.fail(batch)
+        guard hasOpenBatch else { return }
+        confirmedLane.deferRequest(needsRound ? .linearizable : .lease)
+        needsRound = false
+        grantLocalReads()
         context.isTurnWanted = true
     }
 
-    private func request(_ batch: ReadQueue.Batch) {
-        batch.id = queue.nextID()
-        queue.requested.append(batch)
-        replica.requestRead(id: batch.id)
-        context.statistics.readRequests += 1
+    private func followParameters() {
+        parameters = replica.machine.readParameters
+        // Earlier releases would close a link on a lease message.
+        replica.setLeaseMilliseconds(replica.followedVersion >= .fifth ? parameters.leaseMilliseconds : 0)
     }
 
-    func granted(_ grant: RaftEffects.ReadGrant) {
-        guard let position = queue.requested.firstIndex(where: { $0.id == grant.id }) else {
-            unreachable("a read is granted once, and only if it was requested")
+    private func grantLocalReads() {
+        let now: Instant = context.now.instant
+        freshness.noteApplied(through: replica.machine.appliedIndex)
+        if localLane.hasOpenBatch {
+            if isStateUsable, let (index, wall) = freshness.grant(within: stalenessMax, at: now) {
+                localLane.grantLocally(index: index, wall: wall)
+                context.statistics.localReadBatches += 1
+            } else {
+                localLane.deferRequest(.linearizable)
+                hasFallback = true
+            }
         }
-        let batch: ReadQueue.Batch = queue.requested.remove(at: position)
-        batch.index = grant.index
-        batch.wall = grant.wall
-        queue.grant(batch)
+        if hasFallback { context.statistics.localReadFallbacks += 1 }
+        (stalenessMax, hasFallback) = (Nanoseconds(.max), false)
+    }
+
+    private func refreshIfDue() {
+        let now: Instant = context.now.instant
+        if refreshDeadline <= now {
+            lastRefreshID += 1
+            freshness.requested(at: now)
+            replica.requestRead(id: lastRefreshID, acceptsLease: false)
+        }
+        hasLocalReads = freshness.isInUse(at: now) || !localLane.isEmpty
+    }
+
+    private var refreshDeadline: Instant { replica.leader == nil ? .never : freshness.deadline }
+
+    func granted(_ grant: RaftEffects.ReadGrant) {
+        if grant.id < ReadIndexQueue.firstLocalID { return confirmedLane.granted(grant) }
+        if grant.id < ReadIndexQueue.firstRefreshID { return localLane.granted(grant) }
+        freshness.granted(grant, at: context.now.instant)
+        freshness.noteApplied(through: replica.machine.appliedIndex)
     }
 
     func failed(_ id: UInt64) {
-        guard let position = queue.requested.firstIndex(where: { $0.id == id }) else { return }
-        queue.fail(queue.requested.remove(at: position))
+        if id < ReadIndexQueue.firstLocalID { return confirmedLane.failed(id) }
+        if id < ReadIndexQueue.firstRefreshID { return localLane.failed(id) }
+        freshness.failed()
     }
 
-    /// Serves the granted batches whose index is applied. No read sees the state in the middle of a script.
+    /// Serves the granted batches whose index is applied.
     func serveConfirmed() {
-        while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
-            let applied: LogIndex = replica.machine.appliedIndex
-            if needed > applied { return markCoverage("readBeforeApply") }
-            if !replica.sink.serve(batch) { return }
-            queue.removeNext()
-            batch.probe?()
-            queue.recycle(batch)
-        }
+        confirmedLane.serveConfirmed()
+        if hasLocalReads { localLane.serveConfirmed() }
     }
 
     // MARK: refusing
 
-    /// Refuses the reads that have waited too long for a leader or for a script.
     func afterProposing() {
-        if replica.leader == nil { while let batch = queue.takeOverdue(isOverdue) { refuse(batch, replica.refusal) } }
-        // Without a leader, the entries up to a granted index can't arrive.
-        while replica.leader == nil, replica.isRefusingCommands, let batch = queue.next,
-            batch.index ?? .zero > replica.raft.commitIndex
-        {
-            queue.removeNext()
-            refuse(batch, replica.refusal)
-        }
-        while replica.holdsBackReads, scripts.refusesWaitingReads, let batch = queue.next {
-            queue.removeNext()
-            refuse(batch, scripts.refusalOfReads)
-        }
+        confirmedLane.refuseOverdue()
+        if hasLocalReads { localLane.refuseOverdue() }
     }
 
     var activeDeadline: Instant {
-        if queue.failed.isEmpty || replica.leader != nil { return .never }
-        return queue.failed[0].since + context.options.noLeaderGrace
+        hasLocalReads ? min(confirmedLane.deadline, localLane.deadline, refreshDeadline) : confirmedLane.deadline
     }
 
     /// Refuses overdue reads while the disk is full, because the entries that they wait for can't be appended.
     func refuseOverdueIfDiskIsStuck() {
         if !disk.isStuck { return }
-        while let batch = queue.next, isOverdue(batch) {
-            queue.removeNext()
-            refuse(batch, replica.refusal)
-        }
+        confirmedLane.refuseOverdueGranted()
+        localLane.refuseOverdueGranted()
     }
 
-    private func isOverdue(_ batch: ReadQueue.Batch) -> Bool {
-        batch.since + context.options.noLeaderGrace <= context.now.instant
-    }
-
-    private func refuse(_ batch: ReadQueue.Batch, _ error: String) {
-        replica.sink.refuse(batch, error)
-        queue.recycle(batch)
-    }
-
-    var leak: String? { queue.requested.isEmpty && queue.granted.isEmpty && queue.failed.isEmpty ? nil : "reads" }
+    var leak: String? { confirmedLane.hasWaitingBatches || localLane.hasWaitingBatches ? "reads" : nil }
 }

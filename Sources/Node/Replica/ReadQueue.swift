@@ -36,6 +36,8 @@ struct ReadQueue {
         var id: UInt64 = 0
         /// When the first read arrived. Used to reject the batch if there is no leader for too long.
         var since = Instant(nanoseconds: 0)
+        /// How its index is obtained.
+        var consistency: ReadConsistency = .linearizable
         /// Set by the grant.
         var index: LogIndex?
         /// The leader's wall time in the grant, at which the reads are executed.

@@ -179,7 +179,9 @@ final class Replica: NodeComponent {
 
     func noteBusy(_ peer: NodeID) { raft.noteBusy(peer, now: context.now) }
     func propose(_ payload: [UInt8]) -> ProposeOutcome { raft.propose(payload, now: context.now) }
-    func requestRead(id: UInt64) { raft.requestRead(id: id, now: context.now) }
+    func requestRead(id: UInt64, acceptsLease: Bool) { raft.requestRead(id: id, acceptsLease: acceptsLease, now: context.now) }
+    func setLeaseMilliseconds(_ milliseconds: Int) { raft.setLeaseDuration(.milliseconds(UInt64(milliseconds))) }
+    func settleLeases() { raft.settleLeases(now: context.now) }
     func persisted(_ sequence: UInt64) { raft.persisted(sequence, now: context.now) }
     func applied(through index: LogIndex) { raft.applied(through: index) }
     func announceCommit(to peer: NodeID) { raft.announceCommit(to: peer) }
@@ -217,6 +219,7 @@ final class Replica: NodeComponent {
 
     func skipTerms(_ count: UInt64) { raft.termsToSkip = count }
     func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.noteDataLoss(vote: vote, now: context.now) }
+    func assumeForgottenPromise() { raft.assumeForgottenPromise(now: context.now) }
     func endWithholding() { raft.endWithholding() }
 
     func withhold(votesUntil: Instant, acknowledgementsUntil: Instant) {

@@ -25,6 +25,9 @@ enum Words {
         case .installStateFileResponse(let index, let succeeded):
             "state file \(index) \(succeeded ? "installed" : "failed")"
         case .resyncStatus(let isResyncing): isResyncing ? "lost data" : "is healthy again"
+        case .leaseRequest(let request): "lease? for \(request.duration.rawValue / 1_000_000) ms"
+        case .leaseResponse: "lease promised"
+        case .leaseReadRequest(let id): "lease read index? for \(id)"
         case .readmission(let index): "readmitted at \(index)"
         }
     }

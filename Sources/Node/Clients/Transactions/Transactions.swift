@@ -262,7 +262,14 @@ final class Transactions: NodeComponent {
             return abort(command, arguments, connection, error: "EXECABORT Transaction discarded because of previous errors.")
         }
         if transaction.hasWrites && pause.isActive { return pause.wait(connection) }
-        if replica.isRefusingCommands { return abort(command, arguments, connection, because: replica.refusal) }
+        let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
+        // Watched keys and KV.ONCE ids are replicated state, and a read must see the connection's unanswered writes.
+        let isRead: Bool =
+            transaction.onlyReads && !connection.isWatching && id == nil && connection.proposalsInFlight == 0 && !isLarge
+            && !connection.skipsNextReply
+        if isRead ? reads.refuses(connection) : replica.isRefusingCommands {
+            return abort(command, arguments, connection, because: replica.refusal)
+        }
         if space.refused == .all && transaction.hasWrites || space.refused == .growing && transaction.mayGrow {
             return abort(command, arguments, connection, because: space.error)
         }
@@ -273,13 +280,7 @@ final class Transactions: NodeComponent {
             clients.replyInOrder(connection) { $0.array(0) }
             return .taken
         }
-        let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
-        // Watched keys and KV.ONCE ids are replicated state, and a read must see the connection's unanswered writes.
-        if transaction.onlyReads && !connection.isWatching && id == nil && connection.proposalsInFlight == 0 && !isLarge
-            && !connection.skipsNextReply
-        {
-            return takeAsRead(command, transaction, connection)
-        }
+        if isRead { return takeAsRead(command, transaction, connection) }
         if connection.readsInFlight > 0 && !writes.moveReadsIntoLog(of: connection) { return .mustWait }
         if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
         if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
@@ -304,7 +305,8 @@ final class Transactions: NodeComponent {
         recorder.noteBypassedLog()
         drop(connection)
         transaction.close(watches: false, once: nil)
-        reads.open().append(nil, transaction.commandArguments, connection: connection.id, database: connection.database)
+        reads.open(for: connection).append(
+            nil, transaction.commandArguments, connection: connection.id, database: connection.database)
         connection.readsInFlight += 1
         return .taken
     }

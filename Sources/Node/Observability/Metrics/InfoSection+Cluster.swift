@@ -161,6 +161,24 @@ extension InfoSection {
             .counter("read_requests", "Read-index requests; each confirms leadership for a batch of reads.") {
                 $0.statistics.readRequests
             },
+            .text("read_consistency", "The cluster's default for reads: `linearizable`, `lease` or `local`.") {
+                $0.node.replica.machine.readParameters.consistency.name.description
+            },
+            .gauge("lease_held", "1 if this node is the leader and holds a read lease.") {
+                $0.raft.holdsLease(at: $0.node.now.instant) ? 1 : 0
+            },
+            .counter("lease_read_batches", "Batches of lease reads, from any node, that this leader granted under its lease.") {
+                $0.raft.lease.hits
+            },
+            .counter("lease_read_fallbacks", "Batches of lease reads that this leader confirmed with a quorum instead.") {
+                $0.raft.lease.misses
+            },
+            .counter("local_read_batches", "Batches of local reads that this node answered without the leader.") {
+                $0.statistics.localReadBatches
+            },
+            .counter("local_read_fallbacks", "Batches of local reads that needed a read index to meet their staleness bound.") {
+                $0.statistics.localReadFallbacks
+            },
             .counter("proposals_forwarded", "Batches of commands forwarded to the leader.") { $0.statistics.proposalsForwarded },
             .gauge("proposals_waiting_bytes", "Bytes of commands proposed but not yet applied.") {
                 $0.node.proposer.queue.bytes
