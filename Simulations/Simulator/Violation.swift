@@ -26,6 +26,10 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case readIndex
         /// The history of a key has an order that a single machine could have produced (Herlihy and Wing, 1990).
         case linearizability
+        /// A local read is within its staleness bound, and sees what its connection has read or written.
+        case staleness
+        /// No other leader is elected while a leader holds a lease.
+        case lease
         /// Every acknowledged increment or append happened once, every one of unknown outcome at most once.
         case exactlyOnce
         /// Every reply and delivery is the one that the reference model gives for the committed log.

@@ -118,6 +118,17 @@ import Testing
         }
     }
 
+    @Test(.long) func leaseReadsAreStaleOnlyBeyondTheDriftBound() throws {
+        func run(_ seed: UInt64, breaksBound: Bool) -> Violation? {
+            var options = RunOptions(seed: seed, planted: .driftBeyondBound)
+            if !breaksBound { options.planted = nil }
+            return options.run().violation
+        }
+        let seed: UInt64 = try #require((1...20).first { run($0, breaksBound: true) != nil })
+        #expect(run(seed, breaksBound: true)?.kind == .linearizability)
+        #expect(run(seed, breaksBound: false) == nil)
+    }
+
     @Test(.long) func aLeaderThatTrustsItsOwnClockIsFound() {
         expectFound(.trustOwnClock, seeds: 1...20) { options in
             options.faultWeights = [(.wallJump, 2), (.crashNode, 1)]

@@ -38,6 +38,7 @@ final class WhiteBoxChecker: Component {
     private let raftChecker: RaftChecker
     private let budgets: BudgetChecker
     private let membershipTracker: MembershipTracker
+    private var newestLedTerm: Term = .zero
 
     init(_ world: World, raftChecker: RaftChecker, budgets: BudgetChecker, membershipTracker: MembershipTracker) {
         self.raftChecker = raftChecker
@@ -67,6 +68,7 @@ final class WhiteBoxChecker: Component {
         try checkVote(machine, raft)
         let peers: [PeerStatus] = raft.peers
         if raft.role == .leader { try checkLeader(machine, raft, peers) }
+        if raft.role == .leader, options.readModeClientCount > 0 { try checkLeases(machine, raft) }
         try checkReads(machine, node)
         try budgets.checkBudgets(machine, node, raft, peers: peers)
         if options.changesMembers { try checkMembers(machine, raft) }
@@ -165,6 +167,19 @@ final class WhiteBoxChecker: Component {
         if world.isMajority(of: raft.configuration, { had($0, (term, index)) }) { return }
         if world.isMajority(of: raft.configuration(at: index), { had($0, (term, index)) }) { return }
         throw Violation(.durability, "node \(machine.id) commits entry \(index), which was never on a quorum of disks")
+    }
+
+    /// A leader must not hold a lease once a later term has a leader, whether or not a read arrives just then.
+    private func checkLeases(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let isNew: Bool = raft.term > newestLedTerm
+        newestLedTerm = max(newestLedTerm, raft.term)
+        for holder in isNew ? machines : [machine] {
+            guard let other = holder.node?.raft, other.term < newestLedTerm,
+                other.holdsLease(at: holder.clock.now(at: time).instant)
+            else { continue }
+            throw Violation(
+                .lease, "node \(holder.id) holds a lease in term \(other.term), but term \(newestLedTerm) has a leader")
+        }
     }
 
     private func checkReads(_ machine: Machine, _ node: Node) throws(Violation) {

@@ -65,6 +65,8 @@ final class Client {
         case subscriber
         /// Sends without waiting for replies.
         case streamer
+        /// Reads counters in all consistency modes.
+        case readModes
         /// Combines all features, and is compared with the reference model.
         case composed
         /// Requests leadership transfers and membership changes.

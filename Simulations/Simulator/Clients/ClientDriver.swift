@@ -34,6 +34,7 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.scanning.addClients()
         workloads.streaming.addClients()
         workloads.composed.addClients()
+        workloads.readModes.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
@@ -95,6 +96,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
         case .subscriber: workloads.composed.namedSubscribers.send(from: client, link, to: buffer)
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
+        case .readModes: workloads.readModes.sendBatch(client, link, to: buffer)
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
@@ -135,7 +137,7 @@ final class ClientDriver: Component, ClientEndpoint {
         if case .generator = client.role { client.send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, to: buffer) }
         switch client.role {
         case .scanner: client.send("SELECT \(ScanWorkload.scannedDatabase)", .setup, to: buffer)
-        case .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
+        case .streamer, .readModes: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
         default: break
         }
     }
@@ -276,7 +278,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .parameters: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(40)))
         case .memory: connections.schedule(client, after: workloads.memory.pause)
-        case .scanner: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
+        case .scanner, .readModes: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .generator: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
         case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
         case .composed:

@@ -58,6 +58,7 @@ package struct Omission: Sendable {
         setting("slowConsumers", \.hasSlowConsumers, false),
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
+        setting("readModes", \.readModeClientCount, 0),
         setting("drills", \.runsDrills, false),
         setting("inspector", \.inspects, false),
         setting("otherClients", \.clientCount, 1),

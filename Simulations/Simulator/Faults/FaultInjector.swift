@@ -109,6 +109,9 @@ final class FaultInjector: Component {
         if world.statistics.faults >= options.faultsMax { return }
         world.statistics.faults += 1
         note("fault: \(kind.rawValue), aimed at node \(victim.id)")
+        if options.planted == .driftBeyondBound {
+            for machine in machines { machine.clock.setDrift(machine === victim ? -499_000 : 499_000, at: time) }
+        }
         switch kind {
         case .crashNode, .crashAll, .crashAfterReply, .failEachLeader, .restartLoop, .orderlyRestart:
             try injectNodeFault(kind, victim)

@@ -100,6 +100,8 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     case expireEarly
     /// A leader timestamps entries with its own clock and ignores the clocks of its peers.
     case trustOwnClock
+    /// The clock of an isolated leader runs at a third of the other clocks' rate, which breaks the drift bound of lease reads.
+    case driftBeyondBound
     /// A page of a scan lacks an element.
     case hideScanned
     /// A node writes to a file that does not exist.
@@ -194,6 +196,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .loseReply: [.liveness, .reply]
         case .deafNode: [.liveness, .convergence]
         case .expireEarly, .trustOwnClock: [.expiry]
+        case .driftBeyondBound: [.linearizability]
         case .hideScanned: [.scan]
         case .strayWrite: [.diskContract]
         }

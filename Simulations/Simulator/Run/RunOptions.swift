@@ -87,6 +87,8 @@ package struct RunOptions: Sendable {
     package var streamerCount = 0
     package var streamDepth = 1
     package var streamPause = Nanoseconds.milliseconds(5)
+    /// Clients that use lease reads and local reads (`ReadModeWorkload`).
+    var readModeClientCount: Int = 0
     /// One in this many commands of a worker is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
     /// Whether some composed clients have slow connections with a tiny window.
@@ -235,6 +237,10 @@ package struct RunOptions: Sendable {
         }
         constrainNodeOptions()
         if planted == nil, allowsStress { drawTimeJumps(&random) }
+        // In a timed run, lease renewals and refreshes would hide a reply that waits for a timer. Eviction would take the counters.
+        if planted == nil, allowsStress, latencyBound == nil, evictionPolicies.isEmpty, random.chance(2, in: 5) {
+            readModeClientCount = 3
+        }
     }
 
     /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.
@@ -253,6 +259,11 @@ package struct RunOptions: Sendable {
         case .trimTooFar: corruptsDisks = true
         case .readWithinScript: (node.scriptSlice, node.scriptQuota) = (50, 250)
         case .trustOwnClock: faultWeights = [(.wallJump, 2), (.crashNode, 1)]
+        case .driftBeyondBound:
+            (self.nodeCount, faultWeights, faultTargets) = (nodeCount ?? 3, [(.isolateNode, 1)], [.leader])
+            (readModeClientCount, faultInterval, faultDuration) = (3, .milliseconds(600), .milliseconds(400))
+            (node.raft.electionTimeoutMin, node.raft.electionTimeoutMax) = (.milliseconds(60), .milliseconds(200))
+            (node.raft.heartbeatInterval, expiryClientCount) = (.milliseconds(25), 0)
         case .trustForgetful:
             (self.nodeCount, faultWeights) = (nodeCount ?? 3, [(.lostCopy, 4), (.emptyDisk, 1), (.crashNode, 1)])
         default: break

@@ -51,7 +51,7 @@ package final class Simulation {
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry,
             parameters: ParameterWorkload(world, connections: connections), memory: MemoryWorkload(world),
-            generated: generated, scanning: scanning, streaming: streaming,
+            generated: generated, scanning: scanning, streaming: streaming, readModes: ReadModeWorkload(world),
             composed: ComposedWorkload(world, connections: connections))
         let raftChecker = RaftChecker(world)
         let divergence = DivergenceChecker(world)

@@ -151,4 +151,10 @@ final class World {
 
     /// The database that the stateful and streaming clients use.
     static let sharedDatabase = 4
+
+    /// A key prefix that is unique to this run. The run may continue an earlier one with the same seed, so the prefix includes
+    /// the log's time.
+    func uniqueName(_ what: String) -> String {
+        "\(what)\(options.seed)" + (startingPoint.map { "@\($0.wall.microseconds)" } ?? "")
+    }
 }

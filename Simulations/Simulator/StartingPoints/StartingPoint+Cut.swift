@@ -98,7 +98,7 @@ extension StartingPoint {
             for bytes in SnapshotPart.frames(of: content) {
                 guard let message = CutVerification.message(bytes, from: channel.from.node, to: to) else { continue }
                 switch message.body {
-                case .readIndexRequest, .readIndexResponse: continue
+                case .readIndexRequest, .readIndexResponse, .leaseRequest, .leaseResponse, .leaseReadRequest: continue
                 default: break
                 }
                 let payload = Array(bytes.dropFirst(PeerFrame.headerBytes))

@@ -27,8 +27,7 @@ struct StreamState {
 /// Streaming clients send without waiting for replies, like libraries that share one connection between threads. A connection's
 /// replies must match sequential execution, and no read may return less than any client saw before the read was sent.
 final class StreamingWorkload: Component {
-    /// The run may continue an earlier one with the same seed, so the names of the counters include the log's time.
-    private lazy var prefix: String = "stream\(options.seed)" + (startingPoint.map { "@\($0.wall.microseconds)" } ?? "")
+    private lazy var prefix: String = world.uniqueName("stream")
 
     private func counter(_ client: Int) -> String { "\(prefix).\(client)" }
 

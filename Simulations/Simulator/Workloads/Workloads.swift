@@ -7,5 +7,6 @@ struct Workloads {
     let generated: GeneratedWorkload
     let scanning: ScanWorkload
     let streaming: StreamingWorkload
+    let readModes: ReadModeWorkload
     let composed: ComposedWorkload
 }
