@@ -169,7 +169,7 @@ let package = Package(
         tests(
             "NodeTests",
             ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
-        tests("PosixTests", ["Base", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
+        tests("PosixTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         // These tests also run kvsim, which `swift test` builds anyway. As a dependency it would link `oneThread` into
         // multithreaded tests.
         tests(

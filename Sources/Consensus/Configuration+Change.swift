@@ -64,6 +64,9 @@ extension Configuration {
     }
 
     /// Decodes an entry's payload. Returns nil if it is malformed.
+    package init?(payload: Payload) { self.init(payload: payload.array) }
+
+    @_disfavoredOverload
     package init?(payload: [UInt8]) {
         let found = payload.withView { view -> Configuration? in
             var reader = ByteReader(view)

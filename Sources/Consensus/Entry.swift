@@ -15,10 +15,15 @@ package struct Entry: Equatable, Sendable {
     package var term: Term
     package var index: LogIndex
     package var kind: Kind
-    /// Opaque to consensus. Shared, never copied: the same array goes to the disk, to the peers and to the state machine.
-    package var payload: [UInt8]
+    /// Opaque to consensus. The same value goes to the disk, to the peers and to the state machine.
+    package var payload: Payload
 
+    @_disfavoredOverload
     package init(term: Term, index: LogIndex, kind: Kind, payload: [UInt8]) {
+        self.init(term: term, index: index, kind: kind, payload: Payload(payload))
+    }
+
+    package init(term: Term, index: LogIndex, kind: Kind, payload: Payload) {
         self.term = term
         self.index = index
         self.kind = kind

@@ -66,7 +66,7 @@ extension Raft {
         let silent = next.voters.filter { !isCounted($0) }
         guard next.isQuorum({ !silent.contains($0) }) else { return .wouldLoseQuorum(silent) }
         guard next.isQuorum({ hasAnswered($0) }) else { return .busy }
-        return .appended(index: appendAsLeader(.configuration, next.payload), term: term)
+        return .appended(index: appendAsLeader(.configuration, Payload(next.payload)), term: term)
     }
 
     /// Whether all earlier changes are final and no leadership transfer is in progress.
@@ -101,7 +101,7 @@ extension Raft {
         }
         guard let caughtUp, isCounted(caughtUp), mayChangeMembers else { return }
         let next = configuration.changed(by: .promote(caughtUp))
-        if next.isQuorum({ hasAnswered($0) }) { _ = appendAsLeader(.configuration, next.payload) }
+        if next.isQuorum({ hasAnswered($0) }) { _ = appendAsLeader(.configuration, Payload(next.payload)) }
     }
 
     // MARK: Configurations in the log

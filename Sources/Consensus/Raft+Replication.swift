@@ -3,7 +3,7 @@ import Base
 /// The leader's side of replication (paper, section 5.3; thesis, section 10.2).
 extension Raft {
     /// Appends an entry of this leader to its own log.
-    mutating func appendAsLeader(_ kind: Entry.Kind, _ payload: [UInt8]) -> LogIndex {
+    mutating func appendAsLeader(_ kind: Entry.Kind, _ payload: Payload) -> LogIndex {
         check(role == .leader, "only a leader appends new entries")
         let index = log.lastIndex.next
         let entry = Entry(term: term, index: index, kind: kind, payload: payload)

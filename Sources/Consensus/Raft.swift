@@ -158,10 +158,17 @@ package struct Raft: Sendable {
 
     /// Appends a command to the leader's log. The next `drain` sends and writes it.
     package mutating func propose(_ payload: [UInt8], now: Now) -> ProposeOutcome {
+        propose(byteCount: payload.count, now: now) { Payload(payload) }
+    }
+
+    /// As `propose(_:now:)`, but `build` creates the payload only if it will be appended.
+    package mutating func propose(byteCount: Int, now: Now, _ build: () -> Payload) -> ProposeOutcome {
         advance(now)
         guard role == .leader else { return .notLeader(hint: leader) }
         if transfer != nil { return .transferring }
-        if uncommittedBytes > 0, uncommittedBytes + payload.count > options.uncommittedBytesMax { return .overloaded }
+        if uncommittedBytes > 0, uncommittedBytes + byteCount > options.uncommittedBytesMax { return .overloaded }
+        let payload: Payload = build()
+        check(payload.count == byteCount, "a payload has the size that was announced")
         return .appended(index: appendAsLeader(.command, payload), term: term)
     }
 

@@ -172,7 +172,7 @@ package final class Node {
     }
 
     /// The unsent frames for a peer; nil if the link is gone.
-    package func output(of link: PeerLinkID) -> ByteBuffer? { components.transport.links[link.rawValue]?.output }
+    package func output(of link: PeerLinkID) -> PeerOutput? { components.transport.links[link.rawValue]?.output }
 
     /// The unsent replies that may go to a client now; nil if the connection is gone.
     package func output(of connection: ConnectionID) -> ByteBuffer? { components.gate.output(of: connection) }

@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Database
 import Storage
 
@@ -11,6 +12,7 @@ final class NodeContext {
     let startedAt: Instant
     let traits: CommandTraits
     let driverStatistics: DriverStatistics = DriverStatistics()
+    let payloads: PayloadPool
 
     /// The time of the current event. Its wall time is the cluster's (`ClusterTime`).
     var now: Now
@@ -31,6 +33,7 @@ final class NodeContext {
         self.incarnation = incarnation
         startedAt = now.instant
         traits = CommandTraits(options.commands, hasClusterPort: options.server.listeners.cluster != nil)
+        payloads = PayloadPool(sharedBytesMin: options.limits.sharedPayloadBytesMin)
         self.now = now
         self.random = random
         statistics = NodeStatistics(options.commands)

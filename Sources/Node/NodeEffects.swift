@@ -8,7 +8,7 @@ import Storage
 /// 3. execute `disk` in order; a log write may run inline, and its completion is then the next turn's first event;
 /// 4. close, dial, log.
 ///
-/// Output stays in the node's buffers: the driver gets a buffer from `Node.output(of:)` and consumes what the socket accepted.
+/// Output stays in the node's buffers: the driver gets them from `Node.output(of:)` and consumes what the socket accepted.
 /// The driver sends the remainder when the socket is writable again, without a new effect. The arrays are reused: the driver
 /// empties them with `removeAll()` when done.
 package struct NodeEffects {

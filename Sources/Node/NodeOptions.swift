@@ -120,6 +120,8 @@ package struct NodeLimits: Sendable {
     package var batchBytesMax = 1 << 20
     /// Batches are combined into one log entry while it stays below this.
     package var entryBytesMax = 4 << 20
+    /// From this size on, the log and the links use an entry's payload in place. They copy smaller ones.
+    package var sharedPayloadBytesMin: Int = 8 << 10
     /// The keys tracked for client-side caching (CLIENT TRACKING). Above this, the oldest are invalidated.
     package var trackedKeyBytesMax = 256 << 20
     /// The number of CLIENT TRACKING BCAST prefixes, over all clients of this node.

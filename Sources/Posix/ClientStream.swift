@@ -95,9 +95,11 @@ package final class ClientStream {
     package func send(_ output: ByteBuffer) -> Progress {
         guard let stream = tls?.stream else { return sendRaw(output) }
         while !output.isEmpty {
-            do throws(SecurityError) { try stream.seal(from: output) } catch { return .refused(error.description) }
+            do throws(SecurityError) { try stream.seal(output.count) { output.view.dropFirst($0) } } catch {
+                return .refused(error.description)
+            }
             let progress = sendRaw(stream.output)
-            stream.consumeSent(from: output)
+            output.consume(stream.takeSentBytes())
             if progress != .done { return progress }
         }
         return .done

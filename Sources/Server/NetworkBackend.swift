@@ -1,4 +1,5 @@
 import Base
+import Node
 import Posix
 
 /// Identifies a socket of a backend. The generation distinguishes it from earlier sockets in the same slot.
@@ -79,6 +80,8 @@ package protocol NetworkBackend: AnyObject {
     func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID
     /// Sends from `buffer` and consumes the bytes that the kernel accepted.
     func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome
+    /// The same for output in several parts.
+    func send(_ socket: SocketID, from output: PeerOutput) -> SendOutcome
     /// Sends and consumes what the socket accepts immediately. Errors are left for the next `send`. Another thread may call this
     /// while the owner's thread makes no calls.
     func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer)

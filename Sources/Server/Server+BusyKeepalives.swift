@@ -39,8 +39,7 @@ extension Server {
         // their current contents.
         for link in request.links where outputAhead[link]?.isEmpty ?? true {
             guard let output = handler.output(of: link), !output.isEmpty else { continue }
-            ahead(of: link).append(output.view)
-            output.consume(output.count)
+            output.take { ahead(of: link).append($0) }
         }
         busyKeepaliveTimer?.begin(since: now.instant) { [self] in
             for link in request.links {

@@ -1,6 +1,7 @@
 import Base
 import CLinux
 import Glibc
+import Node
 import Posix
 
 /// Reading, writing and closing.
@@ -53,18 +54,24 @@ extension SocketBackend {
         sink.ended(socket, reason: reason)
     }
 
-    package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
+    package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome { send(socket, source: buffer) }
+    package func send(_ socket: SocketID, from output: PeerOutput) -> SendOutcome { send(socket, source: output) }
+
+    private func send(_ socket: SocketID, source buffer: some OutputSource) -> SendOutcome {
         guard let index = index(of: socket), slots[index].role == .open else { return .broken(reason: "not connected") }
         // A full socket gets an edge when it becomes writable; trying earlier wastes a system call.
         if slots[index].isBlocked { return .blocked }
-        while !buffer.isEmpty {
-            let view = buffer.view
-            let count = Glibc.send(slots[index].descriptor, view.start, view.count, coracle_msg_nosignal())
+        while buffer.count > 0 {
+            let (descriptor, view): (Int32, ByteView) = (slots[index].descriptor, buffer.view(at: 0))
+            let (count, offered): (Int, Int) =
+                view.count == buffer.count
+                ? (Glibc.send(descriptor, view.start, view.count, coracle_msg_nosignal()), view.count)
+                : sendParts(of: buffer, to: descriptor)
             statistics.writes += 1
             if count >= 0 {
                 statistics.bytesWritten += UInt64(count)
                 buffer.consume(count)
-                if count == view.count { break }
+                if count == offered { continue }
                 // A short write means that the socket's buffer is full. An edge follows when it drains (epoll(7)).
                 statistics.shortWrites += 1
                 slots[index].isBlocked = true
@@ -80,6 +87,23 @@ extension SocketBackend {
             return .broken(reason: errorText(code))
         }
         return .sent
+    }
+
+    /// One vectored write of the first parts. Returns the system call's result and the size of those parts.
+    private func sendParts(of source: some OutputSource, to descriptor: Int32) -> (count: Int, offered: Int) {
+        withUnsafeTemporaryAllocation(of: iovec.self, capacity: 16) { parts in
+            var (message, offered): (msghdr, Int) = (msghdr(), 0)
+            message.msg_iov = parts.baseAddress
+            while message.msg_iovlen < parts.count && offered < source.count {
+                let part: ByteView = source.view(at: offered)
+                parts.initializeElement(
+                    at: message.msg_iovlen,
+                    to: iovec(iov_base: UnsafeMutableRawPointer(mutating: part.start), iov_len: part.count))
+                message.msg_iovlen += 1
+                offered += part.count
+            }
+            return (sendmsg(descriptor, &message, coracle_msg_nosignal()), offered)
+        }
     }
 
     package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {

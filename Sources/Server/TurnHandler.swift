@@ -17,7 +17,7 @@ package protocol TurnHandler: AnyObject {
     /// A client's unsent output; nil for an unknown client.
     func output(of connection: ConnectionID) -> ByteBuffer?
     /// A peer link's unsent output; nil for an unknown link.
-    func output(of link: PeerLinkID) -> ByteBuffer?
+    func output(of link: PeerLinkID) -> PeerOutput?
 }
 
 extension TurnHandler {

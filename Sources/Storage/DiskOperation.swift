@@ -55,6 +55,8 @@ package final class DiskBlock: @unchecked Sendable {
     package let buffer: ByteBuffer
     /// An empty block with room for `capacity` bytes, aligned for direct I/O.
     package init(capacity: Int) { buffer = ByteBuffer(capacity: capacity, alignment: 4096) }
+    /// A block around a buffer that is already aligned.
+    init(_ buffer: ByteBuffer) { self.buffer = buffer }
 }
 
 /// Read access to the data directory, on a real or simulated disk. Used only at startup.

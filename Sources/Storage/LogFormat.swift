@@ -1,4 +1,5 @@
 import Base
+import Consensus
 
 // The on-disk format of the log: segment, frame and record headers. docs/internals/log-format.md is the reference. Integers are
 // little-endian.
@@ -226,8 +227,14 @@ extension RecordHeader {
 
     /// Appends header and payload, padded to a multiple of 8 bytes.
     ///
+    /// - Parameters:
+    ///   - known: the payload's checksum, if it has been computed before.
+    ///   - isInPlace: the payload already lies in the buffer's spare capacity, right after the header.
     /// - Returns: the checksum over both.
-    func encode(payload: ByteView, into buffer: ByteBuffer, secret: LogSecret) -> UInt32 {
+    func encode(
+        payload: ByteView, checksum known: PartChecksum? = nil, isInPlace: Bool = false, into buffer: ByteBuffer,
+        secret: LogSecret
+    ) -> UInt32 {
         check(payload.count == payloadBytes, "a record's payload has the size in its header")
         let start = buffer.count
         buffer.append(integer: UInt32(0))
@@ -238,8 +245,16 @@ extension RecordHeader {
         buffer.append(integer: UInt16(0))
         buffer.append(integer: index)
         buffer.append(integer: term)
-        buffer.append(payload)
-        let checksum = CRC32C.checksum(buffer.view.dropFirst(start + 4), continuing: secret.recordSeed)
+        if isInPlace {
+            check(buffer.view.start + buffer.count == payload.start, "a payload in place follows its record header")
+            buffer.commit(payload.count)
+        } else {
+            buffer.append(payload)
+        }
+        let covered: ByteView = buffer.view.dropFirst(start + 4)
+        let checksum: UInt32 =
+            known?.continuing(CRC32C.checksum(covered.slice(0, covered.count - payload.count), continuing: secret.recordSeed))
+            ?? CRC32C.checksum(covered, continuing: secret.recordSeed)
         buffer.overwrite(at: start, integer: checksum)
         buffer.append(zeros: totalBytes - (buffer.count - start))
         return checksum

@@ -14,7 +14,11 @@ final class PendingFrame {
 
     /// The buffer capacity that a frame keeps for reuse, in bytes. It is more than a typical frame needs.
     static let keptBytes = 8 << 20
-    let block: DiskBlock
+    /// The frame's bytes: in its own block, or around the payload of its first record.
+    private(set) var block: DiskBlock
+    private let ownBlock: DiskBlock
+    /// The payload whose buffer is `block`, if any. That buffer must not grow, because links and the log cache point into it.
+    private var host: SharedPayload?
     let secret: LogSecret
     private(set) var sequence: UInt64 = 0
     private(set) var recordCount = 0
@@ -28,7 +32,8 @@ final class PendingFrame {
 
     /// - Parameter capacity: the block's initial size in bytes. It grows as needed.
     init(capacity: Int, secret: LogSecret) {
-        block = DiskBlock(capacity: capacity)
+        ownBlock = DiskBlock(capacity: capacity)
+        block = ownBlock
         self.secret = secret
     }
 
@@ -38,6 +43,7 @@ final class PendingFrame {
     /// Resets this to an empty frame with the given sequence number.
     func begin(sequence: UInt64) {
         check(sequence > 0, "frames are numbered from 1")
+        check(host == nil, "a frame is reused only after its write")
         block.buffer.removeAll(keeping: PendingFrame.keptBytes)
         block.buffer.append(zeros: LogFormat.frameHeaderBytes)
         self.sequence = sequence
@@ -48,17 +54,35 @@ final class PendingFrame {
         retiredSegments.removeAll()
     }
 
-    /// Appends a record. The payload is copied here, and its checksum computed, once.
-    func append(_ header: RecordHeader, payload: ByteView = .empty) {
+    /// Appends a record. If it is the first and its payload is `shared`, the frame is built around that payload. Otherwise the
+    /// payload is copied.
+    func append(_ header: RecordHeader, payload: ByteView = .empty, shared: SharedPayload? = nil) {
+        var isInPlace: Bool = false
+        if recordCount == 0, let shared, let buffer = shared.claimBuffer() {
+            check(buffer.capacity % LogFormat.blockBytes == 0, "a shared buffer has space to pad its last block")
+            buffer.truncate(to: LogFormat.frameHeaderBytes)
+            (block, host, isInPlace) = (DiskBlock(buffer), shared, true)
+        } else if host != nil && block.buffer.count + header.totalBytes > block.buffer.capacity {
+            ownBlock.buffer.truncate(to: 0)
+            ownBlock.buffer.append(block.buffer.view)
+            releasePayload()
+        }
         let offset = block.buffer.count
         check(offset % 8 == 0, "a record begins at a multiple of 8")
-        var checksum = header.encode(payload: payload, into: block.buffer, secret: secret).littleEndian
+        var checksum = header.encode(
+            payload: payload, checksum: shared?.checksum, isInPlace: isInPlace, into: block.buffer, secret: secret
+        ).littleEndian
         withUnsafeBytes(of: &checksum) { recordsChecksum = CRC32C.checksum(ByteView($0), continuing: recordsChecksum) }
         recordCount += 1
         if header.type == .entry {
             entries.append(
                 EntryPlace(group: header.group, index: header.index, offset: offset, payloadBytes: header.payloadBytes))
         }
+    }
+
+    /// Lets go of the payload that the frame was built around. Never call it while the frame is being written.
+    func releasePayload() {
+        if host != nil { (block, host) = (ownBlock, nil) }
     }
 
     /// Completes the header and pads the frame, for writing at `offset` of `segment`.

@@ -189,17 +189,17 @@ package final class WriteAheadLog {
         let header = RecordHeader(
             type: .entry, kind: entry.kind.rawValue, group: groups[slot].group, index: entry.index.rawValue,
             term: entry.term.rawValue, payloadBytes: entry.payload.count)
-        entry.payload.withView { appendRecord(header, payload: $0) }
+        entry.payload.withView { appendRecord(header, payload: $0, shared: entry.payload.shared) }
     }
 
     /// Appends a record to the frame being built, or to a new one when it does not fit there.
-    func appendRecord(_ header: RecordHeader, payload: ByteView = .empty) {
+    func appendRecord(_ header: RecordHeader, payload: ByteView = .empty, shared: SharedPayload? = nil) {
         let bytes = header.totalBytes
         if let frame = building, LogFormat.blocks(frame.block.buffer.count + bytes) > frameBytesLimit { closeBuilding() }
-        let frame = building ?? openFrame(capacity: LogFormat.blocks(LogFormat.frameHeaderBytes + bytes))
+        let frame = building ?? openFrame(capacity: LogFormat.blocks(LogFormat.frameHeaderBytes + (shared == nil ? bytes : 0)))
         building = frame
         endsInSeal = false
-        frame.append(header, payload: payload)
+        frame.append(header, payload: payload, shared: shared)
     }
 
     /// The size limit of a frame in bytes. Only a frame with a single record may exceed it.
@@ -298,6 +298,7 @@ package final class WriteAheadLog {
         }
         durable.append(contentsOf: frame.durable)
         retired.append(contentsOf: frame.retiredSegments)
+        frame.releasePayload()
         if pool.count < 3, frame.block.buffer.capacity <= PendingFrame.keptBytes { pool.append(frame) }
     }
 }

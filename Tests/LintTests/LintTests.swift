@@ -70,7 +70,7 @@ import Testing
         "Sources/Posix/BusyKeepaliveTimer.swift", "Simulations/Mutants/Overlay/Sources/Base/DrawnMutants.swift",
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Coverage.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
-        "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift",
+        "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift", "Sources/Consensus/SharedPayload.swift",
     ]
 
     static func violations(_ file: SourceFile, _ rules: [(pattern: String, reason: String)]) -> [String] {

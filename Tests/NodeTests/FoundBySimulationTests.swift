@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import RESP
 import Database
 import Testing
@@ -85,7 +86,8 @@ import Testing
         cluster.send("INCR n\r\nINCR n\r\n", client, follower)
         cluster.run(milliseconds: 20)
         // Make the leader believe that the follower's first command is the only one that it has proposed.
-        var resent = ProposalQueue(owner: follower.id, incarnation: try #require(follower.node).incarnation)
+        let buffer = BatchBuffer(pool: PayloadPool(sharedBytesMin: .max), limits: NodeLimits())
+        var resent = ProposalQueue(owner: follower.id, incarnation: try #require(follower.node).incarnation, buffer: buffer)
         let ping = Arguments()
         ping.replace(with: [Array("PING".utf8)])
         CommandBatch.appendItem(.command, database: 0, connection: 0, arguments: ping, to: resent.openBuffer)

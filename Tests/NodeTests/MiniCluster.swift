@@ -238,8 +238,8 @@ final class MiniCluster {
         if let exit = effects.exit { machine.exit = exit }
         for link in effects.peerOutput {
             guard let output = node.output(of: link), !output.isEmpty else { continue }
-            let bytes = output.view.array
-            output.consume(bytes.count)
+            var bytes: [UInt8] = []
+            output.take { bytes += $0.rawBuffer }
             moved = true
             transmit(bytes, from: index, on: link)
         }

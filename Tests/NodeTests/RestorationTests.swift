@@ -361,9 +361,11 @@ import Testing
         try #require(best.state.tail.count == 1)
         let index = best.state.lastIndex
         #expect(
-            broken { $0.tail[0].payload.removeLast() } == .notApplicable(node, "entry \(index) can't be read"))
+            broken { $0.tail[0].payload = Payload(Array($0.tail[0].payload.dropLast())) }
+                == .notApplicable(node, "entry \(index) can't be read"))
         #expect(
-            broken { $0.tail[0].payload[0] = 99 } == .notApplicable(node, "entry \(index) can't be read"))
+            broken { $0.tail[0].payload = Payload([99] + $0.tail[0].payload.dropFirst()) }
+                == .notApplicable(node, "entry \(index) can't be read"))
         #expect(
             broken { $0.tail = [] } == .notApplicable(node, "its log has a gap between its applied state and entry \(index)"))
         #expect(

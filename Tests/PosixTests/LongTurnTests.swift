@@ -27,7 +27,7 @@ import Testing
     private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
         harness.wish { effects in
             harness.handler.beginBusyKeepalives?(BusyKeepaliveRequest(frame: Array("p".utf8), links: [PeerLinkID(1)]))
-            harness.handler.linkOutputs[1]?.append("!")
+            harness.handler.linkOutputs[1]?.buffer.append("!")
             effects.peerOutput.append(PeerLinkID(1))
             for _ in 0..<milliseconds where !isOver() { usleep(1000) }
         }
@@ -79,7 +79,7 @@ import Testing
     @Test(arguments: [true, false]) func busyKeepalivesDoNotInterruptAPartlySentFrame(isRead: Bool) throws {
         let (harness, _, peer) = try start(.auto)
         harness.wish { effects in
-            harness.handler.linkOutputs[1]?.append(zeros: 12 << 20)
+            harness.handler.linkOutputs[1]?.buffer.append(zeros: 12 << 20)
             effects.peerOutput.append(PeerLinkID(1))
         }
         try harness.turns(1)

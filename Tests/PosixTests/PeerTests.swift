@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Glibc
 import Node
 import Synchronization
@@ -28,13 +29,13 @@ import Testing
         dial(here)
         try here.turn(until: "it is open") { here.handler.events == ["dialled 2"] }
         here.wish { effects in
-            here.handler.linkOutputs[1]?.append("hello")
+            here.handler.linkOutputs[1]?.buffer.append("hello")
             effects.peerOutput.append(PeerLinkID(1))
         }
         try here.turns(2)
         try there.turn(until: "it arrives") { there.handler.events == ["accepted 1", "peer 1 says hello"] }
         there.wish { effects in
-            there.handler.linkOutputs[1]?.append("welcome")
+            there.handler.linkOutputs[1]?.buffer.append("welcome")
             effects.peerOutput.append(PeerLinkID(1))
             effects.closePeers.append(PeerLinkID(1))
         }
@@ -42,6 +43,36 @@ import Testing
         try here.turn(until: "all events have arrived") {
             here.handler.events == ["dialled 2", "peer 1 says welcome", "link closed 1"]
         }
+    }
+
+    /// More parts than one vectored write takes, and more bytes than the socket's buffer.
+    @Test func outputInManyPartsArrivesInOrder() throws {
+        let there = try Harness()
+        let here = try Harness(options: options("127.0.0.1:\(there.peerPort)"))
+        dial(here)
+        try here.turn(until: "it is open") { here.handler.events == ["dialled 2"] }
+        let output = try #require(here.handler.linkOutputs[1])
+        let pool = PayloadPool(sharedBytesMin: 1)
+        var expected: [UInt8] = []
+        for number in 0..<60 {
+            let bytes = [UInt8](repeating: 65 + UInt8(number % 26), count: number < 30 ? 100 : 300_000)
+            output.buffer.append(text: "\(number)")
+            output.append(bytes.withView { pool.copy($0) })
+            expected += Array("\(number)".utf8) + bytes
+        }
+        here.wish { $0.peerOutput.append(PeerLinkID(1)) }
+        try here.turns(2)
+        var received: [UInt8] = []
+        try there.turn(until: "everything arrives") {
+            if !output.isEmpty { try? here.turns(1) }
+            for event in there.handler.events where event.hasPrefix("peer 1 says ") {
+                received += Array(event.utf8.dropFirst(12))
+            }
+            there.handler.events = []
+            return received.count >= expected.count
+        }
+        let isEqual = received.withView { a in expected.withView { a.equals($0) } }
+        #expect(isEqual && output.isEmpty)
     }
 
     @Test func aNameIsResolvedOffTheEventLoop() throws {

@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Foundation
 import Node
 import Testing
@@ -28,6 +29,7 @@ import Testing
             taken += count
             return buffer.isEmpty ? .sent : .blocked
         }
+        func send(_ socket: SocketID, from output: PeerOutput) -> SendOutcome { .broken(reason: "not encrypted") }
         func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) { _ = send(socket, from: buffer) }
         func hasArrived(_ socket: SocketID, except rest: Int) -> Bool { taken - arrived <= rest }
         func unacknowledgedBytes(_ socket: SocketID) -> Int? { taken - arrived }
@@ -66,6 +68,18 @@ import Testing
         wire.room = room
         layer.stream(of: socket)?.isBlocked = false
         return layer.send(socket, from: buffer)
+    }
+
+    @Test func outputInPartsIsSealedAcrossThePartsAndConsumedByRecords() {
+        let output = PeerOutput()
+        output.buffer.append(zeros: 100)
+        output.append([UInt8](repeating: 1, count: 20_000).withView { PayloadPool(sharedBytesMin: 1).copy($0) })
+        output.buffer.append(zeros: 50)
+        wire.room = 122 + record + 1
+        #expect(layer.send(socket, from: output) == .blocked && output.count == 20_050 - tlsRecordBytesMax)
+        wire.room = .max
+        layer.stream(of: socket)?.isBlocked = false
+        #expect(layer.send(socket, from: output) == .sent && output.isEmpty && wire.taken == 20_150 + 4 * 22)
     }
 
     @Test func bytesCountAsSentWhenTheirWholeRecordIsSent() {

@@ -32,7 +32,7 @@ final class TemporaryDirectory {
 final class EchoHandler: TurnHandler {
     var events: [String] = []
     var clientOutputs: [UInt64: ByteBuffer] = [:]
-    var linkOutputs: [UInt64: ByteBuffer] = [:]
+    var linkOutputs: [UInt64: PeerOutput] = [:]
     var echoes = true
     /// The bytes received from each client in the current turn, and the maximum over all turns.
     var turnBytes: [UInt64: Int] = [:]
@@ -69,11 +69,11 @@ final class EchoHandler: TurnHandler {
             clientOutputs[connection.rawValue] = nil
             events.append("closed \(connection.rawValue)")
         case .peerDialled(let link, let node):
-            linkOutputs[link.rawValue] = ByteBuffer()
+            linkOutputs[link.rawValue] = PeerOutput()
             events.append("dialled \(node)")
         case .peerDialFailed(let node, let reason): events.append("dial failed \(node): \(reason)")
         case .peerAccepted(let link, _):
-            linkOutputs[link.rawValue] = ByteBuffer()
+            linkOutputs[link.rawValue] = PeerOutput()
             events.append("accepted \(link.rawValue)")
         case .peerAuthenticated(_, let node, let proof): events.append("node \(node) proven by \(proof)")
         case .peerBytes(let link, let bytes): events.append("peer \(link.rawValue) says \(bytes.text)")
@@ -110,7 +110,7 @@ final class EchoHandler: TurnHandler {
     /// Turns are frequent, so that a test can poll its condition.
     var nextDeadline: Instant { wantsTurns ? Instant(nanoseconds: 0) : SystemClock.instant() + .milliseconds(5) }
     func output(of connection: ConnectionID) -> ByteBuffer? { clientOutputs[connection.rawValue] }
-    func output(of link: PeerLinkID) -> ByteBuffer? { linkOutputs[link.rawValue] }
+    func output(of link: PeerLinkID) -> PeerOutput? { linkOutputs[link.rawValue] }
 
     func closes(of connection: UInt64) -> Int { events.filter { $0 == "closed \(connection)" }.count }
 }

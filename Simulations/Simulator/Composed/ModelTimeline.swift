@@ -80,7 +80,8 @@ final class ModelTimeline: Component {
     }
 
     private func apply(_ entry: Entry) throws(Violation) {
-        guard var decoded = try? decoder.decode(entry.payload, index: entry.index.rawValue, term: entry.term.rawValue) else {
+        guard var decoded = try? decoder.decode(entry.payload.array, index: entry.index.rawValue, term: entry.term.rawValue)
+        else {
             throw Violation(.model, "entry \(entry.index) is malformed")
         }
         users.translate(&decoded)

@@ -152,7 +152,8 @@ extension Drill {
             records.last { $0.kind == .hardState }?.term == machine.whiteBox.hardState.term, "the inspector misses a term")
         for record in entries {
             guard let sent = record.index.flatMap({ wire.entries[$0] }), sent.kind == .command else { continue }
-            try require(record.term == sent.term && record.payload == sent.payload, "the inspector misreads entry \(sent.index)")
+            try require(
+                record.term == sent.term && record.payload == sent.payload.array, "the inspector misreads entry \(sent.index)")
         }
         let victim: InspectedRecord = random.choice(of: entries)
         // Up to 7 bytes at the end are padding.

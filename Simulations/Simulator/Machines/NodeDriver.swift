@@ -429,29 +429,30 @@ final class NodeDriver: Component {
     }
 
     private func flush(_ link: Link, side: Int, _ machine: Machine) {
-        let buffer: ByteBuffer?
+        var (buffer, frames): (ByteBuffer?, PeerOutput?)
         switch link.ends[side] {
         case .server(_, _, let id): buffer = machine.node?.output(of: id)
-        case .peer(_, _, let id): buffer = machine.node?.output(of: id)
-        case .client, .gone: buffer = nil
+        case .peer(_, _, let id): frames = machine.node?.output(of: id)
+        case .client, .gone: break
         }
-        guard let buffer, !buffer.isEmpty else { return finishClosing(link, machine) }
+        guard let unsent = buffer?.count ?? frames?.count, unsent > 0 else { return finishClosing(link, machine) }
         var room = link.capacity - link.pipes[side].inFlight
         if room <= 0 { return }
         // A socket may accept less than it has space for. It is then writable again at once.
         let isPartial = machine.random.chance(1, in: 32)
         if isPartial { room = 1 + machine.random.index(below: room) }
-        let count = min(room, buffer.count)
-        let bytes = buffer.view.slice(0, count).array
-        buffer.consume(count)
+        let count = min(room, unsent)
+        var bytes: [UInt8] = buffer?.view.slice(0, count).array ?? []
+        buffer?.consume(count)
+        frames?.take(upTo: count) { bytes += $0.rawBuffer }
         checkers.inspector.noteSent(bytes, from: link.ends[side], of: machine)
         checkers.snapshots.noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { workloads.composed.blocking.noteSent(bytes, on: link) }
         network.transmit(bytes, on: link, from: side)
         // Data for a client that has disconnected takes no buffer space.
         let isDropped = link.machines[0] == nil && link.ends[0].isGone
-        if (isPartial || isDropped) && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
-        if link.awaitedOffset != nil { notifyIfSent(link, buffer, machine) }
+        if (isPartial || isDropped) && count < unsent { machine.inbox.append(.writable(link, side: side)) }
+        if link.awaitedOffset != nil, let buffer { notifyIfSent(link, buffer, machine) }
         finishClosing(link, machine)
     }
 

@@ -89,6 +89,7 @@ extension NodeOptions {
     private mutating func drawLimits(_ source: inout OptionSource) {
         limits.batchBytesMax = source.pick(64, 1024, 1 << 20, 1 << 20)
         source.vary(&limits.entryBytesMax, 200, 2_000)
+        source.vary(&limits.sharedPayloadBytesMin, 1, 150)
         source.vary(&limits.clientProposalsMax, 1, 2, 2)
         source.vary(&limits.proposalBytesMax, 512)
         limits.unfragmentedBytesMax = source.pick(16, 64, 1 << 20)

@@ -96,6 +96,8 @@ final class ClientConnection {
     var scriptBatch: UInt64 = 0
     /// The script source of its next read was already proposed to the log. This is tried only once.
     var hasOfferedScript = false
+    /// How long `input` must be before its incomplete command can be parsed further.
+    private var neededInputBytes: Int = 0
     /// The expected reply bytes of the commands that it has proposed since it last had to wait.
     var expectedBytes = 0
     /// The largest of its recent replies to logged commands; 0 while they are small.
@@ -202,6 +204,21 @@ final class ClientConnection {
         if !skipsNextReply { return }
         skipsNextReply = false
         skipsReply = true
+    }
+
+    /// Notes how many bytes an incomplete command needs at least. Reserves a bounded amount, so that `input` need not grow.
+    func expectInput(_ bytes: Int) {
+        neededInputBytes = bytes
+        if input.isEmpty { _ = input.reserve(min(bytes, 64 << 10)) }
+    }
+
+    /// How many of `bytes` the incomplete command in `input` needs, if much more follows. The dispatcher takes them first, so
+    /// that it can parse the rest in place instead of copying it to `input`.
+    @inline(__always)
+    func bytesToComplete(from bytes: ByteView) -> Int? {
+        if bytes.count <= 4096 || input.isEmpty || isStalled { return nil }
+        let missing: Int = neededInputBytes - input.count
+        return missing > 0 && missing < bytes.count - 4096 ? missing : nil
     }
 
     /// Updates `recentReplyBytesMax`, which decays with each smaller reply.

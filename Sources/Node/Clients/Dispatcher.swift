@@ -70,6 +70,12 @@ final class Dispatcher {
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
         guard let connection = clients[id], !connection.isClosing else { return }
+        guard let missing = connection.bytesToComplete(from: bytes) else { return receive(bytes, from: connection) }
+        receive(bytes.slice(0, missing), from: connection)
+        if !connection.isClosing { receive(bytes.dropFirst(missing), from: connection) }
+    }
+
+    private func receive(_ bytes: ByteView, from connection: ClientConnection) {
         connection.bytesIn += UInt64(bytes.count)
         context.statistics.bytesIn += UInt64(bytes.count)
         if connection.bytesIn == UInt64(bytes.count) && httpFilter.closes(connection, forFirstBytes: bytes) { return }
@@ -141,7 +147,9 @@ final class Dispatcher {
                 connection.isStalled = true
                 return offset
             case .empty(let consumed): offset += consumed
-            case .incomplete: return offset
+            case .incomplete(let need):
+                connection.expectInput(need)
+                return offset
             case .failure(let error):
                 if !connection.isIdle || authenticator.retriesParsing(connection, after: error, rest: input.count - offset) {
                     connection.isStalled = true

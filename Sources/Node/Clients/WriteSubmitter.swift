@@ -108,10 +108,11 @@ final class WriteSubmitter: NodeComponent {
     func propose(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, for connection: ClientConnection, database: Int) {
         check(connection.login.isAccepted, "only an authenticated client writes")
         proposer.announceReadTime()
-        CommandBatch.appendItem(
-            kind, database: database, connection: connection.id.rawValue, version: connection.version,
-            user: connection.login.user,
-            arguments: arguments, to: proposer.queue.openBuffer)
+        proposer.queue.withOpenBuffer {
+            CommandBatch.appendItem(
+                kind, database: database, connection: connection.id.rawValue, version: connection.version,
+                user: connection.login.user, arguments: arguments, to: $0)
+        }
         proposer.itemAdded()
         connection.proposalsInFlight += 1
     }

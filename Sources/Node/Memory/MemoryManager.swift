@@ -60,6 +60,8 @@ final class MemoryManager: NodeComponent {
             buffers += client.input.count + client.output.count
         }
         for link in transport.links.values { buffers += link.output.count }
+        if report.limitBytes > 0 { context.payloads.unusedBytesMax = min(PayloadPool.unusedBytesCeiling, report.limitBytes / 64) }
+        buffers += context.payloads.overheadBytes
         let data: Int = machine.dataBytes
         gauge.take(
             sample, data: data, buffers: buffers + machine.usedMemory - data,

@@ -32,9 +32,9 @@ final class ClusterTime {
 
     func encodeClock(on link: PeerLink) {
         let now: Instant = context.now.instant
-        link.output.append(integer: clock.own.microseconds)
-        link.output.append(integer: now.nanoseconds)
-        link.output.append(integer: link.peerInstant.map { ($0.reported + (now - $0.heardAt)).nanoseconds } ?? 0)
+        link.output.buffer.append(integer: clock.own.microseconds)
+        link.output.buffer.append(integer: now.nanoseconds)
+        link.output.buffer.append(integer: link.peerInstant.map { ($0.reported + (now - $0.heardAt)).nanoseconds } ?? 0)
     }
 
     /// Reads what `encodeClock` wrote. Earlier releases send nothing.

@@ -45,7 +45,7 @@ final class Handshake {
             release: context.options.release, knownState: transport[node]?.knownState ?? disk.log.knownState(of: node),
             lastIndex: replica.raft.lastIndex
         )
-        .encodeFrame(into: link.output)
+        .encodeFrame(into: link.output.buffer)
         context.statistics.peerFramesOut += 1
         transport.listForOutput(link)
     }

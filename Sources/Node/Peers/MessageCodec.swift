@@ -16,6 +16,15 @@ package enum MessageCodec {
 
     /// Appends `message`.
     package static func encode(_ message: Message, into buffer: ByteBuffer) {
+        encode(message, into: buffer) { buffer.append(contentsOf: $0) }
+    }
+
+    /// Appends `message`, with references to its large payloads.
+    static func encode(_ message: Message, into output: PeerOutput) {
+        encode(message, into: output.buffer) { output.append($0) }
+    }
+
+    private static func encode(_ message: Message, into buffer: ByteBuffer, appendPayload: (Payload) -> Void) {
         func begin(_ kind: Kind) {
             buffer.append(byte: kind.rawValue)
             buffer.append(integer: message.term.rawValue)
@@ -35,7 +44,7 @@ package enum MessageCodec {
             buffer.append(byte: granted ? 1 : 0)
         case .append(let append):
             begin(.append)
-            encode(append, into: buffer)
+            encode(append, into: buffer, appendPayload)
         case .appendResponse(let response):
             switch response.outcome {
             case .accepted(let matchIndex):
@@ -99,7 +108,7 @@ package enum MessageCodec {
         buffer.append(byte: request.isTransfer ? 1 : 0)
     }
 
-    private static func encode(_ append: Message.Append, into buffer: ByteBuffer) {
+    private static func encode(_ append: Message.Append, into buffer: ByteBuffer, _ appendPayload: (Payload) -> Void) {
         buffer.append(integer: append.previousIndex.rawValue)
         buffer.append(integer: append.previousTerm.rawValue)
         buffer.append(integer: append.commitIndex.rawValue)
@@ -109,26 +118,30 @@ package enum MessageCodec {
             buffer.append(integer: entry.term.rawValue)
             buffer.append(byte: entry.kind.rawValue)
             buffer.append(integer: UInt32(entry.payload.count))
-            buffer.append(entry.payload)
+            appendPayload(entry.payload)
         }
     }
 
     /// Decodes `payload`; nil unless it is exactly one valid message.
-    package static func decode(_ payload: ByteView, from: NodeID, to: NodeID) -> Message? {
+    ///
+    /// - Parameter copy: copies the payload of an entry.
+    package static func decode(_ payload: ByteView, from: NodeID, to: NodeID, copy: (ByteView) -> Payload = { Payload($0.array) })
+        -> Message?
+    {
         var reader = ByteReader(payload)
         guard let tag = reader.integer(UInt8.self), let kind = Kind(rawValue: tag),
-            let term = reader.integer(UInt64.self), let body = decodeBody(kind, &reader), reader.remaining == 0
+            let term = reader.integer(UInt64.self), let body = decodeBody(kind, &reader, copy), reader.remaining == 0
         else { return nil }
         return Message(from: from, to: to, term: Term(term), body: body)
     }
 
-    private static func decodeBody(_ kind: Kind, _ reader: inout ByteReader) -> Message.Body? {
+    private static func decodeBody(_ kind: Kind, _ reader: inout ByteReader, _ copy: (ByteView) -> Payload) -> Message.Body? {
         switch kind {
         case .preVoteRequest: return decodeVoteRequest(&reader).map { .preVoteRequest($0) }
         case .preVoteResponse: return decodeFlag(&reader).map { .preVoteResponse(granted: $0) }
         case .voteRequest: return decodeVoteRequest(&reader).map { .voteRequest($0) }
         case .voteResponse: return decodeFlag(&reader).map { .voteResponse(granted: $0) }
-        case .append: return decodeAppend(&reader).map { .append($0) }
+        case .append: return decodeAppend(&reader, copy).map { .append($0) }
         case .appendAccepted:
             guard let round = reader.integer(UInt64.self), let match = reader.integer(UInt64.self) else { return nil }
             return .appendResponse(.init(outcome: .accepted(matchIndex: LogIndex(match)), readRound: round))
@@ -180,7 +193,7 @@ package enum MessageCodec {
         return Message.VoteRequest(lastIndex: LogIndex(index), lastTerm: Term(term), isTransfer: isTransfer)
     }
 
-    private static func decodeAppend(_ reader: inout ByteReader) -> Message.Append? {
+    private static func decodeAppend(_ reader: inout ByteReader, _ copy: (ByteView) -> Payload) -> Message.Append? {
         guard let previousIndex = reader.integer(UInt64.self), let previousTerm = reader.integer(UInt64.self),
             let commit = reader.integer(UInt64.self), let round = reader.integer(UInt64.self),
             let count = reader.integer(UInt32.self), previousIndex < UInt64.max - UInt64(count)
@@ -195,7 +208,7 @@ package enum MessageCodec {
                 let payload = reader.bytes(Int(length))
             else { return nil }
             entries.append(
-                Entry(term: Term(term), index: LogIndex(previousIndex + 1 + offset), kind: kind, payload: payload.array))
+                Entry(term: Term(term), index: LogIndex(previousIndex + 1 + offset), kind: kind, payload: copy(payload)))
         }
         return Message.Append(
             previousIndex: LogIndex(previousIndex), previousTerm: Term(previousTerm), entries: entries,

@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import DistributedSnapshot
 import Storage
 
@@ -65,6 +66,8 @@ package enum PeerFrameType: UInt8, Sendable {
 /// | 24 | 4 | zero, for a later version |
 package struct PeerFrame {
     package static let headerBytes = 28
+    /// Where the bytes that the checksum covers begin.
+    static let checksummedOffset: Int = 8
     /// The payload limit. An argument may be 512 MiB, and its log entry is a little larger.
     package static let payloadBytesMax = 640 << 20
     /// The payload limit before the handshake, so that an unauthenticated connection can't make a node hold much memory.
@@ -140,10 +143,23 @@ package struct PeerFrame {
 
     /// Fills in length and checksum of the frame that began at `start`.
     static func end(_ start: Int, in buffer: ByteBuffer) {
-        let length = buffer.count - start - headerBytes
+        let checksum: UInt32 = CRC32C.checksum(buffer.view.dropFirst(start + checksummedOffset))
+        end(start, length: buffer.count - start - headerBytes, checksum: checksum, in: buffer)
+    }
+
+    static func end(_ start: Int, length: Int, checksum: UInt32, in buffer: ByteBuffer) {
         check(length >= 0 && length <= payloadBytesMax, "a frame's payload is within the size limit")
         buffer.overwrite(at: start, integer: UInt32(length))
-        buffer.overwrite(at: start + 4, integer: CRC32C.checksum(buffer.view.dropFirst(start + 8)))
+        buffer.overwrite(at: start + 4, integer: checksum)
+    }
+
+    /// The checksum of `part`, derived from this frame's verified checksum. Nil unless the part ends the frame and is more than
+    /// half of it, because the bytes before it have to be read again.
+    func checksum(of part: ByteView) -> PartChecksum? {
+        let before: Int = bytes.count - part.count
+        guard part.start == bytes.start + before, before < part.count else { return nil }
+        let preceding: UInt32 = CRC32C.checksum(bytes.slice(0, before).dropFirst(PeerFrame.checksummedOffset))
+        return PartChecksum(ofLast: part.count, whole: bytes.integer(at: 4, as: UInt32.self), preceding: preceding)
     }
 }
 

@@ -11,8 +11,8 @@ final class PeerLink {
     let openedAt: Instant
     /// Bytes that are not yet a whole frame.
     let input = ByteBuffer(capacity: 4096)
-    /// Unsent frames. The driver consumes from this buffer.
-    let output = ByteBuffer(capacity: 1 << 16)
+    /// Unsent frames. The driver consumes them.
+    let output: PeerOutput = PeerOutput()
     /// The other side, known for a dialled link at once and for an accepted one after its hello.
     var peer: NodeID?
     /// The peer's authenticated identity, if authentication is enabled. Its hello must name the same node.

@@ -95,7 +95,7 @@ final class PeerRouter: PeerTransportDelegate {
         if frame.type.isCounted && !snapshots.admits(frame, from: peer, on: link) { return }
         let isOwnGroup: Bool = frame.group == replica.id
         switch frame.type {
-        case .raft where isOwnGroup: receiveRaftMessage(frame.payload, from: peer, on: link)
+        case .raft where isOwnGroup: receiveRaftMessage(frame, from: peer, on: link)
         case .proposals where isOwnGroup: entries.receiveForwarded(frame.payload, from: peer, on: link)
         case .removal: receiveRemoval(frame.payload, on: link)
         case .busyKeepalive: busyKeepalive.take(frame.payload, from: peer, on: link)
@@ -116,8 +116,11 @@ final class PeerRouter: PeerTransportDelegate {
         }
     }
 
-    private func receiveRaftMessage(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
-        guard var message = MessageCodec.decode(payload, from: peer, to: context.id) else {
+    private func receiveRaftMessage(_ frame: PeerFrame, from peer: NodeID, on link: PeerLink) {
+        let decoded: Message? = MessageCodec.decode(frame.payload, from: peer, to: context.id) {
+            context.payloads.copy($0, checksum: context.payloads.shares($0.count) ? frame.checksum(of: $0) : nil)
+        }
+        guard var message = decoded else {
             return transport.close(link, because: "a Raft message is malformed")
         }
         rejoin.noteVoteOrAcknowledgement(in: message)

@@ -19,6 +19,8 @@ final class PeerTransport: NodeComponent {
     private static let helloTimeout: Nanoseconds = .milliseconds(5_000)
     /// The most links that may be in their handshake at once. Further connections are refused.
     private static let handshakesMax: Int = 64
+    /// The most input capacity that is allocated for a frame before its bytes arrive.
+    private static let reservedBytesMax: Int = 6 << 20
     /// How often the same rejection is logged.
     private static let rejectionLogInterval: Nanoseconds = .milliseconds(60_000)
 
@@ -206,6 +208,11 @@ final class PeerTransport: NodeComponent {
             if links[link.id.rawValue] != nil { link.input.append(bytes.dropFirst(consumed)) }
             return
         }
+        if link.isOpen && link.input.count >= PeerFrame.headerBytes {
+            // Grow to the frame's size in one step, because each step copies what has arrived.
+            let length: Int = min(Int(link.input.view.integer(at: 0, as: UInt32.self)), PeerTransport.reservedBytesMax)
+            _ = link.input.reserve(max(0, PeerFrame.headerBytes + length - link.input.count))
+        }
         link.input.append(bytes)
         let consumed: Int = receiveFrames(link.input.view, on: link)
         if links[link.id.rawValue] == nil { return }
@@ -244,12 +251,12 @@ final class PeerTransport: NodeComponent {
 
     // MARK: sending
 
-    /// Sends a frame that snapshots ignore.
+    /// Sends a frame that snapshots ignore. `payload` appends to the buffer that it is given, or to `link.output`.
     @inline(__always)
     func send(_ type: PeerFrameType, colour: SnapshotID = .none, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
-        let start: Int = PeerFrame.begin(type, group: .first, colour: colour, in: link.output)
-        payload(link.output)
-        PeerFrame.end(start, in: link.output)
+        let start: Int = PeerFrame.begin(type, group: .first, colour: colour, in: link.output.buffer)
+        payload(link.output.buffer)
+        link.output.endFrame(start)
         context.statistics.peerFramesOut += 1
         listForOutput(link)
     }
@@ -257,10 +264,11 @@ final class PeerTransport: NodeComponent {
     /// Sends a frame that is part of the channel state in a distributed snapshot.
     @inline(__always)
     func sendCounted(_ type: PeerFrameType, to peer: NodeID, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
-        let start: Int = link.output.count
+        let start: Int = link.output.buffer.count
         send(type, colour: delegate.colour(ofFrameTo: peer), on: link, payload)
         if context.channelEvents != nil {
-            context.channelEvents?.append(.sent(link.id, checksum: link.output.view.integer(at: start + 4, as: UInt32.self)))
+            context.channelEvents?.append(
+                .sent(link.id, checksum: link.output.buffer.view.integer(at: start + 4, as: UInt32.self)))
         }
     }
 

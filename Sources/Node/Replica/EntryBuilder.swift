@@ -7,13 +7,20 @@ final class EntryBuilder: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
-    /// The next entry: a header and batches. Its time and seed are filled in when it is proposed.
-    private let payload: ByteBuffer = ByteBuffer(capacity: 1 << 16)
-    /// The other nodes that have batches in `payload`, and when its first batch arrived.
+    /// The buffer in which the `Proposer` builds this node's batches.
+    let ownBuffer: BatchBuffer
+    /// This node's batches for the next entry, in order, and their size. They stay where they are until the entry is proposed.
+    private var ownBatches: [BatchBuffer.Slice] = []
+    private var ownBytes: Int = 0
+    /// The other nodes' batches for the next entry.
+    private let forwarded: BatchBuffer
+    /// The size of the next entry with its header; 0 if none is begun.
+    private var payloadBytes: Int = 0
+    /// The other nodes that have batches in the next entry, and when its first batch arrived.
     private var payloadOwners: [NodeID] = []
     private var payloadSince: Instant = Instant(nanoseconds: 0)
-    /// Batches that did not fit into `payload`, in order.
-    private var waitingBatches: RingBuffer<[UInt8]> = RingBuffer()
+    /// Batches that did not fit into the next entry, in order.
+    private var waitingBatches: RingBuffer<(owner: NodeID, batch: BatchBuffer.Slice)> = RingBuffer()
     /// Uncommitted entries of this term that hold commands of other nodes.
     private var proposedFor: RingBuffer<(index: LogIndex, node: NodeID)> = RingBuffer()
     /// Entries that are proposed and not yet applied.
@@ -32,6 +39,8 @@ final class EntryBuilder: NodeComponent {
         self.context = context
         self.transport = transport
         self.replica = replica
+        ownBuffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
+        forwarded = BatchBuffer(pool: context.payloads, limits: context.options.limits)
     }
 
     /// Drops the state of an earlier leadership. The nodes that own the dropped batches propose them again.
@@ -44,7 +53,8 @@ final class EntryBuilder: NodeComponent {
     }
 
     private func dropBatches() {
-        payload.removeAll()
+        clearPayload()
+        forwarded.removeAll()
         payloadOwners.removeAll()
         waitingBatches.removeAll()
     }
@@ -52,8 +62,8 @@ final class EntryBuilder: NodeComponent {
     // MARK: batches
 
     /// Takes a batch of this node's own commands.
-    func add(_ batch: [UInt8]) {
-        if fits(batch.count) { batch.withView { addToPayload($0) } } else { waitingBatches.append(batch) }
+    func add(_ batch: BatchBuffer.Slice) {
+        if waitingBatches.isEmpty && fits(batch.count) { addOwn(batch) } else { waitingBatches.append((context.id, batch)) }
     }
 
     /// Takes a frame in which a follower forwards a batch to the leader of a term.
@@ -77,25 +87,51 @@ final class EntryBuilder: NodeComponent {
         } else {
             proposedThrough.append((peer, header.incarnation, last))
         }
-        if fits(batch.count) { addToPayload(batch) } else { waitingBatches.append(batch.array) }
+        if waitingBatches.isEmpty && fits(batch.count) { return addForwarded(batch, from: peer) }
+        waitingBatches.append((peer, forwarded.detachedCopy(of: batch)))
     }
 
-    /// An entry takes one batch of any size, or several up to its size limit.
+    /// An entry takes one batch of any size, or several up to its size limit. It also ends with a full draft of `ownBuffer`, so
+    /// that it can be built in place.
     private func fits(_ bytes: Int) -> Bool {
-        waitingBatches.isEmpty && (payload.isEmpty || payload.count + bytes <= context.options.limits.entryBytesMax)
+        payloadBytes == 0
+            || payloadBytes + bytes <= context.options.limits.entryBytesMax
+                && CommandBatch.payloadHeaderBytes + ownBytes <= ownBuffer.draftBytesMax
     }
 
-    private func addToPayload(_ batch: ByteView) {
-        if payload.isEmpty { beginPayload() }
-        if let owner = header(of: batch)?.owner, owner != context.id, !payloadOwners.contains(owner) {
-            payloadOwners.append(owner)
-        }
-        payload.append(batch)
+    private func addOwn(_ batch: BatchBuffer.Slice) {
+        if payloadBytes == 0 { beginPayload() }
+        ownBatches.append(batch)
+        ownBytes += batch.count
+        payloadBytes += batch.count
+    }
+
+    private func addForwarded(_ batch: ByteView, from owner: NodeID) {
+        if payloadBytes == 0 { beginPayload() }
+        if !payloadOwners.contains(owner) { payloadOwners.append(owner) }
+        forwarded.append(batch)
+        payloadBytes += batch.count
     }
 
     private func beginPayload() {
-        CommandBatch.beginPayload(time: WallTime(microseconds: 0), seed: 0, to: payload)
+        payloadBytes = CommandBatch.payloadHeaderBytes
         payloadSince = context.now.instant
+    }
+
+    /// Joins this node's batches and the forwarded ones, by copying the smaller part to the end of the larger.
+    private func buildPayload(time: WallTime, seed: UInt64) -> Payload {
+        defer { clearPayload() }
+        if ownBytes >= forwarded.batchBytes && ownBuffer.isWholeDraft(ownBatches, byteCount: ownBytes) {
+            return ownBuffer.finishEntry(ownBatches[0].draft, taking: forwarded, time: time, seed: seed)
+        }
+        for batch in ownBatches { batch.withView { forwarded.append($0) } }
+        if let last = ownBatches.last { ownBuffer.finish(last.draft) }
+        return forwarded.finishEntry(time: time, seed: seed)
+    }
+
+    private func clearPayload() {
+        ownBatches.removeAll(keepingCapacity: true)
+        (ownBytes, payloadBytes) = (0, 0)
     }
 
     private func header(of batch: ByteView) -> CommandBatch.BatchHeader? {
@@ -114,22 +150,20 @@ final class EntryBuilder: NodeComponent {
         // Reset this first: a former leader that stayed held back would request turns forever.
         isHeldBack = false
         guard isLeading else { return }
-        if payload.isEmpty && (isExpiryDue || wantsEmptyEntry) { beginPayload() }
+        if payloadBytes == 0 && (isExpiryDue || wantsEmptyEntry) { beginPayload() }
         wantsEmptyEntry = false
-        isHeldBack = !payload.isEmpty && shouldKeepBatching
+        isHeldBack = payloadBytes > 0 && shouldKeepBatching
         if isHeldBack { return }
-        while !payload.isEmpty && proposePayload() {
-            while let next = waitingBatches.first,
-                payload.isEmpty || payload.count + next.count <= context.options.limits.entryBytesMax
-            {
-                next.withView { addToPayload($0) }
+        while payloadBytes > 0 && proposePayload() {
+            while let (owner, batch) = waitingBatches.first, fits(batch.count) {
+                if owner == context.id { addOwn(batch) } else { batch.withView { addForwarded($0, from: owner) } }
                 _ = waitingBatches.popFirst()
             }
         }
     }
 
     /// While the replication window is full, the entry could not be sent anyway, so it keeps collecting commands.
-    private var shouldKeepBatching: Bool { payload.count < context.options.limits.entryBytesMax && replica.isWindowFull }
+    private var shouldKeepBatching: Bool { payloadBytes < context.options.limits.entryBytesMax && replica.isWindowFull }
 
     /// Whether the entry that was held back can be proposed now.
     var canRelease: Bool { isHeldBack && !shouldKeepBatching }
@@ -137,13 +171,11 @@ final class EntryBuilder: NodeComponent {
     /// Returns false if Raft does not take the entry now.
     private func proposePayload() -> Bool {
         let stamp: WallTime = max(context.now.wall, max(replica.machine.time, lastStamp))
-        CommandBatch.stamp(time: stamp, seed: context.random.next(), in: payload)
-        let bytes: Int = payload.count
-        switch replica.propose(payload.view.array) {
+        let (bytes, seed): (Int, UInt64) = (payloadBytes, context.random.next())
+        switch replica.propose(byteCount: bytes, { buildPayload(time: stamp, seed: seed) }) {
         case .appended(let index, _):
             lastStamp = stamp
             if isExpiryDue { expiryEntry = index }
-            payload.removeAll(keeping: 1 << 20)
             for node in payloadOwners { proposedFor.append((index, node)) }
             payloadOwners.removeAll(keepingCapacity: true)
             context.statistics.queueTime.record(context.now.instant - payloadSince)
@@ -194,7 +226,7 @@ final class EntryBuilder: NodeComponent {
 
     /// When the next expiry needs an entry. An entry that is already waiting will advance the time by itself.
     var activeDeadline: Instant {
-        guard replica.canServe, expiryEntry == nil, payload.isEmpty, let deadline = replica.machine.nextExpiryTime else {
+        guard replica.canServe, expiryEntry == nil, payloadBytes == 0, let deadline = replica.machine.nextExpiryTime else {
             return .never
         }
         let now: Now = context.now

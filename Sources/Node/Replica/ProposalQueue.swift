@@ -12,7 +12,7 @@ struct ProposalQueue {
         let firstNumber: UInt64
         let count: Int
         /// The whole batch, header included (`CommandBatch`).
-        let bytes: [UInt8]
+        let slice: BatchBuffer.Slice
         var lastNumber: UInt64 { firstNumber + UInt64(count) - 1 }
     }
 
@@ -23,11 +23,8 @@ struct ProposalQueue {
     private var takenAt = RingBuffer<(last: UInt64, at: Instant)>()
     /// Bytes of the sealed batches.
     private(set) var batchBytes = 0
-    /// Items of the open batch.
-    let openBuffer = ByteBuffer(capacity: 1 << 16)
+    private let buffer: BatchBuffer
     private(set) var openCount = 0
-    /// The header of the batch that is being sealed; reused.
-    private let header = ByteBuffer(capacity: 64)
     /// Number of the next command.
     private(set) var nextNumber: UInt64 = 1
     /// Commands up to this number were sent to the current leader.
@@ -37,13 +34,21 @@ struct ProposalQueue {
     /// Commands up to this number are sent even if the window is full, because nothing can be applied until they arrive.
     private var urgentThrough: UInt64 = 0
 
-    init(owner: NodeID, incarnation: Incarnation) {
+    init(owner: NodeID, incarnation: Incarnation, buffer: BatchBuffer) {
         self.owner = owner
         self.incarnation = incarnation
+        self.buffer = buffer
     }
 
+    /// Append the next item here. Don't keep the buffer: it is replaced whenever its batches are handed on.
+    @inline(__always) var openBuffer: ByteBuffer { buffer.bytes }
+    /// As `openBuffer`, without reference counting. `body` may only append to it.
+    @inline(__always)
+    func withOpenBuffer(_ body: (ByteBuffer) -> Void) { Unmanaged.passUnretained(buffer.bytes)._withUnsafeGuaranteedRef(body) }
+    /// Bytes of the open batch's items.
+    @inline(__always) var openBytes: Int { buffer.itemBytes }
     /// Bytes of all commands not yet applied.
-    var bytes: Int { batchBytes + openBuffer.count }
+    var bytes: Int { batchBytes + openBytes }
     /// Whether the open batch has commands.
     var hasOpenBatch: Bool { openCount > 0 }
     /// Whether every command is applied.
@@ -60,24 +65,14 @@ struct ProposalQueue {
     mutating func seal(now: Instant) {
         if openCount == 0 { return }
         let first = nextNumber - UInt64(openCount)
-        header.removeAll()
-        CommandBatch.appendBatchHeader(
-            owner: owner, incarnation: incarnation, first: first, count: openCount, byteCount: openBuffer.count, to: header)
-        let size = header.count + openBuffer.count
-        let bytes = [UInt8](unsafeUninitializedCapacity: size) { target, count in
-            UnsafeMutableRawBufferPointer(target).copyBytes(from: header.view.rawBuffer)
-            UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(target)[header.count...])
-                .copyBytes(from: openBuffer.view.rawBuffer)
-            count = size
-        }
-        let batch = Batch(firstNumber: first, count: openCount, bytes: bytes)
+        let slice: BatchBuffer.Slice = buffer.seal(owner: owner, incarnation: incarnation, first: first, count: openCount)
+        let batch = Batch(firstNumber: first, count: openCount, slice: slice)
         check(
             batches.last.map { $0.lastNumber + 1 == first } ?? (first == appliedThrough + 1),
             "proposals are numbered without gaps")
         batches.append(batch)
         takenAt.append((batch.lastNumber, now))
-        batchBytes += batch.bytes.count
-        openBuffer.removeAll(keeping: 1 << 20)
+        batchBytes += batch.slice.count
         openCount = 0
     }
 
@@ -96,9 +91,9 @@ struct ProposalQueue {
         var bytes = 0
         for index in 0..<batches.count {
             let batch = batches[index]
-            bytes += batch.bytes.count
+            bytes += batch.slice.count
             if batch.lastNumber <= sentThrough { continue }
-            if batch.firstNumber > urgentThrough && bytes > windowBytes && bytes > batch.bytes.count { return }
+            if batch.firstNumber > urgentThrough && bytes > windowBytes && bytes > batch.slice.count { return }
             body(batch)
             sentThrough = batch.lastNumber
         }
@@ -119,7 +114,7 @@ struct ProposalQueue {
         // Commands that an earlier leader committed need not be sent to the current one.
         sentThrough = max(sentThrough, number)
         while let batch = batches.first, batch.lastNumber <= number {
-            batchBytes -= batch.bytes.count
+            batchBytes -= batch.slice.count
             _ = batches.popFirst()
         }
         check(batchBytes >= 0, "the count of queued bytes is not negative")
@@ -134,7 +129,7 @@ extension ProposalQueue {
         for position in 0..<batches.count {
             let frame = batches[position]
             if frame.firstNumber > number { break }
-            frame.bytes.withView { bytes in
+            frame.slice.withView { bytes in
                 var reader = ByteReader(bytes)
                 guard CommandBatch.batchHeader(&reader) != nil else {
                     unreachable("a frame that this node encoded is well-formed")

@@ -24,7 +24,7 @@ final class Proposer: NodeComponent {
         self.transport = transport
         self.replica = replica
         self.entries = entries
-        queue = ProposalQueue(owner: context.id, incarnation: context.incarnation)
+        queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: entries.ownBuffer)
     }
 
     /// The number of the command that was added last.
@@ -36,7 +36,7 @@ final class Proposer: NodeComponent {
     @inline(__always)
     func itemAdded() {
         _ = queue.noteAppended()
-        if queue.openBuffer.count >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
+        if queue.openBytes >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
     }
 
     /// Proposes an internal command. It is numbered like a client's command, and no client waits for it.
@@ -87,6 +87,7 @@ final class Proposer: NodeComponent {
     /// Closes this turn's batch and sends the unsent batches.
     func sendToLeader() {
         queue.seal(now: context.now.instant)
+        if replica.leader != context.id { entries.ownBuffer.finishCurrent() }
         let term: Term = replica.raft.term
         guard let leader = replica.leader else {
             sentTo = nil
@@ -102,12 +103,12 @@ final class Proposer: NodeComponent {
         }
         let windowBytes: Int = context.options.limits.proposalWindowBytes
         if leader == context.id {
-            queue.takeUnsent(windowBytes: windowBytes) { entries.add($0.bytes) }
+            queue.takeUnsent(windowBytes: windowBytes) { entries.add($0.slice) }
         } else if let link = transport.openLink(to: leader) {
             queue.takeUnsent(windowBytes: windowBytes) { batch in
                 transport.sendCounted(.proposals, to: leader, on: link) { output in
                     output.append(integer: term.rawValue)
-                    output.append(batch.bytes)
+                    link.output.append(batch.slice)
                 }
                 context.statistics.proposalsForwarded += UInt64(batch.count)
             }

@@ -88,7 +88,7 @@ final class RaftDriver: NodeComponent {
                 .warning, "closed the link to node \(message.to): \(link.output.count) bytes wait to be sent, over the limit")
             return transport.close(link)
         }
-        transport.sendCounted(.raft, to: message.to, on: link) { MessageCodec.encode(message, into: $0) }
+        transport.sendCounted(.raft, to: message.to, on: link) { _ in MessageCodec.encode(message, into: link.output) }
     }
 
     private func logStatus(becameLeader: Bool) {

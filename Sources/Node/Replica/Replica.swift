@@ -178,7 +178,9 @@ final class Replica: NodeComponent {
     }
 
     func noteBusy(_ peer: NodeID) { raft.noteBusy(peer, now: context.now) }
-    func propose(_ payload: [UInt8]) -> ProposeOutcome { raft.propose(payload, now: context.now) }
+    func propose(byteCount: Int, _ build: () -> Payload) -> ProposeOutcome {
+        raft.propose(byteCount: byteCount, now: context.now, build)
+    }
     func requestRead(id: UInt64, acceptsLease: Bool) { raft.requestRead(id: id, acceptsLease: acceptsLease, now: context.now) }
     func setLeaseMilliseconds(_ milliseconds: Int) { raft.setLeaseDuration(.milliseconds(UInt64(milliseconds))) }
     func settleLeases() { raft.settleLeases(now: context.now) }

@@ -13,7 +13,7 @@ package enum EntryRecords {
             buffer.append(integer: entry.term.rawValue)
             buffer.append(byte: entry.kind.rawValue)
             buffer.append(integer: UInt32(entry.payload.count))
-            buffer.append(entry.payload)
+            buffer.append(contentsOf: entry.payload)
         }
     }
 

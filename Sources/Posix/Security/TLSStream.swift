@@ -25,24 +25,29 @@ package final class TLSStream {
         self.output = output
     }
 
-    /// Encrypts the next bytes of `buffer`, unless earlier ones are still unsent.
-    package func seal(from buffer: ByteBuffer) throws(SecurityError) {
-        if buffer.count < sealedBytes { throw SecurityError("its output was dropped") }
+    /// Encrypts the first of the owner's `total` bytes, unless earlier ones are still unsent.
+    ///
+    /// - Parameter part: returns the contiguous bytes from an offset on.
+    package func seal(_ total: Int, _ part: (Int) -> ByteView) throws(SecurityError) {
+        if total < sealedBytes { throw SecurityError("its output was dropped") }
         if sealedBytes > 0 { return }
-        while sealedBytes < min(buffer.count, TLSStream.sealedBytesMax) {
-            let count = min(buffer.count - sealedBytes, tlsRecordBytesMax)
-            try session.seal(buffer.view.slice(sealedBytes, count))
+        let end: Int = min(total, TLSStream.sealedBytesMax)
+        while sealedBytes < end {
+            let bytes: ByteView = part(sealedBytes)
+            let count: Int = min(bytes.count, end - sealedBytes, tlsRecordBytesMax)
+            try session.seal(bytes.slice(0, count))
             sealedBytes += count
             records.append((count, output.passed + output.count))
         }
     }
 
-    /// Consumes from `buffer` the plaintext of the records that have been sent.
-    package func consumeSent(from buffer: ByteBuffer) {
+    /// The plaintext length of the records that were sent since the last call. The owner must consume that many bytes.
+    package func takeSentBytes() -> Int {
+        let before: Int = sealedBytes
         while let record = records.first, record.end <= output.passed {
             _ = records.popFirst()
             sealedBytes -= record.bytes
-            buffer.consume(record.bytes)
         }
+        return before - sealedBytes
     }
 }

@@ -118,18 +118,27 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     /// An empty buffer sends nothing, not even pending TLS records. The node relies on this to hold back replies.
     package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
         guard let stream = stream(of: socket) else { return lower.send(socket, from: buffer) }
-        let start = buffer.passed
-        while !buffer.isEmpty {
+        return send(socket, source: buffer, through: stream)
+    }
+
+    package func send(_ socket: SocketID, from output: PeerOutput) -> SendOutcome {
+        guard let stream = stream(of: socket) else { return lower.send(socket, from: output) }
+        return send(socket, source: output, through: stream)
+    }
+
+    private func send(_ socket: SocketID, source buffer: some OutputSource, through stream: TLSStream) -> SendOutcome {
+        let before: Int = buffer.count
+        while buffer.count > 0 {
             if stream.isBlocked { return .blocked }
-            do throws(SecurityError) { try stream.seal(from: buffer) } catch {
+            do throws(SecurityError) { try stream.seal(buffer.count) { buffer.view(at: $0) } } catch {
                 abort(socket)
                 return .broken(reason: error.description)
             }
             let outcome = lower.send(socket, from: stream.output)
-            stream.consumeSent(from: buffer)
+            buffer.consume(stream.takeSentBytes())
             switch outcome {
             case .sent:
-                if buffer.isEmpty || buffer.passed - start < options.sendBytesMax { continue }
+                if buffer.count == 0 || before - buffer.count < options.sendBytesMax { continue }
                 unfinished.append(socket)
                 stream.isBlocked = true
             case .blocked:
@@ -145,9 +154,9 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
 
     package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {
         guard let stream = stream(of: socket) else { return lower.sendImmediately(socket, from: buffer) }
-        while !buffer.isEmpty, (try? stream.seal(from: buffer)) != nil {
+        while !buffer.isEmpty, (try? stream.seal(buffer.count, { buffer.view(at: $0) })) != nil {
             lower.sendImmediately(socket, from: stream.output)
-            stream.consumeSent(from: buffer)
+            buffer.consume(stream.takeSentBytes())
             if !stream.output.isEmpty { return }
         }
     }

@@ -133,3 +133,7 @@ extension Bench {
         }
     }
 }
+
+extension ProposalQueue.Batch {
+    var bytes: [UInt8] { slice.withView(\.array) }
+}

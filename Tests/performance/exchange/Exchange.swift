@@ -33,6 +33,9 @@ final class Exchange {
     var counted: Member?
     /// The replies that all clients have received.
     let replies = ByteBuffer()
+    /// The most bytes that a node receives at once.
+    var readBytes: Int = .max
+    private let wire: ByteBuffer = ByteBuffer()
 
     init() throws {
         members = try (1...3).map { try Member($0, now: now) }
@@ -42,6 +45,12 @@ final class Exchange {
     func deliver(_ event: NodeEvent, to member: Member) {
         if member === counted { return countedWork(event, member) }
         member.node.handle(event, now: now, into: &member.effects)
+    }
+
+    func deliver(_ bytes: ByteView, to member: Member, as event: (ByteView) -> NodeEvent) {
+        for offset in stride(from: 0, to: bytes.count, by: readBytes) {
+            deliver(event(bytes.slice(offset, min(readBytes, bytes.count - offset))), to: member)
+        }
     }
 
     /// Callgrind counts only inside this function, which it finds by name.
@@ -57,8 +66,9 @@ final class Exchange {
             let back = PeerLinkID(UInt64(member.node.id.rawValue))
             for link in member.effects.peerOutput {
                 guard let output = member.node.output(of: link) else { continue }
-                deliver(.peerBytes(back, output.view), to: members[Int(link.rawValue) - 1])
-                output.consume(output.count)
+                wire.truncate(to: 0)
+                output.take { wire.append($0) }
+                deliver(wire.view, to: members[Int(link.rawValue) - 1]) { .peerBytes(back, $0) }
             }
             for client in member.effects.clientOutput {
                 guard let output = member.node.output(of: client) else { continue }

@@ -1,6 +1,6 @@
 // kvexchange ROLE PIPELINE COUNT WORD…: 50 clients send a command to the leader of three nodes, COUNT times in total.
 // Tests/performance/instructions uses it to count the instructions of the `leader` or a `follower`. KEY is replaced with one of
-// 1,000 existing keys, VALUE with 64 bytes, and SCRIPT:source with the SHA-1 of the loaded script.
+// 1,000 existing keys, VALUE with 64 bytes, LARGE with 16 KiB, and SCRIPT:source with the SHA-1 of the loaded script.
 import Base
 import Consensus
 import Node
@@ -14,6 +14,9 @@ guard let leader = exchange.members.first(where: { $0.node.raft.canServe }) else
 let clients = (1...50).map { ConnectionID($0) }
 for client in clients { exchange.deliver(.clientOpened(client, address: "127.0.0.1:2", local: "127.0.0.1:7001"), to: leader) }
 var sent = 0
+let values = ["VALUE": String(repeating: "x", count: 64), "LARGE": String(repeating: "x", count: 16 << 10)]
+// The server's read size, because a command or frame that is split across reads costs a copy.
+if arguments.contains("LARGE") { exchange.readBytes = 64 << 10 }
 
 @MainActor func send(_ words: [String], times: Int, by client: ConnectionID) {
     let bytes = ByteBuffer()
@@ -22,11 +25,11 @@ var sent = 0
         bytes.append(text: "*\(words.count)\r\n")
         for word in words {
             let text =
-                word == "KEY" ? "key:00000000\(1000 + sent % 1000)" : word == "VALUE" ? String(repeating: "x", count: 64) : word
+                word == "KEY" ? "key:00000000\(1000 + sent % 1000)" : values[word] ?? word
             bytes.append(text: "$\(text.utf8.count)\r\n\(text)\r\n")
         }
     }
-    exchange.deliver(.clientBytes(client, bytes.view), to: leader)
+    exchange.deliver(bytes.view, to: leader) { .clientBytes(client, $0) }
 }
 
 @MainActor func ask(_ words: [String], times: Int = 1) -> String {
@@ -43,8 +46,9 @@ let command = arguments[4...].map {
 let reply = ask(command)
 check(!reply.isEmpty && !reply.hasPrefix("-"), "the command is answered without an error: \(reply)")
 let expected = String(repeating: reply, count: clients.count * pipeline)
-exchange.counted = arguments[1] == "leader" ? leader : exchange.members.first { $0 !== leader }
-for _ in 0..<count / (clients.count * pipeline) {
+// Two rounds that are not counted let the buffers reach their size for large values.
+for round in (arguments.contains("LARGE") ? -2 : 0)..<count / (clients.count * pipeline) {
+    if round == 0 { exchange.counted = arguments[1] == "leader" ? leader : exchange.members.first { $0 !== leader } }
     for client in clients { send(command, times: pipeline, by: client) }
     for _ in 0..<100 where exchange.replies.count < expected.utf8.count { exchange.turn(microseconds: 100) }
     check(exchange.replies.view.text == expected, "every command gets the same reply")
