@@ -36,7 +36,7 @@ enum DiskJob: Sendable {
 
 /// A job for the file thread.
 enum FileJob: Sendable {
-    case create(number: UInt64, name: FileName, byteCount: Int)
+    case create(number: UInt64, name: FileName, byteCount: Int, writesZeros: Bool)
     /// The job owns the descriptor and closes it.
     case read(number: UInt64, name: FileName, descriptor: Int32, offset: Int, count: Int)
     case extend(number: UInt64, name: FileName, offset: Int, block: DiskBlock)
@@ -64,8 +64,8 @@ final class FileJobs: Sendable {
     private func report(of job: FileJob) -> DiskQueue.Report {
         do throws(DiskFailure) {
             switch job {
-            case .create(let number, let name, let byteCount):
-                do throws(DiskFailure) { try create(name, byteCount: byteCount) } catch {
+            case .create(let number, let name, let byteCount, let writesZeros):
+                do throws(DiskFailure) { try create(name, byteCount: byteCount, writesZeros: writesZeros) } catch {
                     if error.isOutOfSpace { return outcome(number, of: error) }
                     throw error
                 }
@@ -92,12 +92,12 @@ final class FileJobs: Sendable {
     }
 
     /// Creates a log segment. The log can't continue without it, so the spare state file is deleted if space is short.
-    private func create(_ name: FileName, byteCount: Int) throws(DiskFailure) {
+    private func create(_ name: FileName, byteCount: Int, writesZeros: Bool) throws(DiskFailure) {
         do throws(DiskFailure) {
-            try steps.create(name, byteCount: byteCount)
+            try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
         } catch {
             guard error.isOutOfSpace, growing.dropSpare() else { throw error }
-            try steps.create(name, byteCount: byteCount)
+            try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
         }
     }
 

@@ -46,6 +46,9 @@ package final class DiskQueue {
 
     /// The largest inline write. A longer one would delay heartbeats.
     package static let inlineBytesMax = 1 << 20
+    /// While log writes are this large on average, new segments are not filled with zeros. Writing every byte twice would cost
+    /// more than the metadata update that each write to unwritten space needs.
+    private static let unzeroedWriteBytesMin: Int = 128 << 10
     /// The most unfinished jobs per thread; further ones wait in this queue.
     private static let outstandingMax = 64
 
@@ -64,6 +67,10 @@ package final class DiskQueue {
     private var isChangingNames = false
     /// Unfinished jobs on the file thread.
     private var filesOutstanding = 0
+    /// A moving average of the size of log writes.
+    private var recentWriteBytes: Int = 0
+    /// Whether the next new segment is filled with zeros.
+    package var zeroesSegments: Bool { recentWriteBytes < DiskQueue.unzeroedWriteBytesMin }
     private var modeChooser: DiskModeChooser
     /// Finished operations, for the owner to take.
     private var finished: [Finished] = []
@@ -206,6 +213,7 @@ package final class DiskQueue {
         switch operation.action {
         case .write(let name, let offset, let block):
             statistics.diskWrites += 1
+            recentWriteBytes += (block.buffer.count - recentWriteBytes) / 32
             statistics.diskBytesWritten += UInt64(block.buffer.count)
             if runsInline(block) {
                 check(writesOutstanding == 0, "only one write is in flight")
@@ -225,7 +233,7 @@ package final class DiskQueue {
             post(.remove(number: number, name: name))
         case .create(let name, let byteCount):
             filesOutstanding += 1
-            post(.create(number: number, name: name, byteCount: byteCount))
+            post(.create(number: number, name: name, byteCount: byteCount, writesZeros: zeroesSegments))
         case .read(let name, let offset, let count):
             statistics.diskReads += 1
             // Opened here, in order, so that a later rename or remove does not affect the read.

@@ -50,15 +50,17 @@ package final class FileSteps: Sendable {
         }
     }
 
-    /// Creates `name` with `byteCount` zero bytes. The zeros are really written, so that a later log write changes no metadata
-    /// and syncs quickly.
+    /// Creates `name` with `byteCount` zero bytes.
     ///
-    /// - Parameter pause: called between chunks, so that the thread can do other work.
-    package func create(_ name: FileName, byteCount: Int, pause: () -> Void = {}) throws(DiskFailure) {
+    /// - Parameters:
+    ///   - writesZeros: really write the zeros, so that a later log write changes no metadata and syncs quickly. Otherwise the
+    ///     space is only allocated, if the file system can do that.
+    ///   - pause: called between chunks, so that the thread can do other work.
+    package func create(_ name: FileName, byteCount: Int, writesZeros: Bool = true, pause: () -> Void = {}) throws(DiskFailure) {
         check(byteCount > 0, "a new file has a positive size")
         let temporary = FileName(name.text + FileSteps.unfinishedSuffix)
         do throws(DiskFailure) {
-            try fill(temporary, byteCount: byteCount, pause: pause)
+            try fill(temporary, byteCount: byteCount, writesZeros: writesZeros, pause: pause)
         } catch {
             // Free the space of the partial file. The original error is the one to report.
             _ = unlinkat(directory, temporary.text, 0)
@@ -67,7 +69,7 @@ package final class FileSteps: Sendable {
         try rename(from: temporary, to: name, operation: "create")
     }
 
-    private func fill(_ name: FileName, byteCount: Int, pause: () -> Void) throws(DiskFailure) {
+    private func fill(_ name: FileName, byteCount: Int, writesZeros: Bool, pause: () -> Void) throws(DiskFailure) {
         // Direct I/O if possible: zeros would waste the page cache, and a large flush at the end would delay log writes.
         var isDirect = byteCount % LogOptions.blockBytes == 0
         let flags = O_WRONLY | O_CREAT | O_TRUNC
@@ -79,7 +81,9 @@ package final class FileSteps: Sendable {
         if descriptor < 0 { descriptor = try openFile(name, flags, operation: "create") }
         defer { Glibc.close(descriptor) }
         // Allocate all space first, so that it is contiguous and a full disk is found immediately.
-        if posixAllocate(descriptor, byteCount) == ENOSPC { throw failure(name, "create", ENOSPC) }
+        let allocation: Int32 = posixAllocate(descriptor, byteCount)
+        if allocation == ENOSPC { throw failure(name, "create", ENOSPC) }
+        if allocation == 0 && !writesZeros { return try sync(descriptor, name, operation: "create") }
         let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: min(FileSteps.chunkBytes, byteCount), alignment: 4096)
         zeros.initializeMemory(as: UInt8.self, repeating: 0)
         defer { zeros.deallocate() }

@@ -370,6 +370,25 @@ private final class DiskHarness {
         #expect(try disk.queue.takeFinished().map(\.number) == [2])
     }
 
+    @Test func segmentsAreNotZeroedWhileWritesAreLargeButStillReadAsZeros() throws {
+        let disk = try DiskHarness(mode: .auto)
+        func write(_ name: String, blocks: Int, times: Int) throws {
+            try disk.submit((0..<times).map { _ in .write(name: FileName(name), offset: 0, block: filled(1, blocks: blocks)) })
+            try disk.settle()
+        }
+        try disk.submit([.create(name: FileName("a"), byteCount: 256 * block)])
+        try disk.settle()
+        try write("a", blocks: 256, times: 1)
+        #expect(disk.queue.zeroesSegments)
+        try write("a", blocks: 256, times: 5)
+        #expect(!disk.queue.zeroesSegments)
+        try disk.submit([.create(name: FileName("b"), byteCount: 3 * block)])
+        try disk.settle()
+        try write("b", blocks: 1, times: 20)
+        #expect(disk.temporary.bytes("b") == [UInt8](repeating: 1, count: block) + [UInt8](repeating: 0, count: 2 * block))
+        #expect(disk.queue.zeroesSegments)
+    }
+
     @Test func aLongWriteDoesNotRunInline() throws {
         let disk = try DiskHarness(mode: .inline)
         let blocks = DiskQueue.inlineBytesMax / block + 1
