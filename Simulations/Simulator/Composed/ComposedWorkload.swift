@@ -81,10 +81,7 @@ final class ComposedWorkload: Component {
         if conditions[machine.index]?.generation != machine.generation {
             conditions[machine.index] = NodeConditions(world, of: machine)
         }
-        conditions[machine.index]?.observe(node, at: now)
-        if node.isRefusingCommands {
-            for link in machine.openLinks where link.hasSubscribed { link.wasOutOfService = true }
-        }
+        conditions[machine.index]?.observe(node, at: now, hasHistory: !timeline.latest.pubSub.history.wasOff)
         for client in members where client.link?.machines[1] == machine.index {
             guard let conversation = conversations[client.index], conversation.conditions.generation == machine.generation else {
                 continue
@@ -189,13 +186,8 @@ final class ComposedWorkload: Component {
         return nil
     }
 
-    /// A node closes its subscribers when it is out of service, or when it has skipped messages and there is no history.
     func mayCloseSubscriber(_ link: Link, on machine: Machine) -> Bool {
-        guard link.hasSubscribed, let node = machine.node else { return false }
-        // After a jump in time, a full disk can begin and end an outage within one turn.
-        if machine.diskWasFullIn == machine.generation && world.skippedTime > Nanoseconds(0) { return true }
-        return node.isRefusingCommands || link.wasOutOfService
-            || node.stateFilesInstalled > 0 && timeline.latest.pubSub.history.wasOff
+        link.hasSubscribed && conditions[machine.index]?.mayCloseSubscribers == true
     }
 
     /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.

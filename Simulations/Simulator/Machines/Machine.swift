@@ -132,6 +132,8 @@ final class Machine {
     var hasCorruptStateFile = false
     /// How many of the node's closes for unknown command outcomes the simulator has accounted for.
     var closedForUnknown: UInt64 = 0
+    /// How many state files have failed verification in a row, and how many good ones the node had written before them.
+    var corruptFiles: (inARow: Int, afterWritten: UInt64) = (0, 0)
     /// The reason why the node refused to start.
     var refusal: StorageError?
     /// It was asked to shut down cleanly.

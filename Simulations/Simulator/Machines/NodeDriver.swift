@@ -46,6 +46,7 @@ final class NodeDriver: Component {
         machine.wakeAt = .never
         machine.isStopping = false
         machine.closedForUnknown = 0
+        machine.corruptFiles = (0, 0)
         machine.busyUntil = time
         machine.pausedUntil = time
         machine.seen = Machine.Seen()
@@ -300,6 +301,7 @@ final class NodeDriver: Component {
         machine.logLineCount += UInt64(effects.log.count)
         for line in effects.log where line.level >= .warning {
             machine.warningCount += 1
+            if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
             // The network never damages data. A new link would hide the wrong encoding.
             if line.message.hasPrefix("closed the"), line.message.hasSuffix("malformed") || line.message.hasSuffix("unexpected") {
                 throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")
@@ -344,6 +346,14 @@ final class NodeDriver: Component {
         {
             try closeByServer(link, machine, afterOutput: false)
         }
+    }
+
+    /// The delay before the next state file doubles with each corrupt one, up to six times (docs/internals/state-files.md).
+    private func noteCorruptFile(_ machine: Machine) {
+        let written: UInt64 = machine.node?.stateFilesWritten ?? 0
+        let earlier: Int = written == machine.corruptFiles.afterWritten ? machine.corruptFiles.inARow : 0
+        world.phases.noteRetry(at: time + Nanoseconds(options.stateFiles.retryDelay.rawValue << min(earlier, 6)))
+        machine.corruptFiles = (earlier + 1, written)
     }
 
     /// The process has exited by itself.

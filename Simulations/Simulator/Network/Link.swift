@@ -42,9 +42,6 @@ final class Link {
     var capacity: Int
     /// How the log identifies a client connection, once the node has accepted it.
     var clientID: ClientID?
-    /// It had subscribed while its node was out of service. The node may be back in service when the close takes effect: later in
-    /// the same turn, or when a strict snapshot lets it through.
-    var wasOutOfService: Bool = false
     /// When the node last received the end of a request, by its own clock.
     var lastRequestAt: Instant = Instant(nanoseconds: 0)
     /// The client has asked for the end of the connection: by QUIT, a protocol error or a half-close.

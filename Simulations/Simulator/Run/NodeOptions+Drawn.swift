@@ -145,8 +145,9 @@ extension RunOptions {
         // A link would be closed again and again if its limit were below the windows of replication and state file transfer.
         let fetchWindow: Int = node.stateFiles.fetchChunkBytes * node.stateFiles.fetchRequestsMax
         raise(&node.limits.peerOutputBytesMax, to: 2 * (fetchWindow + node.raft.inFlightMax * node.raft.appendBytesMax))
-        // A follower also resends its window of proposals on each new link to the leader.
+        // A follower also resends its window of proposals on each new link to the leader, or its whole queue after SCRIPT KILL.
         let share: Int = node.limits.peerOutputBytesMax / 4
+        node.limits.proposalBytesMax = min(node.limits.proposalBytesMax, share)
         node.limits.proposalWindowBytes = min(node.limits.proposalWindowBytes, share)
         node.limits.fragmentWindowBytes = min(node.limits.fragmentWindowBytes, share)
         node.limits.batchBytesMax = min(node.limits.batchBytesMax, share)

@@ -75,6 +75,9 @@ final class PhaseController: Component {
     /// The time that the nodes get to act on a jump of time without any request.
     private static let silenceMin: Nanoseconds = .milliseconds(300)
 
+    /// A cluster that keeps committing without serving a client would otherwise take minutes of CPU time to reach `phaseBound`.
+    private static let livelockEvents: Int = 1_000_000
+
     /// Whether the run is deadlocked or livelocked. A lagging node may take long to catch up with tiny batches and slow disks, so
     /// the main bound is on the time without any progress.
     private var isStuck: Bool {
@@ -82,6 +85,7 @@ final class PhaseController: Component {
         let received: Int = workloads.keys.history.answered + world.statistics.messages
         let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
         world.phases.note(progress: applied, at: time)
+        if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents { return true }
         return world.phases.hasStalled(for: options.stallBound, at: time) || world.phases.hasLasted(options.phaseBound, at: time)
     }
 

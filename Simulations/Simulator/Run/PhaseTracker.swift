@@ -23,16 +23,28 @@ struct PhaseTracker {
     /// A count of the replies given and entries applied, and when it last changed.
     private var progress: UInt64 = 0
     private var progressedAt = Instant(nanoseconds: 0)
+    /// A node waits until then before it retries something, as documented.
+    private var retryAt: Instant = Instant(nanoseconds: 0)
+    /// The replies and messages that clients have received, and the number of events when that or the phase last changed.
+    private var received: (count: Int, events: Int)?
 
     init(endOfSafety: Instant) { self.endOfSafety = endOfSafety }
 
-    mutating func enter(_ next: Phase, at time: Instant) { (current, began, progressedAt) = (next, time, time) }
+    mutating func enter(_ next: Phase, at time: Instant) { (current, began, progressedAt, received) = (next, time, time, nil) }
 
     mutating func note(progress count: UInt64, at time: Instant) {
         if count != progress { (progress, progressedAt) = (count, time) }
     }
 
-    func hasStalled(for bound: Nanoseconds, at time: Instant) -> Bool { time > progressedAt + bound }
+    mutating func noteRetry(at time: Instant) { retryAt = max(retryAt, time) }
+
+    /// The number of events since clients last received anything in this phase.
+    mutating func eventsSince(received count: Int, events: Int) -> Int {
+        if received?.count != count { received = (count, events) }
+        return events - (received?.events ?? events)
+    }
+
+    func hasStalled(for bound: Nanoseconds, at time: Instant) -> Bool { time > max(progressedAt, retryAt) + bound }
 
     func hasLasted(_ bound: Nanoseconds, at time: Instant) -> Bool { time > began + bound }
 }

@@ -145,6 +145,7 @@ final class ParameterWorkload: Component {
         let places: [Place] = positions.map { place(of: parameters[$0], at: node) }
         let words: [String] = ["CONFIG", "SET"] + zip(places, values).flatMap { [$0.name, $1] }
         for (place, value) in zip(places, values) { unconfirmed[place, default: []].append(value) }
+        let isUpgrading: Bool = machines[Int(node[0])].node.map { $0.machine.clusterVersion < .fourth } ?? true
         let check: Client.Expectation = .checked { [self] reply throws(Violation) in
             note("\(words.joined(separator: " ")) → \(reply)")
             for place in places { unconfirmed[place]?.removeLast() }
@@ -154,7 +155,7 @@ final class ParameterWorkload: Component {
                 for (place, value) in zip(places, values) { acknowledged[place] = value }
                 return
             }
-            // A parameter may need a cluster version that the cluster has not reached yet.
+            // A parameter may need a cluster version that the cluster had not reached when the command was sent.
             if reply.description.hasSuffix("is not a parameter of the cluster"), isUpgrading { return }
             let culprit: Int? = places.firstIndex {
                 reply.isError("ERR CONFIG SET failed (possibly related to argument '\($0.name)')")
@@ -167,8 +168,6 @@ final class ParameterWorkload: Component {
         }
         client.send(words, check, to: buffer)
     }
-
-    private var isUpgrading: Bool { machines.contains { $0.node.map { $0.machine.clusterVersion < .fourth } ?? true } }
 
     private func learnValidValues(of position: Int, from error: String) {
         let words: [String] = error.split { $0 == " " || $0 == "," }.map(String.init)

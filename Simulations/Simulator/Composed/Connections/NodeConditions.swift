@@ -8,7 +8,7 @@ import ReferenceModel
 /// All times are on the node's monotonic clock.
 final class NodeConditions: Component {
     private enum Condition: Int, CaseIterable {
-        case leaderless, longLeaderless, isolated, loading, suspended, busy
+        case leaderless, longLeaderless, isolated, loading, busy
     }
 
     /// A CLIENT PAUSE that was acknowledged at `from`, and lasts at least until `until`.
@@ -42,6 +42,10 @@ final class NodeConditions: Component {
     /// Whether it has been without a leader for so long that it flushes its clients' caches.
     private(set) var wasLeaderlessForCaches: Bool = false
     private var trackedKeysMax: Int?
+    /// A node closes its subscribers when it is out of service, or when it has skipped messages and there is no history.
+    private(set) var mayCloseSubscribers: Bool = false
+    /// That also holds in the next turn: it may end the outage after the close, or a strict snapshot may delay the close.
+    private var mayCloseSubscribersNext: Bool = false
     /// For pauses of writes and of all commands: the CLIENT PAUSE commands without a reply, and the latest end of the others.
     private var pauses: [(open: Int, end: Instant)] = [(0, Instant(nanoseconds: 0)), (0, Instant(nanoseconds: 0))]
 
@@ -59,7 +63,13 @@ final class NodeConditions: Component {
     var now: Instant { machine.clock.now(at: time).instant }
 
     /// Call at the node's start and at the end of each turn. A condition counts for a turn if it held before or after it.
-    func observe(_ node: Node, at now: Instant) {
+    func observe(_ node: Node, at now: Instant, hasHistory: Bool) {
+        // After a long gap between turns, a full disk can begin and end an outage within one turn.
+        let wasStuck: Bool = hasFullDisk && now - lastTurn >= min(grace, .milliseconds(1_000))
+        let isRefusing: Bool = node.isRefusingCommands
+        mayCloseSubscribers =
+            mayCloseSubscribersNext || isRefusing || wasStuck || node.stateFilesInstalled != installCount && !hasHistory
+        mayCloseSubscribersNext = isRefusing || mayCloseSubscribers && !node.openSnapshots.isEmpty
         if node.stateFilesInstalled != installCount {
             installCount = node.stateFilesInstalled
             skipped.append(min(applied.next, node.machine.appliedIndex).rawValue...node.machine.appliedIndex.rawValue)
@@ -86,13 +96,10 @@ final class NodeConditions: Component {
             note(.isolated, if: lastTurn - leaderlessSince >= .milliseconds(1_000))
             note(.longLeaderless, if: lastTurn - leaderlessSince >= grace)
         }
-        note(.suspended, if: suspendedSince != nil)
         if let suspendedSince { note(.busy, if: lastTurn - suspendedSince >= busyThreshold) }
     }
 
     private func held(_ condition: Condition, since: Instant) -> Bool { heldAt[condition.rawValue].map { $0 >= since } ?? false }
-
-    func wasSuspended(since: Instant) -> Bool { suspendedSince != nil || held(.suspended, since: since) }
 
     /// The last entry that the node may have begun to apply. A suspended script interrupts an entry after its earlier commands.
     var lastStarted: UInt64 { applied.rawValue + (suspendedSince == nil ? 0 : 1) }

@@ -51,7 +51,7 @@ struct ClientCache {
     /// Takes the invalidation of a key. Returns false if there is no reason for it.
     mutating func take(_ key: String, _ tracking: Tracking, in conversation: Conversation) -> Bool {
         let broadcasts: Bool = tracking.flags.contains("BCAST")
-        cached[key] = broadcasts ? conversation.conditions.applied.rawValue : nil
+        cached[key] = broadcasts ? conversation.conditions.lastStarted : nil
         var since: UInt64 = broadcastsSince.earliest
         if broadcasts {
             if !tracking.prefixes.contains(where: key.hasPrefix) { return false }

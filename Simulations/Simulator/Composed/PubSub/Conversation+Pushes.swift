@@ -84,16 +84,14 @@ extension Conversation {
         let answered: UInt64 = answeredVersion > request.version ? timeline[answeredVersion].index : 0
         let (sentAfter, applied): (UInt64, UInt64) = (request.applied.rawValue, conditions.applied.rawValue)
         let revealed: UInt64 = max(sentAfter, max(min(answered, applied), 1) - 1)
-        // A node broadcasts once it has applied all committed entries, which a suspended script delays.
-        let broadcasts: UInt64 = conditions.wasSuspended(since: request.sentAt) ? 0 : sentAfter
-        if let missing = missingPush(of: before, through: revealed, broadcasts: broadcasts) {
+        // A node broadcasts at the end of a turn, after that turn's replies.
+        if let missing = missingPush(of: before, through: revealed, broadcasts: sentAfter) {
             throw Violation(missing.kind, "\(missing.text) before the reply to \(request.words)")
         }
         if request.words == ["RESET"] && !before.topics.isEmpty { subscriber?.noteReset() }
         if request.words.starts(with: ["CLIENT", "TRACKING"]) || Self.getsInvalidations(before) != Self.getsInvalidations(session)
         {
-            // The client also gets the delayed broadcasts for a prefix that it shares with another client.
-            cache.restart(sentAfter: broadcasts, answeredBy: conditions.lastStarted, at: conditions.world.time)
+            cache.restart(sentAfter: sentAfter, answeredBy: conditions.lastStarted, at: conditions.world.time)
         }
     }
 
