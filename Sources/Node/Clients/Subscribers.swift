@@ -95,6 +95,16 @@ final class Subscribers: NodeComponent {
     /// Writes a message, given in RESP2 form, to a client.
     func push(_ message: ByteView, to number: UInt64) {
         guard let connection = clients.open(number), !isMuted(connection) else { return }
+        pushUnmuted(message, to: connection)
+    }
+
+    /// Tracking is local to the node. A client can turn it on again while its RESET is still on its way through the log.
+    func pushInvalidation(_ message: ByteView, to connection: ClientConnection) {
+        if !connection.isClosing { pushUnmuted(message, to: connection) }
+    }
+
+    @inline(__always)
+    private func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
         let start: Int = connection.output.count
         if start == 0 || connection.sentThrough == nil { connection.sentThrough = sequenceBeforeTurn }
         if !clients.admitsPush(bytes: message.count) { return closeForMemory(connection, messageBytes: message.count) }

@@ -33,6 +33,16 @@ import Testing
         #expect(bench.context.effects.clientOutput == [two.id, three.id])
     }
 
+    @Test func aClientThatTracksAgainAfterResetGetsInvalidationsButNoMessages() {
+        let connection: ClientConnection = bench.connect()
+        (connection.version, connection.hasReplicatedState) = (.three, true)
+        subscribers.reset(connection)
+        bench.components.tracker.start(connection, options: [], redirection: 0, prefixes: [])
+        push(to: connection)
+        bench.components.tracker.invalidateAll()
+        #expect(connection.output.view.text == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
+    }
+
     @Test func aSubscriberWhoseCopyDoesNotFitIntoMemoryIsClosed() {
         let (first, second) = (bench.connect(1), bench.connect(2))
         bench.clients.setMemoryLimit(Self.message.utf8.count)

@@ -241,7 +241,7 @@ final class KeyTracker: NodeComponent {
             writer.array(2)
             writer.bulk("tracking-redir-broken")
             writer.integer(Int64(tracking.redirection))
-            return subscribers.push(message.view, to: connection.id.rawValue)
+            return subscribers.pushInvalidation(message.view, to: connection)
         }
         let writer = ReplyWriter(message, version: target.version)
         if target.version == .three {
@@ -256,6 +256,6 @@ final class KeyTracker: NodeComponent {
             return
         }
         body(writer)
-        subscribers.push(message.view, to: target.id.rawValue)
+        subscribers.pushInvalidation(message.view, to: target)
     }
 }
