@@ -4,9 +4,8 @@ import ReferenceModel
 final class ScriptFeature: Component, Feature {
     static let name: String = "scripts"
 
-    /// In these runs, a script writes in its first command or never, so killing it has no effect on the data. The first quota must
-    /// last until that command.
-    private var kills: Bool { options.seed % 5 < 2 && options.scriptQuota >= 250 && options.latencyBound == nil }
+    /// In these runs, a script writes in its first command or never, so killing it has no effect on the data.
+    private var kills: Bool { options.killsScripts }
 
     func drawCommand(_ draw: Draw) -> Words? {
         let isReading: Bool = draw.oneIn(4)

@@ -28,7 +28,7 @@ extension NodeOptions {
         "access.secret": "it is random input, not a setting",
         "access.filePath": "MachineFactory sets it in half of the runs with composed clients",
         "access.firstUsers": "it is set with access.filePath, and has only the user default",
-        "limits.clientsMax": "rejected connections are not simulated",
+        "limits.clientsMax": "the inspector lowers it to the number of connections",
         "limits.clientInputBytesMax": "the clients' pipelines have no size limit, so no close could be predicted",
     ]
 
@@ -151,6 +151,8 @@ extension RunOptions {
         node.limits.proposalWindowBytes = min(node.limits.proposalWindowBytes, share)
         node.limits.fragmentWindowBytes = min(node.limits.fragmentWindowBytes, share)
         node.limits.batchBytesMax = min(node.limits.batchBytesMax, share)
+        // The reference model assumes that a script reaches its first command within its first quota, garbage collection included.
+        if killsScripts { raise(&node.scriptQuota, to: 2_000) }
         // The reference model has no size limits.
         if composedClientCount > 0 {
             (node.limits.commandBytesMax, node.limits.queuedBytesMax) = (

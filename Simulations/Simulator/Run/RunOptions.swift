@@ -71,6 +71,7 @@ package struct RunOptions: Sendable {
     /// The features that they use most.
     var favouredFeatures: [String] = []
     var hasScripts: Bool { wrapsGenerated || composedClientCount > 0 }
+    var killsScripts: Bool { composedClientCount > 0 && seed % 5 < 2 && latencyBound == nil }
     /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
     /// Whether a crashed process's last write may stay in the page cache until a power loss.
