@@ -46,6 +46,7 @@ final class Visit {
             (isFinal ? 1 : 2, probeReadiness), (1, watchLeaderChanges), (4, checkInfo), (8, checkMembers), (10, checkRole),
             (10, checkSentinel), (10, checkCluster), (10, checkModes), (10, checkClientList), (16, checkKill),
             (16, checkSlowLog), (16, checkMonitor), (16, checkHTTP), (10, checkFixedReplies), (10, checkLocalSubscribers),
+            (3, checkMalformedCommands), (16, checkClientLimit), (16, checkBufferRelease),
         ]
         for topic in topics where !isVoid && random.chance(1, in: topic.oneIn) {
             // A request for /ready calls into Raft.
@@ -71,12 +72,18 @@ final class Visit {
     }
 
     func open(_ listener: ClientListener = .ordinary, local: String? = nil) -> Wire {
+        let wire: Wire = connect(listener, local: local)
+        if isClosedByNode(wire) { isRefused = true }
+        return wire
+    }
+
+    /// Opens a connection that the node may reject.
+    func connect(_ listener: ClientListener = .ordinary, local: String? = nil) -> Wire {
         let id: ConnectionID = ConnectionID(number: Inspector.firstConnection + UInt64(record.wires.count), on: machine.id)
         let local: String = local ?? "\(addressing(machine.id).localHost):\(Addressing.boundPort(listener))"
         handle(.clientOpened(id, address: "inspector:\(record.wires.count)", local: local, listener: listener))
         node.confirmUsers(for: id)
         guard let wire = record.wires[id] else { unreachable("an opened connection is recorded") }
-        if isClosedByNode(wire) { isRefused = true }
         opened.append(wire)
         return wire
     }

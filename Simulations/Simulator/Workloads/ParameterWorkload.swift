@@ -8,7 +8,7 @@ import Node
 final class ParameterWorkload: Component {
     /// The parameters that this client does not set or check, with the reason.
     static let exceptions: [String: String] = [
-        "maxclients": "rejected connections are not simulated",
+        "maxclients": "the inspector sets it",
         "timeout": "it is drawn at the start only, so that the cause of a close is known",
         "lua-time-limit": "the check of BUSY must know it for the whole run",
         "client-output-buffer-limit": "its value has a syntax of its own",
