@@ -13,6 +13,8 @@ package struct Watches: Sendable {
     private var intact: [ClientID: [Key]] = [:]
     /// The clients whose next EXEC must abort.
     private var broken: Set<ClientID> = []
+    /// How often a watch was added or broken.
+    package private(set) var changeCount: Int = 0
 
     package var clients: [ClientID] { Array(intact.keys) + broken }
 
@@ -30,6 +32,7 @@ package struct Watches: Sendable {
             return
         }
         let stored: Databases.Stored? = data.live(name, in: database)
+        changeCount += 1
         intact[client, default: []].append(
             Key(database: database, name: name, existed: stored != nil, expiryTime: stored?.firstExpiryTime ?? .max))
     }
@@ -63,6 +66,7 @@ package struct Watches: Sendable {
         for (client, keys) in intact where keys.contains(where: isChanged) {
             intact[client] = nil
             broken.insert(client)
+            changeCount += 1
         }
     }
 }

@@ -32,6 +32,8 @@ final class ComposedWorkload: Component {
     private var members: [Client] = []
     /// The current conversation of each client, by the client's index.
     private var conversations: [Int: Conversation] = [:]
+    /// The urgent steps that woken clients are about to send, by the client's index.
+    private var reactions: [Int: [Words]] = [:]
 
     /// The conditions of each machine's latest incarnation, by the machine's index.
     private lazy var conditions: [NodeConditions?] = Array(repeating: nil, count: options.machinesMax)
@@ -95,9 +97,10 @@ final class ComposedWorkload: Component {
     func observe(_ node: Node, _ raft: Raft, on machine: Machine, committed: CommittedLog) throws(Violation) {
         if !isActive { return }
         if let violation { throw violation }
-        let before: Int = timeline.latestVersion
+        let (before, changes): (Int, Int) = (timeline.latestVersion, contendedChanges)
         try timeline.observe(raft, committed: committed)
         timeline.users.learnIDs(from: node)
+        if contendedChanges != changes { wakeClients() }
         if timeline.latest.users.changeCount > 0 {
             for client in members where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
         }
@@ -108,15 +111,30 @@ final class ComposedWorkload: Component {
         timeline.forget(before: open.compactMap { $0.requests.first?.version }.min() ?? timeline.latestVersion)
     }
 
+    private var contendedChanges: Int { timeline.latest.watches.changeCount + Int(timeline.latest.users.changeCount) }
+
+    /// Lets idle clients react to an entry before most nodes have applied it. Their own timers would rarely hit that moment.
+    private func wakeClients() {
+        guard phase == .safety, options.latencyBound == nil else { return }
+        for client in members where client.waiting.isEmpty && reactions[client.index] == nil {
+            guard let conversation = conversations[client.index], conversation.link === client.link else { continue }
+            let draw: Draw = Draw(
+                client: client, conversation: conversation, model: timeline.latest, features: features, isReaction: true)
+            reactions[client.index] = drawUrgentBatch(draw)
+            if reactions[client.index] != nil { connections.schedule(client, after: Nanoseconds(1)) }
+        }
+    }
+
     /// Draws a client's next pipeline.
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if conversations[client.index]?.link !== link, let conditions = link.machines[1].flatMap({ conditions[$0] }) {
             do { try conversations[client.index]?.end() } catch { violation = error }
             conversations[client.index] = Conversation(link, timeline: timeline, conditions: conditions)
+            reactions[client.index] = nil
         }
         guard let conversation = conversations[client.index] else { return }
         let draw: Draw = Draw(client: client, conversation: conversation, model: timeline.latest, features: features)
-        let batch: [Words] = drawBatch(draw)
+        let batch: [Words] = reactions.removeValue(forKey: client.index) ?? drawBatch(draw)
         for words in batch {
             conversation.sent(words)
             let losesID: Bool = options.planted == .sendAgainPlain && words[0] == "KV.ONCE" && world.triggersPlantedBug()
@@ -205,16 +223,25 @@ final class ComposedWorkload: Component {
             return (draw.oneIn(2) ? [["HELLO", "3"]] : []) + [["SELECT", "\(draw.choice(Model.databases))"]]
         }
         if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
+        if let urgent = drawUrgentBatch(draw) { return urgent }
         var batch: Batch = Batch(after: draw.conversation.session)
-        for feature in distinctFeatures where !draw.client.onlyReads && !draw.conversation.session.isInSubscriberMode {
-            batch.add(feature.drawUrgentStep(draw) ?? [])
-            if !batch.commands.isEmpty { return batch.commands }
-        }
         for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(drawStep(draw)) }
         if batch.commands.isEmpty && !draw.client.onlyReads && !draw.conversation.session.isInSubscriberMode {
             batch.add([draw.anyCommand()])
         }
         return batch.commands.isEmpty ? [["PING"]] : batch.commands
+    }
+
+    private func drawUrgentBatch(_ draw: Draw) -> [Words]? {
+        let session: Session = draw.conversation.session
+        guard !draw.client.onlyReads, !session.isInSubscriberMode, Model.databases.contains(session.database) else { return nil }
+        for feature in distinctFeatures {
+            guard let step = feature.drawUrgentStep(draw) else { continue }
+            var batch: Batch = Batch(after: session)
+            batch.add(step)
+            if !batch.commands.isEmpty { return batch.commands }
+        }
+        return nil
     }
 
     private func drawStep(_ draw: Draw) -> [Words] {

@@ -39,6 +39,8 @@ struct Draw {
     let model: Model
     /// The run's features, each repeated by its weight.
     private(set) var features: [any Feature]
+    /// The client is woken by an entry that has just been committed, and sends only an urgent step.
+    var isReaction: Bool = false
 
     func number(_ bounds: ClosedRange<Int>) -> Int { bounds.lowerBound + client.random.index(below: bounds.count) }
 

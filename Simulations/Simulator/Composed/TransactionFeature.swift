@@ -23,13 +23,19 @@ final class TransactionFeature: Component, Feature {
         }
     }
 
-    /// A second change of a watched key would hide that the first was missed, so EXEC often follows at once.
+    /// Whatever the feature's weight, a client sometimes watches a key. Others join it, and change the key once it has several
+    /// watchers. A second change would hide that the first was missed, so EXEC often follows at once.
     func drawUrgentStep(_ draw: Draw) -> [Words]? {
-        guard draw.conversation.session.isWatching, let client = draw.conversation.link.clientID, draw.oneIn(2) else {
-            return nil
-        }
         let watches: Watches = draw.model.watches
-        return watches.mayExpire(of: client) || !watches.areIntact(of: client, draw.model.data) ? [["MULTI"], ["EXEC"]] : nil
+        guard let client = draw.conversation.link.clientID, draw.oneIn(2) else { return nil }
+        if draw.conversation.session.isWatching {
+            let mayExpire: Bool = watches.mayExpire(of: client) && !draw.isReaction
+            return mayExpire || !watches.areIntact(of: client, draw.model.data) ? [["MULTI"], ["EXEC"]] : nil
+        }
+        if !draw.isReaction { return phase == .safety && options.planted == nil && draw.oneIn(10) ? [watch(draw)] : nil }
+        guard let key = watchedKey(draw) else { return nil }
+        let isShared: Bool = watches.keys(in: draw.conversation.session.database).count { $0 == key } > 1
+        return draw.oneIn(4) == isShared ? [["WATCH", key]] : change(key, draw)
     }
 
     func noteReply(_ reply: Reply, to words: Words, _ client: Client) {
@@ -46,9 +52,10 @@ final class TransactionFeature: Component, Feature {
     /// Changes that are easy to miss: indirect ones, and those that leave the key as it was.
     private func change(_ key: String, _ draw: Draw) -> [Words] {
         let token: String = draw.client.nextToken()
+        let swap: Words = ["SWAPDB"] + Model.databases.map(String.init)
         return draw.choice([
             [["SET", "spare", token], ["RENAME", "spare", key]], [["RENAME", key, "spare"], ["RENAME", "spare", key]],
-            [["MULTI"], ["SET", key, token, "NX"], ["DEL", key], ["EXEC"]], [["SWAPDB"] + Model.databases.map(String.init)],
+            [["MULTI"], ["SET", key, token, "NX"], ["DEL", key], ["EXEC"]], [swap], [swap], [["FLUSHDB"]],
             [["PEXPIRE", key, "100000"], ["PERSIST", key]], [["DEL", key]],
         ])
     }

@@ -25,9 +25,11 @@ final class ActiveFaults: Component {
     /// newer members, or for three seconds.
     var deposedLeader: (machine: Machine, known: [NodeID])?
     var livenessPhase: LivenessPhase?
+    /// The end of `FaultKind.fallBehind`.
+    var quietUntil: Instant = Instant(nanoseconds: 0)
 
     /// Whether a fault may strike now. Scripted scenarios and liveness phases must not be disturbed.
-    var mayInjectFault: Bool { phase == .safety && scenario == nil && livenessPhase == nil }
+    var mayInjectFault: Bool { phase == .safety && scenario == nil && livenessPhase == nil && time >= quietUntil }
 
     /// Disks corrupt files and delay or fail reads only while faults are being injected.
     func setDiskFaults(_ disk: SimulatedDisk) {

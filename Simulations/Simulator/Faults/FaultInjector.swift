@@ -17,6 +17,7 @@ final class FaultInjector: Component {
     private let liveness: LivenessChecker
     /// The furthest ahead that any wall clock ever was, in microseconds.
     private var latestWallOffset: Int64 = 0
+    private var fallBehindCount: Int = 0
 
     init(
         _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, nodeDriver: NodeDriver, crashes: CrashInjector,
@@ -120,6 +121,7 @@ final class FaultInjector: Component {
         case .splitGroups, .isolateNode, .oneWay, .bridge: injectPartition(kind, victim.index)
         case .resetLink, .resetNode, .resetClients: resetSome(kind, victim.index)
         case .pauseNode: victim.pausedUntil = max(victim.pausedUntil, time + world.drawFaultDuration())
+        case .fallBehind: pauseSubscribedFollower()
         case .wallJump, .drift: disturbClock(kind, victim)
         case .wallJumpAll, .suspendAll: skipTime(kind)
         case .slowDisk:
@@ -178,6 +180,17 @@ final class FaultInjector: Component {
             victim.isStopping = true
             world.post(.shutdown, to: victim)
         }
+    }
+
+    /// Other faults wait meanwhile, or the remaining nodes would rarely commit enough. So a run has only two such pauses.
+    private func pauseSubscribedFollower() {
+        let followers: [Machine] = machines.filter { $0.node.map { $0.raftRole == .follower && $0.hasSubscribers } ?? false }
+        guard fallBehindCount < 2, !followers.isEmpty, world.leader() != nil, machines.allSatisfy(\.isUp) else { return }
+        let victim: Machine = world.faultRandom.choice(of: followers)
+        note("node \(victim.id) is paused")
+        fallBehindCount += 1
+        victim.pausedUntil = max(victim.pausedUntil, time + .milliseconds(world.faultRandom.choice(of: [300, 500, 800])))
+        activeFaults.quietUntil = victim.pausedUntil + .milliseconds(100)
     }
 
     private func injectPartition(_ kind: FaultKind, _ one: Int) {

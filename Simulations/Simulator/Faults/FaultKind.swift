@@ -26,6 +26,9 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case resetLink, resetNode, resetClients
     /// A node is paused and then gets all its input at once.
     case pauseNode
+    /// A follower with subscribers is paused while the others compact their logs. Its connections stay open, so it installs a
+    /// state file under its subscribers, watchers and tracking clients.
+    case fallBehind
     /// A machine's wall clock jumps.
     case wallJump
     /// All wall clocks jump forward together, by up to days.
@@ -81,6 +84,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     static let timeJumps: [FaultKind] = [.wallJumpAll, .suspendAll]
     /// The faults that any run may have. Those that matter most at a particular node count twice.
     static let usual: [FaultKind] =
-        allCases.filter { !(losses + timeJumps + stress + [.changeMembers, .deposeLeader, .corruptReplica]).contains($0) }
+        allCases.filter {
+            !(losses + timeJumps + stress + [.changeMembers, .deposeLeader, .corruptReplica, .fallBehind]).contains($0)
+        }
         + [.resetNode, .crashNode, .isolateNode, .pauseNode]
 }

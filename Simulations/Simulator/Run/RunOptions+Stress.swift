@@ -48,6 +48,7 @@ extension RunOptions {
             faultWeights += [(.bareQuorum, weight), (extras.choice(of: [.bareQuorum, .divergeLeader]), weight)]
         }
         if node.stateFiles.logBytesMin <= 1 << 16, extras.chance(1, in: 3) { faultWeights.append((.bareQuorum, weight)) }
+        if node.stateFiles.logBytesMin <= 1 << 17 { faultWeights.append((.fallBehind, 2 * weight)) }
         let isSparse = extras.chance(1, in: changesMembers ? 3 : 12)
         if isSparse { drawSparse(&extras) }
         disk.failedReadsOneIn = extras.choice(of: [0, 0, 0, 40])

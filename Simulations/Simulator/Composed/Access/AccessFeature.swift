@@ -43,6 +43,26 @@ final class AccessFeature: Component, Feature {
         }
     }
 
+    /// Sends a login or a command that the node would decide differently if it used its own, older copy of the users.
+    func drawUrgentStep(_ draw: Draw) -> [Words]? {
+        let (users, session): (Users, Session) = (draw.model.users, draw.conversation.session)
+        guard users.changeCount > 0, phase == .safety, draw.oneIn(3) else { return nil }
+        let known: Users = draw.conversation.timeline.users.state(at: draw.conversation.conditions.applied.rawValue).users
+        if known.changeCount == users.changeCount { return nil }
+        for _ in 0..<(session.userID == 0 ? 0 : 4) {
+            let words: Words = draw.anyCommand()
+            guard CommandNeeds.areKnown(words) else { continue }
+            if (known.denial(of: words, by: session.userID) == nil) != (users.denial(of: words, by: session.userID) == nil) {
+                return [words]
+            }
+        }
+        let logins: [Words] = Self.names.flatMap { name in User.passwords.map { ["AUTH", name, $0.text] } }.filter { words in
+            (known[name: words[1]]?.accepts(password: words[2]) == true)
+                != (users[name: words[1]]?.accepts(password: words[2]) == true)
+        }
+        return logins.isEmpty ? nil : [draw.choice(logins)]
+    }
+
     /// Takes a permission away from the client's own user after the node has admitted a command that needs it.
     private func revokeInFlight(_ name: String, _ draw: Draw) -> [Words] {
         let words: Words = draw.anyCommand()

@@ -42,6 +42,14 @@ final class PubSubFeature: Component, Feature {
         }
     }
 
+    /// Publishes while a node with subscribers is paused, so that it has messages to catch up on.
+    func drawUrgentStep(_ draw: Draw) -> [Words]? {
+        guard machines.contains(where: { $0.pausedUntil > time && $0.node?.hasSubscribers == true }), draw.oneIn(4) else {
+            return nil
+        }
+        return [drawPublish(to: draw.choice(Self.channels), draw)]
+    }
+
     func drawSubscriptionStep(_ draw: Draw) -> [Words] {
         (draw.conversation.session.usesRESP3 || draw.oneIn(3) ? [] : [["HELLO", "3"]]) + [drawSubscription(draw)]
     }
