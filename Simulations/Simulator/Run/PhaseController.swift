@@ -85,7 +85,9 @@ final class PhaseController: Component {
         let received: Int = workloads.keys.history.answered + world.statistics.messages
         let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
         world.phases.note(progress: applied, at: time)
-        if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents { return true }
+        if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents {
+            return true
+        }
         return world.phases.hasStalled(for: options.stallBound, at: time) || world.phases.hasLasted(options.phaseBound, at: time)
     }
 
