@@ -111,7 +111,11 @@ final class FaultInjector: Component {
         world.statistics.faults += 1
         note("fault: \(kind.rawValue), aimed at node \(victim.id)")
         if options.planted == .driftBeyondBound {
-            for machine in machines { machine.clock.setDrift(machine === victim ? -499_000 : 499_000, at: time) }
+            for machine in machines { machine.clock.setDrift(machine === victim ? -499_000 : 0, at: time) }
+            for machine in machines where machine !== victim {
+                machine.clock.skip(.milliseconds(200))
+                if machine.isUp { world.requestTurn(machine, at: time) }
+            }
         }
         switch kind {
         case .crashNode, .crashAll, .crashAfterReply, .failEachLeader, .restartLoop, .orderlyRestart:

@@ -100,7 +100,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     case expireEarly
     /// A leader timestamps entries with its own clock and ignores the clocks of its peers.
     case trustOwnClock
-    /// The clock of an isolated leader runs at a third of the other clocks' rate, which breaks the drift bound of lease reads.
+    /// An isolated leader's clock runs at half speed while the others jump ahead, which breaks the drift bound of lease reads.
     case driftBeyondBound
     /// A page of a scan lacks an element.
     case hideScanned

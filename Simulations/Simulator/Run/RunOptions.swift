@@ -262,7 +262,7 @@ package struct RunOptions: Sendable {
         case .trustOwnClock: faultWeights = [(.wallJump, 2), (.crashNode, 1)]
         case .driftBeyondBound:
             (self.nodeCount, faultWeights, faultTargets) = (nodeCount ?? 3, [(.isolateNode, 1)], [.leader])
-            (readModeClientCount, faultInterval, faultDuration) = (3, .milliseconds(600), .milliseconds(400))
+            (readModeClientCount, faultInterval, faultDuration) = (8, .milliseconds(600), .milliseconds(400))
             (node.raft.electionTimeoutMin, node.raft.electionTimeoutMax) = (.milliseconds(60), .milliseconds(200))
             (node.raft.heartbeatInterval, expiryClientCount) = (.milliseconds(25), 0)
         case .trustForgetful:
