@@ -119,6 +119,8 @@ final class Client {
     var unshownReplies: [Reply] = []
     /// Whether it has stopped sending.
     var isRetired = false
+    /// Whether a node has refused one of its commands on the modelled keys. An auditor resets this for each audit.
+    var wasRefused: Bool = false
 
     init(index: Int, role: Role, random: RandomGenerator, replyTimeout: ClosedRange<Nanoseconds>?) {
         self.index = index

@@ -9,6 +9,8 @@ final class ClientDriver: Component, ClientEndpoint {
     private let workloads: Workloads
     private let checkers: Checkers
     private var connectionCount = 0
+    /// Some auditor has read every key. Until then, auditors repeat an audit that was partly refused.
+    private var hasCompleteAudit: Bool = false
 
     init(
         _ world: World, network: SimulatedNetwork, triggers: FaultTriggers, clusterOperator: ClusterOperator,
@@ -100,6 +102,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
+            client.wasRefused = false
             workloads.keys.sendKeyAudit(client, buffer)
             workloads.expiry.sendExpiryAudit(client, buffer)
         case .snapshots: checkers.snapshots.sendSnapshots(client) { client.send($0, .snapshot, to: buffer) }
@@ -259,7 +262,10 @@ final class ClientDriver: Component, ClientEndpoint {
     }
 
     private func takeOperation(_ number: Int, _ reply: Reply, _ client: Client) throws(Violation) {
-        if world.isRefusal(reply) { return workloads.keys.end([number], as: .refused) }
+        if world.isRefusal(reply) {
+            client.wasRefused = true
+            return workloads.keys.end([number], as: .refused)
+        }
         try workloads.keys.recordReply(number, reply, client)
         try triggers.noticeReply()
     }
@@ -289,7 +295,11 @@ final class ClientDriver: Component, ClientEndpoint {
             // Usually reconnect, so that another node takes the next snapshot.
             if client.random.chance(2, in: 3) { connections.disconnect(client) }
             connections.schedule(client, after: client.random.exponential(mean: options.snapshotInterval))
-        case .auditor, .lastSnapshot: client.isRetired = true
+        case .auditor:
+            if !client.wasRefused { hasCompleteAudit = true }
+            client.isRetired = hasCompleteAudit
+            if !client.isRetired { connections.schedule(client, after: .milliseconds(100)) }
+        case .lastSnapshot: client.isRetired = true
         case .scripted, .streamer: break
         }
     }
