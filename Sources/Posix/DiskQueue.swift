@@ -71,6 +71,9 @@ package final class DiskQueue {
     private var recentWriteBytes: Int = 0
     /// Whether the next new segment is filled with zeros.
     package var zeroesSegments: Bool { recentWriteBytes < DiskQueue.unzeroedWriteBytesMin }
+    /// Segments that were created without zeros, and whether they are in use yet. `io_submit` on unwritten space may wait for
+    /// the file system's journal, which `DiskProbe` does not test, so the disk thread writes to them.
+    private var unzeroed: [FileName: Bool] = [:]
     private var modeChooser: DiskModeChooser
     /// Finished operations, for the owner to take.
     private var finished: [Finished] = []
@@ -169,16 +172,17 @@ package final class DiskQueue {
         // Other kinds of operations may start while an async write is in flight.
         let isWriting = asyncWriter?.inFlight != nil
         switch action {
-        case .write(_, _, let block):
+        case .write(let name, _, let block):
             if isWriting { return false }
-            return runsInline(block) ? writesOutstanding == 0 : writesOutstanding < DiskQueue.outstandingMax
+            return runsInline(block, in: name) ? writesOutstanding == 0 : writesOutstanding < DiskQueue.outstandingMax
         case .rename, .remove: return !isWriting && writesOutstanding < DiskQueue.outstandingMax
         case .create, .read, .extend, .publish, .discard: return filesOutstanding < DiskQueue.outstandingMax
         }
     }
 
-    private func runsInline(_ block: DiskBlock) -> Bool {
-        (modeChooser.isInline || asyncWriter != nil) && block.buffer.count <= DiskQueue.inlineBytesMax
+    private func runsInline(_ block: DiskBlock, in name: FileName) -> Bool {
+        if asyncWriter != nil && !unzeroed.isEmpty && unzeroed[name] != nil { return false }
+        return (modeChooser.isInline || asyncWriter != nil) && block.buffer.count <= DiskQueue.inlineBytesMax
     }
 
     /// Submits an async write. False if the kernel does not accept it.
@@ -215,7 +219,8 @@ package final class DiskQueue {
             statistics.diskWrites += 1
             recentWriteBytes += (block.buffer.count - recentWriteBytes) / 32
             statistics.diskBytesWritten += UInt64(block.buffer.count)
-            if runsInline(block) {
+            if !unzeroed.isEmpty && unzeroed[name] == false { unzeroed[name] = true }
+            if runsInline(block, in: name) {
                 check(writesOutstanding == 0, "only one write is in flight")
                 if try beginAsync(number, name, offset, block) { return }
                 let start = SystemClock.instant()
@@ -226,12 +231,16 @@ package final class DiskQueue {
                 post(.write(number: number, name: name, offset: offset, block: block))
             }
         case .rename(let from, let to):
+            // A segment that was in use is being recycled, and its space has been written.
+            if unzeroed.removeValue(forKey: from) == false { unzeroed[to] = false }
             isChangingNames = true
             post(.rename(number: number, from: from, to: to))
         case .remove(let name):
+            unzeroed[name] = nil
             isChangingNames = true
             post(.remove(number: number, name: name))
         case .create(let name, let byteCount):
+            if !zeroesSegments { unzeroed[name] = false }
             filesOutstanding += 1
             post(.create(number: number, name: name, byteCount: byteCount, writesZeros: zeroesSegments))
         case .read(let name, let offset, let count):
