@@ -53,6 +53,8 @@ final class Inspector: Component {
     func beginTurn(_ machine: Machine, _ node: Node, _ now: Now) throws(Violation) {
         guard let record = record(machine) else { return }
         record.beginTurn(machine, node, now)
+        // An unanswered final visit is repeated only while the node stays settled.
+        if record.finalVisit == .wanted && node.lastIndex != record.settledAt { record.finalVisit = .notWanted }
         let isFinal: Bool = record.finalVisit == .wanted
         guard isFinal || record.isInteresting && random.chance(1, in: 24) || time >= record.nextVisitAt else {
             record.isInteresting = false
@@ -93,7 +95,7 @@ final class Inspector: Component {
         var isDone: Bool = true
         for machine in machines where machine.isUp {
             guard let record = record(machine), record.finalVisit != .done else { continue }
-            if record.finalVisit == .notWanted { record.finalVisit = .wanted }
+            if record.finalVisit == .notWanted { (record.finalVisit, record.settledAt) = (.wanted, machine.node?.lastIndex) }
             world.requestTurn(machine, at: time)
             world.unsettledReason = "node \(machine.id) does not answer the inspector, or /ready is not 200"
             isDone = false
@@ -134,6 +136,8 @@ final class NodeRecord {
     var visitedAt: Instant = .never
     var isInteresting: Bool = false
     var finalVisit: FinalVisit = .notWanted
+    /// The node's last log index when the final visit was requested.
+    var settledAt: LogIndex?
     var lastInfo: Fields?
     /// Unanswered requests for /ready, with an index that was committed when they were sent.
     var probes: [(id: HTTPRequestID, at: Instant, committed: LogIndex)] = []
