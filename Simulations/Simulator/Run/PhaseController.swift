@@ -84,7 +84,9 @@ final class PhaseController: Component {
         // On a slow connection, a reply can wait behind many messages.
         let received: Int = workloads.keys.history.answered + world.statistics.messages
         let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
-        world.phases.note(progress: applied, at: time)
+        // A long reply, such as that of ACL LOG, can itself take longer than the bound.
+        let arriving: Int = clients.reduce(0) { $0 + $1.reader.unread }
+        world.phases.note(progress: applied + UInt64(arriving), at: time)
         if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents {
             return true
         }
