@@ -142,6 +142,9 @@ extension Raft {
         progress.isConnected = false
         progress.lastHeard = clock
         progress.lastSent = clock
+        progress.isResyncing = resyncReports.contains(peer)
+        // A leader has just appended the entry that adds the peer, and so after it learned of the data loss.
+        if progress.isResyncing && role == .leader { progress.readmissionIndex = log.lastIndex }
         return progress
     }
 

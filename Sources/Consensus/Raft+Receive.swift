@@ -9,6 +9,7 @@ extension Raft {
         check(message.to == options.id, "a message is addressed to this member")
         guard message.from != options.id, Self.isWellFormed(message) else { return }
         if case .resyncStatus(let isResyncing) = message.body {
+            noteResyncReport(isResyncing, from: message.from)
             if let position = position(of: message.from) { receiveResyncStatus(isResyncing: isResyncing, from: position) }
             return
         }

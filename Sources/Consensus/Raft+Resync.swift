@@ -88,6 +88,15 @@ extension Raft {
 
     // MARK: Resyncing peers
 
+    /// Keeps a report until its link ends. A node reports once per link, which may be before this member's log lists it.
+    mutating func noteResyncReport(_ isResyncing: Bool, from node: NodeID) {
+        resyncReports.removeAll { $0 == node }
+        if !isResyncing { return }
+        // Only a removed node's report outlives its link, so the oldest is not needed.
+        if resyncReports.count == 2 * Configuration.membersMax { resyncReports.removeFirst() }
+        resyncReports.append(node)
+    }
+
     /// A peer's report about its own data loss is valid regardless of the message's term.
     mutating func receiveResyncStatus(isResyncing: Bool, from position: Int) {
         guard progress[position].isResyncing != isResyncing || isResyncing else { return }

@@ -29,6 +29,8 @@ package struct Raft: Sendable {
     var emittedIndex: LogIndex
     /// The progress of each peer, ascending by id. It includes peers whose removal is not applied yet.
     var progress: [Progress]
+    /// The linked nodes that have reported that they are resyncing, including those that have no `progress` yet.
+    var resyncReports: [NodeID] = []
 
     // MARK: The latest time and random bits from the caller
     var clock: Instant
@@ -187,6 +189,7 @@ package struct Raft: Sendable {
     /// it.
     package mutating func peerReset(_ peer: NodeID, isConnected: Bool, now: Now, random: UInt64) {
         advance(now, random: random)
+        noteResyncReport(false, from: peer)
         // A leader that is not in this member's configuration yet must be told too.
         if isConnected { sendResyncStatus(to: peer) }
         guard let position = position(of: peer) else { return }

@@ -58,6 +58,24 @@ import Testing
                 commitIndex: LogIndex(commit), readRound: 0))
     }
 
+    /// A node can link with a member that was added while it was down, before its own log lists that member.
+    @Test(arguments: [false, true]) func aResyncReportFromBeforeTheSendersAdditionCountsUntilItsLinkEnds(relinks: Bool) {
+        var member = Solo(configuration: three)
+        member.receive(.resyncStatus(isResyncing: true), from: 4, term: 0)
+        if relinks { member.raft.peerReset(NodeID(4), isConnected: true, now: member.now, random: 0) }
+        member.receive(
+            append(Configuration(voters: three.voters, learners: [NodeID(4)]), previous: (0, 0), term: 1), from: 2, term: 1)
+        #expect(member.raft.progress.position(of: NodeID(4)).map { member.raft.progress[$0].isResyncing } == !relinks)
+    }
+
+    @Test func aLeaderReadmitsANodeThatReportedResyncingBeforeItWasAdded() throws {
+        var member = leader()
+        member.receive(.resyncStatus(isResyncing: true), from: 4, term: 1)
+        _ = change(&member, .add(address: "four:7001"))
+        let added = member.raft.progress[try #require(member.raft.progress.position(of: NodeID(4)))]
+        #expect(added.isResyncing && added.readmissionIndex == member.raft.lastIndex)
+    }
+
     @Test func aNewMemberJoinsAsALearnerAndIsPromotedWhenCaughtUp() {
         var member = leader()
         #expect(change(&member, .add(address: "four:7001")) == .appended(index: LogIndex(2), term: Term(1)))
