@@ -189,6 +189,18 @@ import Testing
         #expect(relaxed.ask("KV.CONSISTENCY LOCAL 5000", "GET k").hasPrefix("+OK\r\n-CLUSTERDOWN"))
     }
 
+    @Test func aBoundThatEndsWithinATurnDelaysNoOtherConnection() {
+        let (strict, relaxed) = (connect(follower, mode: "LOCAL 50"), connect(follower, mode: "LOCAL 60000"))
+        (cluster.silent, cluster.paused) = ([follower], [follower])
+        for client in [strict, relaxed] { cluster.send("GET k\r\nSTRLEN k\r\n", client.id, client.machine) }
+        cluster.run(milliseconds: 50)
+        cluster.paused = []
+        #expect(relaxed.ask("GET k") == old + ":3\r\n" + old && cluster.take(strict.id, strict.machine) == "")
+        cluster.silent = []
+        cluster.disconnect(follower, leader)
+        #expect(strict.ask("EXISTS k", milliseconds: 500) == old + ":3\r\n:1\r\n")
+    }
+
     @Test func aLocalReadDoesNotOvertakeAnEarlierOneThatFellBack() {
         let client: Connection = connect(follower, mode: "LOCAL 1")
         cluster.paused = [leader]

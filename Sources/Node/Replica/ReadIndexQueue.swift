@@ -1,12 +1,13 @@
 import Base
 import Consensus
 import Database
+import RESP
 
 /// Obtains the index at which reads are served, in the way that their consistency mode allows (docs/internals/read-path.md).
 ///
 /// All reads of a turn that need the leader share one request, which accepts a lease only if all of them do. Local reads have a
 /// lane of their own, so they don't wait behind reads that need the leader. A connection changes lanes only while it has no
-/// unanswered read, which keeps its replies in order.
+/// read in an earlier batch, which keeps its replies in order.
 final class ReadIndexQueue: NodeComponent {
     /// Request ids from these numbers on belong to the local lane and to refreshes.
     private static let firstLocalID: UInt64 = 1 << 62
@@ -21,8 +22,8 @@ final class ReadIndexQueue: NodeComponent {
     private var parameters: ReadParameters = ReadParameters()
     /// Whether a read in the confirmed lane's open batch does not accept a lease.
     private var needsRound: Bool = false
-    /// The smallest staleness bound in the local lane's open batch.
-    private var stalenessMax: Nanoseconds = Nanoseconds(.max)
+    /// The connections with reads in the local lane's open batch, and their staleness bounds.
+    private var localReaders: [(connection: ClientConnection, bound: Nanoseconds)] = []
     /// Whether a local read of this turn has gone into the confirmed lane.
     private var hasFallback: Bool = false
     /// False while `localLane` and `freshness` have nothing to do, so that they cost nothing without local reads.
@@ -67,7 +68,10 @@ final class ReadIndexQueue: NodeComponent {
         }
         if connection.readsInFlight == 0 { connection.readMode.isQueuedLocally = isFresh(within: bound) }
         if connection.readMode.isQueuedLocally {
-            stalenessMax = min(stalenessMax, bound)
+            hasLocalReads = true
+            if localReaders.last.map({ $0.connection !== connection || $0.bound != bound }) ?? true {
+                localReaders.append((connection, bound))
+            }
             return localLane.open()
         }
         if consistency == .lease { return confirmedLane.open() }
@@ -108,11 +112,11 @@ final class ReadIndexQueue: NodeComponent {
     /// turn: leases and staleness bounds need a time that was read after the input (`NodeEvent.turnEnded`).
     func requestIndex() {
         followParameters()
+        if hasLocalReads { grantLocalReads() }
         confirmedLane.retryFailed()
         confirmedLane.requestIndex(needsRound ? .linearizable : .lease)
         needsRound = false
         if hasLocalReads {
-            grantLocalReads()
             localLane.retryFailed()
             refreshIfDue()
         }
@@ -122,9 +126,9 @@ final class ReadIndexQueue: NodeComponent {
     /// A batch that the turn's last round has opened takes no reads of the next turn, whose latency would count from this one.
     func finishTurn() {
         guard hasOpenBatch else { return }
+        grantLocalReads()
         confirmedLane.deferRequest(needsRound ? .linearizable : .lease)
         needsRound = false
-        grantLocalReads()
         context.isTurnWanted = true
     }
 
@@ -137,8 +141,10 @@ final class ReadIndexQueue: NodeComponent {
     private func grantLocalReads() {
         let now: Instant = context.now.instant
         freshness.noteApplied(through: replica.machine.appliedIndex)
-        if localLane.hasOpenBatch {
-            if isStateUsable, let (index, wall) = freshness.grant(within: stalenessMax, at: now) {
+        // Behind waiting batches, a moved read could overtake an earlier one of its connection.
+        if !localLane.hasWaitingBatches, localReaders.contains(where: { !isFresh(within: $0.bound) }) { moveStaleReads() }
+        if let bound = localReaders.lazy.map(\.bound).min() {
+            if isStateUsable, let (index, wall) = freshness.grant(within: bound, at: now) {
                 localLane.grantLocally(index: index, wall: wall)
                 context.statistics.localReadBatches += 1
             } else {
@@ -147,7 +153,24 @@ final class ReadIndexQueue: NodeComponent {
             }
         }
         if hasFallback { context.statistics.localReadFallbacks += 1 }
-        (stalenessMax, hasFallback) = (Nanoseconds(.max), false)
+        hasFallback = false
+        localReaders.removeAll(keepingCapacity: true)
+    }
+
+    /// Moves the reads whose bound has ended since their dispatch to the confirmed lane, where they delay no other local read.
+    private func moveStaleReads() {
+        guard let batch = localLane.openBatch else { unreachable("local readers have an open batch") }
+        for reader in localReaders where !isFresh(within: reader.bound) { reader.connection.readMode.isQueuedLocally = false }
+        let stale = Set(localReaders.lazy.filter { !$0.connection.readMode.isQueuedLocally }.map(\.connection.id))
+        let (confirmed, arguments) = (open(), Arguments())
+        for read in batch.reads where stale.contains(read.connection) {
+            batch.select(read, into: arguments)
+            confirmed.append(read.command, arguments, connection: read.connection, database: read.database, since: read.since)
+        }
+        batch.reads.removeAll { stale.contains($0.connection) }
+        localReaders.removeAll { stale.contains($0.connection.id) }
+        if localReaders.isEmpty { localLane.dropOpenBatch() }
+        hasFallback = true
     }
 
     private func refreshIfDue() {
