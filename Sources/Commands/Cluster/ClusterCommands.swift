@@ -26,7 +26,9 @@ enum ClusterCommands {
                 CommandDefinition(
                     "remove", "node:i",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.3.0",
-                    complexity: "O(1)", summary: "Removes a node from the cluster permanently."),
+                    complexity: "O(1)",
+                    summary: "Removes a node permanently. To remove itself, the leader transfers leadership and answers TRYAGAIN."
+                ),
             ]),
         CommandDefinition(
             "kv.snapshot", arity: -2, [], group: .coracle, since: "0.2.0", complexity: "Depends on the subcommand.",
@@ -70,7 +72,7 @@ enum ClusterCommands {
         CommandDefinition(
             "kv.transfer-leader", "[node:i]",
             arity: -1, [.admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Transfers leadership to another node."),
+            summary: "Starts a leadership transfer to another node. OK does not mean that it has completed."),
     ]
 
 }
