@@ -15,10 +15,12 @@ extension Arguments {
     }
 
     /// Replaces the arguments with a range of another list's arguments, without copying their bytes.
+    ///
+    /// - Parameter base: the bytes that their offsets refer to, if that is not the other list's base.
     @inlinable @inline(__always)
-    package func take(_ other: Views, from first: Int, count length: Int) {
+    package func take(_ other: Views, from first: Int, count length: Int, over base: ByteView? = nil) {
         check(isRange(first, length, within: other.count), "the argument range is within bounds")
-        removeAll(over: other.state.pointee.base)
+        removeAll(over: base ?? other.state.pointee.base)
         extend(by: length).update(from: other.state.pointee.slots + first, count: length)
     }
 

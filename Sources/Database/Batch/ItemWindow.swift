@@ -28,20 +28,18 @@ struct ItemWindow: ~Copyable {
 
     @inline(__always)
     subscript(index: Int) -> Decoded {
-        check(isIndex(index, below: count), "a committed item can be decoded")
+        check(isIndex(index, below: count), "an index lies inside the window")
         return items[index]
     }
 
     mutating func removeAll() { (position, count) = (0, 0) }
 
-    /// Whether the next item is the one at this offset of the payload.
+    /// Takes the next item, if it is the one at this offset of the payload.
     @inline(__always)
-    func hasItem(at offset: Int) -> Bool { position < count && self[position].start == offset }
-
-    @inline(__always)
-    mutating func next() -> Decoded {
+    mutating func take(at offset: Int) -> Decoded? {
+        guard position < count, items[position].start == offset else { return nil }
         defer { position &+= 1 }
-        return self[position]
+        return items[position]
     }
 
     /// Decodes the items from the reader's offset on. It crosses batches, because without pipelining a batch has only one or two items.

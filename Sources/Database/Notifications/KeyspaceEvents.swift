@@ -2,16 +2,16 @@ import Base
 
 /// The running command's keyspace events, in order. They are published when it ends, because its body may still have values open.
 @usableFromInline package final class KeyspaceEvents {
-    struct Event {
+    @usableFromInline struct Event {
         var database: Int
         var name: StaticString
         var key: Range<Int>
     }
 
-    private(set) var list: [Event] = []
+    @usableFromInline private(set) var list: [Event] = []
     private let keys = ByteBuffer()
 
-    @inline(__always) package var isEmpty: Bool { list.isEmpty }
+    @inlinable @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
     @usableFromInline func append(_ name: StaticString, _ key: ByteView, _ database: Int) {
         let start = keys.count

@@ -156,8 +156,11 @@ import RESP
                 if !beginBatch() { return nil }
                 continue
             }
-            if !window.hasItem(at: open!.reader.offset) { decodeAhead(from: open!.reader, batchEnd: open!.batchEnd) }
-            let decoded: ItemWindow.Decoded = window.next()
+            guard let decoded = window.take(at: open!.reader.offset) else {
+                decodeAhead(from: open!.reader, batchEnd: open!.batchEnd)
+                check(window.count > 0, "a committed item can be decoded")
+                continue
+            }
             let number: UInt64 = open!.nextNumber
             open!.reader.offset = decoded.bytes.start + decoded.bytes.count - open!.reader.view.start
             open!.nextNumber &+= 1
@@ -167,8 +170,7 @@ import RESP
                 execution.statistics.itemsSkipped += 1
                 continue
             }
-            arguments.take(window.arguments.views, from: decoded.firstArgument, count: decoded.argumentCount)
-            arguments.rebase(decoded.bytes)
+            arguments.take(window.arguments.views, from: decoded.firstArgument, count: decoded.argumentCount, over: decoded.bytes)
             var item: CommandBatch.Item = decoded.item
             if !item.kind.isUnfragmented {
                 guard let whole = fragments.take(item.kind, of: open!.owner, arguments) else { continue }

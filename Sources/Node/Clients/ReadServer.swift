@@ -268,7 +268,7 @@ final class ReadServer: NodeComponent {
 
     @inline(__always)
     private func endReply(_ connection: ClientConnection, from start: Int, _ machine: StateMachine) {
-        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
         connection.noteReply(bytes: connection.output.count - start)
         clients.didReply(connection)
         connection.readsInFlight -= 1

@@ -108,7 +108,7 @@ final class WriteSubmitter: NodeComponent {
     func propose(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, for connection: ClientConnection, database: Int) {
         check(connection.login.isAccepted, "only an authenticated client writes")
         proposer.announceReadTime()
-        proposer.queue.withOpenBuffer {
+        proposer.queue.unretainedOpenBuffer._withUnsafeGuaranteedRef {
             CommandBatch.appendItem(
                 kind, database: database, connection: connection.id.rawValue, version: connection.version,
                 user: connection.login.user, arguments: arguments, to: $0)

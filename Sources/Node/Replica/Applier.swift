@@ -130,7 +130,7 @@ final class Applier: NodeComponent {
                 if !replica.followClusterVersion() { return false }
                 digests.observe(machine.arguments, from: item.owner)
             }
-            if mustDeliver || !deliveries.isEmpty { sink.deliver(after: item) }
+            if mustDeliver || !deliveries.list.isEmpty { sink.deliver(after: item) }
             return true
         }
         if isApplied && !deliveries.isEmpty { sink.deliver(after: nil) }

@@ -42,9 +42,8 @@ struct ProposalQueue {
 
     /// Append the next item here. Don't keep the buffer: it is replaced whenever its batches are handed on.
     @inline(__always) var openBuffer: ByteBuffer { buffer.bytes }
-    /// As `openBuffer`, without reference counting. `body` may only append to it.
-    @inline(__always)
-    func withOpenBuffer(_ body: (ByteBuffer) -> Void) { Unmanaged.passUnretained(buffer.bytes)._withUnsafeGuaranteedRef(body) }
+    /// `openBuffer` without reference counting. The queue keeps it alive until the item is counted.
+    @inline(__always) var unretainedOpenBuffer: Unmanaged<ByteBuffer> { .passUnretained(buffer.bytes) }
     /// Bytes of the open batch's items.
     @inline(__always) var openBytes: Int { buffer.itemBytes }
     /// Bytes of all commands not yet applied.
