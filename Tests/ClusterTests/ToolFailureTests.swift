@@ -16,6 +16,24 @@ extension ClusterTests {
             try file.close()
         }
 
+        @Test func exportDoesNotUseTheClustersLocalReads() throws {
+            let cluster = try ToolCluster()
+            try cluster.up()
+            let server = ["--server", "127.0.0.1:\(cluster.clientPort)"]
+            func kvctl(_ words: String...) throws -> Run { try Run([Programs.tool] + server + words) }
+            try cluster.expect("set", "invoice", "17")
+            #expect(try kvctl("config", "set", "read-consistency", "local").ending == .exited(0))
+            let exported = try kvctl("export", "\(cluster.place.path)/dump.rdb")
+            #expect(exported.ending == .exited(0), "\(exported)")
+            let info = try kvctl("info", "coracle").output
+            #expect(info.contains("local_read_batches:0") && info.contains("local_read_fallbacks:0"), "\(info)")
+
+            #expect(try kvctl("acl", "setuser", "default", "-kv.consistency").ending == .exited(0))
+            let refused = try kvctl("export", "\(cluster.place.path)/stale.rdb")
+            #expect(refused.ending == .exited(1) && refused.errors.contains("needs the permission +kv.consistency"), "\(refused)")
+            try cluster.expect("cluster", "down")
+        }
+
         @Test func anotherClusterOnTheSamePortsIsLeftAlone() throws {
             let first = try ToolCluster()
             try first.up()

@@ -49,7 +49,7 @@ enum ImportOptions {
         }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[Tool.replace], isJSON: values[Tool.json]
-        ) { () throws(Failure) in try Servers.connect(values) }
+        ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads() }
         return try ImportCommand.run(request, skipsUnsupported: values[Tool.skipUnsupported])
     }
 
@@ -58,7 +58,7 @@ enum ImportOptions {
             throw .usage("--follow copies everything into an empty cluster, so it takes no file, --replace or --database")
         }
         let access: Access = try Access.redis(values)
-        let connection: Connection = try Servers.connect(values)
+        let connection: Connection = try Servers.connect(values).withLinearizableReads()
         // Without the permission to discover the other nodes, the given ones have to do.
         let discovered: [Address] = (try? ClusterFile.chosen(values))?.nodes.map(\.client) ?? []
         let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []

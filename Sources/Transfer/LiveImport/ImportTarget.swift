@@ -164,7 +164,7 @@ final class ImportTarget {
 
     private func connected() throws(Failure) -> Connection {
         if let connection { return connection }
-        let fresh: Connection = try Connection(to: servers[0])
+        let fresh: Connection = try Connection(to: servers[0]).withLinearizableReads()
         fresh.stop = stop
         for index in 0..<unanswered.count { try write(unanswered[index], to: fresh) }
         connection = fresh

@@ -82,7 +82,7 @@ package struct MirrorCommand {
 
     private mutating func connect() throws(MirrorError) -> MirrorSession {
         let watched: MirrorLink = try link("Coracle", timeout: MirrorCommand.feedTimeout) { () throws(Failure) in
-            try Connection(to: node)
+            try Connection(to: node).withLinearizableReads()
         }
         guard let cluster = try watched.info("coracle")["cluster_id"] else {
             throw .interrupted("\(node) is not a Coracle node; --server takes the address of Coracle")
@@ -104,7 +104,7 @@ package struct MirrorCommand {
         try MirrorTarget.claim(target, identity: identity, progress, stop: stop)
         // Values need a connection of their own, because a tracking connection has the output limit of a subscriber.
         let source: MirrorLink = try link("Coracle", timeout: MirrorCommand.dataTimeout) { () throws(Failure) in
-            try Connection(to: node)
+            try Connection(to: node).withLinearizableReads()
         }
         // SCAN hides the keys that a user may not read, so the comparison would not miss them.
         source.writer.command(["EXISTS", identity])
