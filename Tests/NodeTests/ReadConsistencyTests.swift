@@ -73,7 +73,8 @@ import Testing
     @Test func invalidSettingsChangeNothing() {
         let client: Connection = connect(leader, mode: "LEASE")
         for words in ["stale", "LEASE 5", "DEFAULT 5", "LOCAL 5 5"] {
-            #expect(client.ask("KV.CONSISTENCY \(words)") == "-ERR syntax error\r\n")
+            let expected = "-ERR syntax error: use DEFAULT, LINEARIZABLE, LEASE or LOCAL [max-staleness-ms]\r\n"
+            #expect(client.ask("KV.CONSISTENCY \(words)") == expected)
         }
         for bound in ["0", "3600001", "x"] {
             #expect(

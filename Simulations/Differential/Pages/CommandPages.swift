@@ -52,7 +52,7 @@ package struct CommandPages {
         var lines = ["# \(family.title)", ""]
         if !family.example.isEmpty { lines += ["```", family.example, "```", ""] }
         lines += [
-            "- *Type*: a `write` goes through the Raft log. A `read` is linearizable on every node. A `local` command is handled by the node",
+            "- *Type*: a `write` goes through the Raft log. A `read` is linearizable by default. A `local` command is handled by the node",
             "  that the client is connected to, called \"this node\" below.",
             "- *Since*: the \(family.group == .coracle ? "" : "Redis ")version that introduced the command.",
             "- *Arity*: the number of arguments, including the command's name. A negative arity is a minimum.", "",

@@ -66,10 +66,10 @@ enum RedisClusterCommands {
             ]),
         CommandDefinition(
             "readonly", arity: 1, [.loading, .stale, .fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",
-            summary: "Has no effect, because every node serves linearizable reads.", kind: .clusterConnectionMode),
+            summary: "Has no effect, because every node serves reads. See KV.CONSISTENCY.", kind: .clusterConnectionMode),
         CommandDefinition(
             "readwrite", arity: 1, [.loading, .stale, .fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",
-            summary: "Has no effect, because every node serves linearizable reads.", kind: .clusterConnectionMode),
+            summary: "Has no effect, because every node serves reads. See KV.CONSISTENCY.", kind: .clusterConnectionMode),
     ]
 
     private static func countKeys(_ execution: Execution) {

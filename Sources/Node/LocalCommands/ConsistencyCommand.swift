@@ -10,7 +10,7 @@ struct ConsistencyCommand: LocalCommandFamily {
         if arguments.count == 1 { return describe() }
         let consistency: ReadConsistency? = ReadConsistency.allCases.first { arguments[1].equalsIgnoringCase($0.name) }
         guard consistency != nil || arguments[1].equalsIgnoringCase("default"), arguments.count <= (consistency == .local ? 3 : 2)
-        else { return replyError("ERR syntax error") }
+        else { return replyError("ERR syntax error: use DEFAULT, LINEARIZABLE, LEASE or LOCAL [max-staleness-ms]") }
         var staleness: Int?
         if arguments.count == 3 {
             let range: ClosedRange<Int64> = ReadParameters.stalenessMillisecondsRange
