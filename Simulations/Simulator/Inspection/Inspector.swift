@@ -54,7 +54,9 @@ final class Inspector: Component {
         guard let record = record(machine) else { return }
         record.beginTurn(machine, node, now)
         // An unanswered final visit is repeated only while the node stays settled.
-        if record.finalVisit == .wanted && node.lastIndex != record.settledAt { record.finalVisit = .notWanted }
+        if record.finalVisit == .wanted, node.lastIndex != record.settledAt || node.leak != nil {
+            record.finalVisit = .notWanted
+        }
         let isFinal: Bool = record.finalVisit == .wanted
         guard isFinal || record.isInteresting && random.chance(1, in: 24) || time >= record.nextVisitAt else {
             record.isInteresting = false
