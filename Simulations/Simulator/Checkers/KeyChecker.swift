@@ -46,7 +46,12 @@ struct KeyChecker {
             }
             return false
         case .ledger:
-            guard let last = lastString(operations, final) else { return false }
+            guard var last = lastString(operations, final) else { return false }
+            // The final reads are concurrent, and an append of unknown outcome may be applied between them. `checkLedger` still
+            // rejects a read that is shorter than an earlier one.
+            for operation in operations where final == nil && operation.command == .get {
+                if case .reply(.bulk(let bytes)) = operation.outcome, bytes.count > last.count { last = bytes }
+            }
             try ExactlyOnce.checkLedger(inherited + operations, final: last)
             return true
         case .queue:
