@@ -66,6 +66,36 @@ import Testing
         expectEqual(sentChunks, [gone])
     }
 
+    /// A replacement needs a new entry, and the quorum for that entry may need the file.
+    @Test func theOnlyFileIsOfferedAgainAfterAReadErrorButNotAfterADamageReport() throws {
+        bench.follow()
+        try bench.execute("INCR n")
+        let (index, term): (LogIndex, Term) = (bench.replica.machine.appliedIndex, bench.replica.machine.appliedTerm)
+        let only = StateFile(
+            name: StateFileFormat.fileName(group: .first, index: index), fileID: 7, index: index, term: term, byteCount: 8192)
+        bench.replica.installed(only, configuration: nil)
+        store.replaceAll(with: only)
+        try #require(bench.replica.raft.log.baseIndex == index)
+        let sender: StateFileSender = bench.components.sender
+        let delay: UInt64 = bench.context.options.stateFiles.retryDelay.rawValue / 1_000_000
+        let proposed: UInt64 = bench.proposer.lastNumber
+        for _ in 0..<2 {
+            request(file: 0, index: index.rawValue)
+            let read: UInt64 = try #require(sender.chunks.last).operation
+            #expect(sender.diskRefused(read, "an I/O error") && store.wouldReplaceOnlyFile)
+            request(file: 0, index: index.rawValue)
+            #expect(sender.chunks.isEmpty)
+            bench.pass(milliseconds: delay)
+        }
+        expectEqual(bench.proposer.lastNumber, proposed + 1)
+        request(file: 0, index: index.rawValue)
+        #expect(sender.chunks.count == 1 && store.files == [only] && store.unusable.isEmpty)
+        request(count: 0)
+        bench.pass(milliseconds: delay)
+        request(file: 0, index: index.rawValue)
+        #expect(sender.chunks.count == 1 && store.files.isEmpty)
+    }
+
     @Test func aDamageReportAppliesOnlyToItsFile() {
         store.replaceAll(with: file)
         request(file: 8, count: 0)

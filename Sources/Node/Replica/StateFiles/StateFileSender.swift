@@ -38,6 +38,7 @@ final class StateFileSender: NodeComponent {
         guard let request = StateFileRequest(payload), chunks.count(where: { $0.link == link.id }) < StateFileSender.requestsMax
         else { return transport.close(link, because: "a state file request is malformed or over the limit") }
         if request.count == 0 { return receiveDamageReport(request.fileID, from: peer) }
+        store.retryUnreadableFile()
         let found: StateFile? = store.files.last { request.fileID == 0 ? $0.index >= request.index : $0.fileID == request.fileID }
         if found == nil && request.fileID == 0 { prepareFile(through: request.index) }
         guard let file = found, request.offset < file.byteCount, !replica.isDiverged else {
@@ -82,7 +83,7 @@ final class StateFileSender: NodeComponent {
         guard let position = chunks.firstIndex(where: { $0.operation == operation }) else { return false }
         if let file = store.files.first(where: { $0.name == chunks[position].file }) {
             context.log(.error, "\(file.name) can't be read: \(reason)")
-            store.noteDamage(to: file)
+            store.noteDamage(to: file, isReadError: true)
         }
         chunks[position].chunkHeader = StateFileChunk(fileID: 0, byteCount: 0, offset: 0)
         chunks[position].bytes = []

@@ -14,6 +14,8 @@ final class StateFileStore {
     private(set) var files: [StateFile] = []
     /// Damaged files. They are removed when there is a newer one.
     private(set) var unusable: [FileName] = []
+    /// The file that was last marked as damaged, if a read error was the only reason, and when it may be read again.
+    private var unreadable: (file: StateFile, retryAt: Instant)?
     /// Files to be removed as soon as nothing reads them.
     private(set) var toDiscard: [FileName] = []
     /// `WriteAheadLog.writtenBytes` when the newest file was begun; negative for a file of an earlier incarnation.
@@ -180,14 +182,26 @@ final class StateFileStore {
     // MARK: damage
 
     /// Marks a file as damaged. A new file replaces it as soon as there is a new entry.
-    func noteDamage(to file: StateFile) {
+    func noteDamage(to file: StateFile, isReadError: Bool = false) {
+        let isRepeated: Bool = unreadable?.file == file
+        unreadable = isReadError ? (file, context.now.instant + context.options.stateFiles.retryDelay) : nil
         markCoverage("stateFileGivenUp")
         files.removeAll { $0 == file }
         unusable.append(file.name)
         isWanted = true
         // Propose a harmless command: the new entry gives the next file a different name.
-        if wouldReplaceOnlyFile { proposer.propose(.nodeReturned) }
+        if wouldReplaceOnlyFile && !isRepeated { proposer.propose(.nodeReturned) }
         context.isTurnWanted = true
+    }
+
+    /// Offers an unreadable file again if the entry that its replacement needs has not been applied in time. The quorum for that
+    /// entry may depend on a peer that needs the file first.
+    func retryUnreadableFile() {
+        guard let (file, retryAt) = unreadable, context.now.instant >= retryAt, wouldReplaceOnlyFile, writing == nil,
+            file.index == replica.machine.appliedIndex, unusable.contains(file.name)
+        else { return }
+        unusable.removeAll { $0 == file.name }
+        files.append(file)
     }
 
     /// Call when a log read has failed. Only applied entries are read from disk, so their effects are in memory and the node can
