@@ -86,7 +86,8 @@ final class PhaseController: Component {
         let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
         // A long reply, such as that of ACL LOG, can itself take longer than the bound.
         let arriving: Int = clients.reduce(0) { $0 + $1.reader.unread }
-        world.phases.note(progress: applied + UInt64(arriving), at: time)
+        // So can a step of the memory workload that only reads. That workload limits how long it repeats a step.
+        world.phases.note(progress: applied + UInt64(arriving + workloads.memory.replyCount), at: time)
         if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents {
             return true
         }

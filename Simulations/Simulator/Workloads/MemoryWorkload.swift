@@ -31,6 +31,7 @@ final class MemoryWorkload: Component {
     private var elections: Int = 0
     /// The machines that report too little memory.
     private(set) var shortMachines: [Int] = []
+    private(set) var replyCount: Int = 0
 
     var pause: Nanoseconds { steps.first?.pause ?? .milliseconds(1) }
     var isDone: Bool { steps.isEmpty }
@@ -63,6 +64,7 @@ final class MemoryWorkload: Component {
         let commands: [String] = step.commands()
         let check: Client.Expectation = .checked { [self] reply throws(Violation) in
             replies.append(reply)
+            replyCount += 1
             if replies.count < commands.count { return }
             note("memory: \(step.claim), with \(dataBytes) bytes: \(commands.suffix(3)) → \(replies)")
             if elections != world.statistics.elections { return giveUp() }
