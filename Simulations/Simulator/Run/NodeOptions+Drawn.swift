@@ -151,6 +151,8 @@ extension RunOptions {
         node.limits.proposalWindowBytes = min(node.limits.proposalWindowBytes, share)
         node.limits.fragmentWindowBytes = min(node.limits.fragmentWindowBytes, share)
         node.limits.batchBytesMax = min(node.limits.batchBytesMax, share)
+        // A command that is not fragmented is resent whole, whatever the window.
+        node.limits.unfragmentedBytesMax = min(node.limits.unfragmentedBytesMax, share)
         // The reference model assumes that a script reaches its first command within its first quota, garbage collection included.
         if killsScripts { raise(&node.scriptQuota, to: 2_000) }
         // The reference model has no size limits.
