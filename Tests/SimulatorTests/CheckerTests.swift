@@ -93,6 +93,18 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         #expect(ledger("0;1;", "0;") == .exactlyOnce)
     }
 
+    @Test func anUnknownAppendMayFallBetweenConcurrentFinalReads() {
+        var builder = HistoryBuilder()
+        builder.answer(builder.send(1, .append(bytes("0;"))), .unknown)
+        let slow = builder.send(2, .get)
+        builder.run(3, .get, .null)
+        builder.answer(slow, .reply(.text("0;")))
+        let found = violation { () throws(Violation) in
+            _ = try KeyChecker(name: bytes("key"), use: .ledger).verify(builder.history.operations)
+        }
+        #expect(found == nil)
+    }
+
     @Test func aLedgerHoldsEveryAcknowledgedTokenOnce() {
         #expect(ledger([("a;", .reply(.integer(2))), ("b;", .unknown), ("c;", .reply(.integer(4)))], final: "a;c;") == nil)
         #expect(ledger([("a;", .reply(.integer(2))), ("b;", .unknown), ("c;", .reply(.integer(6)))], final: "a;b;c;") == nil)

@@ -47,10 +47,11 @@ struct KeyChecker {
             return false
         case .ledger:
             guard var last = lastString(operations, final) else { return false }
-            // The final reads are concurrent, and an append of unknown outcome may be applied between them. `checkLedger` still
-            // rejects a read that is shorter than an earlier one.
-            for operation in operations where final == nil && operation.command == .get {
-                if case .reply(.bulk(let bytes)) = operation.outcome, bytes.count > last.count { last = bytes }
+            // The final reads are concurrent, and an append of unknown outcome may be applied between them.
+            let reads: [Operation] =
+                final == nil ? operations.filter { if case .reply = $0.outcome { $0.command == .get } else { false } } : []
+            for read in reads where read.returned ?? 0 > reads[reads.count - 1].invoked {
+                if case .reply(.bulk(let bytes)) = read.outcome, bytes.count > last.count { last = bytes }
             }
             try ExactlyOnce.checkLedger(inherited + operations, final: last)
             return true
