@@ -190,6 +190,18 @@ import Testing
         #expect(!console.node.components.store.isPaused)
     }
 
+    @Test func theLogBeforeTheOnlyStateFileMakesRoomIfTheDiskRefusedTheNextOne() throws {
+        let console = try Console()
+        console.expect("INCR n => :1\nSAVE => +OK")
+        console.node.components.space.measured(free: 1, fileSystem: 1)
+        console.node.components.saver.dropOlderFileIfSaveFailed()
+        #expect(console.node.raft.baseIndex == .zero)
+        console.cluster.refusesGrowingFiles = true
+        console.expect("DEL n => :1\nSAVE => -ERR the state file could not be written: the disk is full")
+        console.node.components.saver.dropOlderFileIfSaveFailed()
+        #expect(console.node.components.store.files.map(\.index) == [console.node.raft.baseIndex])
+    }
+
     @Test(arguments: [false, true]) func aStalledLeaderHandsOverToAPeerThatHasSegments(hasSegments: Bool) throws {
         let bench = try Bench()
         bench.link(to: 1)

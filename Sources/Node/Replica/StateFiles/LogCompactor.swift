@@ -33,7 +33,7 @@ final class LogCompactor: NodeComponent {
         }
     }
 
-    func trim() {
+    func trim(throughNewestFile: Bool = false) {
         // DEBUG RELOAD reads the log after its state file.
         if verifier.isRunning { return }
         // Keep the newest entries for peers that lag slightly, unless disk space is low.
@@ -41,7 +41,7 @@ final class LogCompactor: NodeComponent {
         var through: LogIndex = disk.log.lastIndex(keeping: tail, of: replica.id)
         // Trim only through the older file, so that recovery can begin there if the newest is damaged. On a full disk, trim
         // through the newest.
-        let kept: Int = space.own.level == .exhausted ? 1 : 2
+        let kept: Int = space.own.level == .exhausted || throughNewestFile ? 1 : 2
         let (files, raft) = (store.files, replica.raft)
         through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))

@@ -80,10 +80,11 @@ final class StateFileSaver: NodeComponent {
         store.endPause()
     }
 
-    /// If the last file could not be written, deletes the older file to free space. Not after a failed verification, because the
-    /// disk may be corrupting data.
+    /// If the last file could not be written, frees space: deletes the older file or, without one, the log before the only file. Not
+    /// after a failed verification, because the disk may be corrupting data.
     func dropOlderFileIfSaveFailed() {
-        if failure == nil || corruptInARow > 0 || store.writing != nil || store.files.count < 2 { return }
+        if failure == nil || corruptInARow > 0 || store.writing != nil { return }
+        if store.files.count < 2 { return compactor.trim(throughNewestFile: true) }
         store.discardOldest()
         store.endPause()
     }
