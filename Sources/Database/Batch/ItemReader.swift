@@ -2,7 +2,7 @@ import Base
 
 /// Reads a log item. It is safe for untrusted input: a read past the end returns nil.
 ///
-/// Every node decodes every logged command. Unlike `ByteReader`, this cursor stays in two registers, which halves the cost.
+/// Every node decodes every logged command. Unlike `ByteReader`, this cursor fits in two registers.
 struct ItemReader {
     private(set) var position: UnsafeRawPointer
     private let end: UnsafeRawPointer

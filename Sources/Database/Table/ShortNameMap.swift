@@ -1,6 +1,6 @@
 import Base
 
-/// Finds the commands whose names have two to eight letters and that have no subcommands, in a third of `NameMap`'s instructions.
+/// Finds the commands whose names have two to eight letters and that have no subcommands, with less work than `NameMap`.
 /// Nearly all data commands are among them. A name is one word, and setting bit 5 of each byte lower-cases it. No other byte becomes a letter that way.
 struct ShortNameMap: Sendable {
     private struct Slot {
