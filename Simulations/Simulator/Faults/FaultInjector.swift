@@ -295,6 +295,7 @@ final class FaultInjector: Component {
         let span: Nanoseconds = .milliseconds(least + world.faultRandom.next(below: least))
         note("\(span.rawValue / 1_000_000) ms are skipped")
         world.skippedTime = Nanoseconds(world.skippedTime.rawValue + span.rawValue)
+        if kind == .suspendAll { world.suspendedTime = Nanoseconds(world.suspendedTime.rawValue + span.rawValue) }
         latestWallOffset += Int64(span.rawValue / 1000)
         for machine in machines {
             if kind == .suspendAll { machine.clock.skip(span) } else { machine.clock.wallOffset += Int64(span.rawValue / 1000) }

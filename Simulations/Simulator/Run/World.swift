@@ -15,8 +15,10 @@ final class World {
     var queue = EventQueue<Event>()
     /// The current simulated time.
     var time = Instant(nanoseconds: 1_000_000_000)
-    /// How far `FaultKind.timeJumps` have moved all clocks forward. It is not part of `time`, so it is not counted as simulated.
+    /// How far `FaultKind.timeJumps` have moved all wall clocks. It is not part of `time`, so it is not counted as simulated.
     var skippedTime: Nanoseconds = Nanoseconds(0)
+    /// The part of `skippedTime` that has really passed, so that the monotonic clocks have moved too.
+    var suspendedTime: Nanoseconds = Nanoseconds(0)
     var trace: TraceHash
     var statistics = RunStatistics()
     var phases: PhaseTracker
@@ -66,6 +68,9 @@ final class World {
         clients.append(client)
         return client
     }
+
+    /// The time by which timeouts and staleness bounds are judged. It includes suspensions, but no jumps of the wall clocks.
+    var monotonicTime: Instant { time + suspendedTime }
 
     /// How much wall clocks may differ from each other and from `time`; nil if they jump in this run.
     var wallSlack: Nanoseconds? {

@@ -13,7 +13,7 @@ final class ReadModeWorkload: Component {
     private final class Counter {
         let name: String
         var incrementsSent: Int64 = 0
-        /// Each new highest value in a reply, with the real time of that reply.
+        /// Each new highest value in a reply, with the monotonic time of that reply.
         var seen: [(at: Instant, value: Int64)] = []
 
         init(name: String) { self.name = name }
@@ -29,9 +29,6 @@ final class ReadModeWorkload: Component {
 
     private var counters: [(client: Int, counter: Counter)] = []
     private var sessions: [Int: Session] = [:]
-
-    /// Includes the time for which the world was suspended.
-    private var realTime: Instant { time + world.skippedTime }
 
     func addClients() {
         for _ in 0..<options.readModeClientCount {
@@ -85,7 +82,7 @@ final class ReadModeWorkload: Component {
     }
 
     private func send(_ name: String, _ counter: Counter, _ client: Client, _ session: Session, to buffer: ByteBuffer) {
-        let (command, sentAt, index) = ("\(name) \(counter.name)", realTime, client.index)
+        let (command, sentAt, index) = ("\(name) \(counter.name)", world.monotonicTime, client.index)
         let check: Client.Expectation = .checked { [self] reply throws(Violation) in
             let stalenessMax: Nanoseconds? = name == "GET" ? session.stalenessMax : nil
             var what: String {
@@ -107,7 +104,7 @@ final class ReadModeWorkload: Component {
                     "\(what), but \(known.value) was seen \((sentAt - known.at).rawValue / 1000) µs before it was sent")
             }
             session.floors[counter.name] = value
-            if value > counter.seen.last?.value ?? 0 { counter.seen.append((realTime, value)) }
+            if value > counter.seen.last?.value ?? 0 { counter.seen.append((world.monotonicTime, value)) }
         }
         client.send(command, check, to: buffer)
     }

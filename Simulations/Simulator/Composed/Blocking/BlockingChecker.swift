@@ -73,7 +73,7 @@ final class BlockingChecker: Component {
         for client in changed { try checkDeliveries(to: client) }
     }
 
-    private var now: Instant { time + world.skippedTime }
+    private var now: Instant { world.monotonicTime }
 
     private func checkDeliveries(to client: ClientID) throws(Violation) {
         for open in tracked[client] ?? [] {
