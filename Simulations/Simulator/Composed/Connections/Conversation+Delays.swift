@@ -34,13 +34,19 @@ extension Conversation {
         wait.overdueTurns = isOverdue ? wait.overdueTurns + 1 : 0
         if wait.overdueTurns == 1 { wait.overdueSince = conditions.lastTurn }
         if wait.overdueTurns < 5 { return }
-        // WAIT's timeout starts in the turn that ends the wait for a login or a CLIENT PAUSE. A suspension can delay that turn.
-        if request.words[0].hasPrefix("WAIT"), let timeout = request.words.last.flatMap({ UInt64($0) }),
-            conditions.lastTurn <= wait.overdueSince + .milliseconds(timeout + 2)
-        {
+        // A command's own timer starts in the turn that ends the wait for a login or a CLIENT PAUSE. A suspension can delay that
+        // turn.
+        if let timer = timerMilliseconds(of: request.words), conditions.lastTurn <= wait.overdueSince + .milliseconds(timer + 2) {
             return
         }
         throw mismatch(request, "has had no reply for \((conditions.lastTurn - since).rawValue / 1_000_000) ms", .liveness)
+    }
+
+    /// How long the command itself asks the node to wait; nil for commands that don't.
+    private func timerMilliseconds(of words: Words) -> UInt64? {
+        if let queued = session.queued { return words == ["EXEC"] && queued.contains(Session.sleep) ? 10 : nil }
+        if words == Session.sleep { return 10 }
+        return words[0].hasPrefix("WAIT") ? words.last.flatMap { UInt64($0) } : nil
     }
 
     /// When the node must have answered; nil if the reply may depend on other nodes.
