@@ -93,6 +93,14 @@ final class ComposedWorkload: Component {
         }
     }
 
+    /// Call when a node has accepted a connection. A node that crashes before its incarnation is durable has proposed nothing, so
+    /// it may use that incarnation and its connection ids again. The inbox keeps its outputs, so any other reuse fails the run.
+    func noteAccepted(_ link: Link) {
+        guard isActive, let client = link.clientID else { return }
+        let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
+        (inbox.linkNumber, inbox.remainder) = (link.number, nil)
+    }
+
     /// Call after each turn of a node.
     func observe(_ node: Node, _ raft: Raft, on machine: Machine, committed: CommittedLog) throws(Violation) {
         if !isActive { return }

@@ -27,6 +27,8 @@ final class ModelTimeline: Component {
         var outputs: [(output: Output, version: Int)] = []
         /// Once the connection has ended: its commands that the log may still execute.
         var remainder: ArraySlice<Words>?
+        /// The number of the last link that a node has accepted with this id.
+        var linkNumber: Int?
     }
 
     override init(_ world: World) {

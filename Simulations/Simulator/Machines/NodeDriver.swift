@@ -175,6 +175,7 @@ final class NodeDriver: Component {
             link.ends[1] = .server(machine: machine.index, generation: machine.generation, id: id)
             link.clientID = ClientID(
                 node: UInt64(machine.id.rawValue), incarnation: node.incarnation.rawValue, connection: id.rawValue)
+            workloads.composed.noteAccepted(link)
             link.lastRequestAt = now.instant
             let address = "client:\(link.number)"
             let local: String = Addressing(machine.id, seed: options.seed).localHost + ":7000"

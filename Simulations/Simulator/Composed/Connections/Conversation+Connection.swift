@@ -91,7 +91,7 @@ extension Conversation {
 
     /// The connection has ended, so the log may only execute some of its unanswered commands, in order.
     func end() throws(Violation) {
-        guard let client = link.clientID else { return }
+        guard let client = link.clientID, timeline.inbox(of: client).linkNumber == link.number else { return }
         let sent: [Words] = session.isClosed ? [] : (session.queued ?? []) + pending.map(Users.loggedForm)
         let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
         inbox.remainder = sent.prefix { !Session.closingRequests.contains($0) }
