@@ -17,6 +17,8 @@ extension Visit {
     }
 
     func probeReadiness() {
+        // A probe is a read, and the cluster settles only when no node has one. On a slow network, random probes would overlap.
+        if world.phases.current == .settling && !isFinal { return }
         let mayRefuse: Bool = raft.leader == nil || raft.isResyncing || node.isResyncing || !node.isActive
         guard let response = get("/ready") else {
             require(!mayRefuse, "a node that is resyncing or has no leader does not answer 503 at once")
