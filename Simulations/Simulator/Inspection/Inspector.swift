@@ -36,7 +36,13 @@ final class Inspector: Component {
     }
 
     /// Call before the node handles an event of one of its sockets.
-    func note(_ event: NodeEvent, at machine: Machine, _ now: Now) { record(machine)?.note(event, at: now.instant) }
+    func note(_ event: NodeEvent, at machine: Machine, _ now: Now) {
+        guard let record = record(machine) else { return }
+        record.note(event, at: now.instant)
+        if case .peerClosed(let id) = event, machine.node?.isActive == false {
+            record.links[Int(id.rawValue) - 1].mayDropInput = true
+        }
+    }
 
     /// Call when bytes leave a node.
     func noteSent(_ bytes: [UInt8], from end: Link.End, of machine: Machine) {
@@ -44,7 +50,7 @@ final class Inspector: Component {
         bytes.withView { view in
             switch end {
             case .server(_, _, let id): record.wires[id]?.sent(view, at: machine.clock.now(at: time).instant)
-            case .peer(_, _, let id): record.traffic.framesOut += record.links[Int(id.rawValue) - 1].sent.take(view)
+            case .peer(_, _, let id): record.links[Int(id.rawValue) - 1].sent.take(view)
             case .client, .gone: break
             }
         }
@@ -78,6 +84,7 @@ final class Inspector: Component {
         // A node logs when its state changes, so the next turn is likely to see a rare state.
         if record.visitedAt != now.instant && !machine.effects.log.isEmpty { record.isInteresting = true }
         for (id, _) in machine.effects.closeClients { record.wires[id]?.close() }
+        for id in machine.effects.closePeers { record.links[Int(id.rawValue) - 1].mayDropInput = true }
         if record.visitedAt != now.instant && record.probes.isEmpty && machine.effects.closeClients.isEmpty
             && machine.effects.awaitOutput.isEmpty && !machine.effects.clientOutput.contains(where: Inspector.owns)
         {
@@ -115,7 +122,7 @@ final class NodeRecord {
     let traffic: Traffic = Traffic()
     /// All client connections that the node has accepted.
     var wires: [ConnectionID: Wire] = [:]
-    var links: [(received: FrameCounter, sent: FrameCounter)] = []
+    var links: [(received: FrameCounter, sent: FrameCounter, mayDropInput: Bool)] = []
     var closedLinks: Int = 0
     var turns: Int = 1
     var diskFree: Int?
@@ -152,14 +159,24 @@ final class NodeRecord {
         (startedAt, lastTurnAt, appliedAtStart) = (now, now, Int(node.machine.appliedIndex.rawValue))
     }
 
+    var framesOut: Int { links.reduce(0) { $0 + $1.sent.count } }
+
+    /// The frames that the node has read. It buffers input while it waits for a WAL record, such as that of a first contact, and
+    /// drops that input if the link ends meanwhile. Nor does it read the frames that follow one that makes it close the link.
+    var framesIn: Between {
+        Between(
+            links.reduce(0) { $0 + ($1.sent.hasKeepalive && !$1.mayDropInput ? $1.received.count : 0) },
+            links.reduce(0) { $0 + $1.received.count })
+    }
+
     func note(_ event: NodeEvent, at now: Instant) {
         switch event {
         case .clientOpened(let id, let address, let local, _):
             wires[id] = Wire(id, address: address, local: local, at: now, traffic)
         case .clientBytes(let id, let bytes): wires[id]?.received(bytes, at: now)
         case .clientClosed(let id): wires[id]?.isOpen = false
-        case .peerDialled, .peerAccepted: links.append((FrameCounter(), FrameCounter()))
-        case .peerBytes(let id, let bytes): traffic.framesIn += links[Int(id.rawValue) - 1].received.take(bytes)
+        case .peerDialled, .peerAccepted: links.append((FrameCounter(), FrameCounter(), false))
+        case .peerBytes(let id, let bytes): links[Int(id.rawValue) - 1].received.take(bytes)
         case .peerClosed: closedLinks += 1
         case .diskSpace(let free, _): diskFree = Int(free)
         default: break

@@ -22,8 +22,6 @@ final class Traffic {
     var bytesIn: Int = 0
     /// The part of `bytesIn` on connections that the node has closed. It ignores their input from some point on.
     var bytesOfClosed: Int = 0
-    var framesIn: Int = 0
-    var framesOut: Int = 0
     /// A script's calls count like a client's, but are not on the wire.
     var hasScripts: Bool = false
     var wasReset: Bool = false
@@ -221,21 +219,20 @@ extension ByteView {
 struct FrameCounter {
     /// A node sends its first keepalive right after its hello and its addresses.
     private(set) var hasKeepalive: Bool = false
+    private(set) var count: Int = 0
     private var offset: Int = 0
     private var length: Int = 0
     private var type: UInt8 = 0
 
-    /// Returns the number of frames that these bytes complete.
-    mutating func take(_ bytes: ByteView) -> Int {
-        var (place, frames): (Int, Int) = (0, 0)
+    mutating func take(_ bytes: ByteView) {
+        var place: Int = 0
         while place < bytes.count {
             if offset < 4 { length |= Int(bytes[place]) << (8 * offset) } else if offset == 8 { type = bytes[place] }
             let step: Int = offset <= 8 ? 1 : min(PeerFrame.headerBytes + length - offset, bytes.count - place)
             (place, offset) = (place + step, offset + step)
             if offset < PeerFrame.headerBytes + length { continue }
             if type == PeerFrameType.keepalive.rawValue { hasKeepalive = true }
-            (offset, length, frames) = (0, 0, frames + 1)
+            (offset, length, count) = (0, 0, count + 1)
         }
-        return frames
     }
 }

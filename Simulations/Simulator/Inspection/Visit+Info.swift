@@ -79,9 +79,7 @@ extension Visit {
                 "proposals_forwarded": Between(0, world.machines.count > 1 ? .max : 0),
                 "cluster_connections": Between(
                     machine.peerLinks.count { !$0.ends[side(of: $0)].isGone }, record.links.count - record.closedLinks),
-                "peer_frames_out": Between(traffic.framesOut),
-                // The node does not read the frames that follow one that makes it close the link.
-                "peer_frames_in": Between(isFinal && world.options.faultWeights.isEmpty ? traffic.framesIn : 0, traffic.framesIn),
+                "peer_frames_out": Between(record.framesOut), "peer_frames_in": record.framesIn,
             ])
         require(info["run_id"].count == 40 && info["run_id"].allSatisfy(\.isHexDigit), "run_id is \(info["run_id"])")
         guard let last = record.lastInfo else { return }
