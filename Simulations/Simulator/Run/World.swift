@@ -72,6 +72,10 @@ final class World {
     /// The time by which timeouts and staleness bounds are judged. It includes suspensions, but no jumps of the wall clocks.
     var monotonicTime: Instant { time + suspendedTime }
 
+    /// The cluster version rises only while the leader is linked with every member, and a node that has refused its damaged disk
+    /// stays down.
+    var isClusterVersionStuck: Bool { machines.contains { !$0.isUp && $0.refusal != nil } }
+
     /// How much wall clocks may differ from each other and from `time`; nil if they jump in this run.
     var wallSlack: Nanoseconds? {
         if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }

@@ -42,6 +42,10 @@ final class MemoryWorkload: Component {
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {
         guard !hasStarted, !options.evictionPolicies.isEmpty else { return nil }
+        // `maxmemory` needs cluster version 4.
+        if world.isClusterVersionStuck, machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .first < .fourth }) {
+            return nil
+        }
         (hasStarted, stepBegan, elections) = (true, time, Int(world.statistics.elections))
         let client: Client = world.addClient(.memory, waitsForever: true)
         // The leader may still have reports of little memory from before the healing.

@@ -45,11 +45,8 @@ final class NamedSubscribers: Component {
 
     func isSubscribed(_ client: Client) -> Bool { client.link != nil && states[client.index]?.link === client.link }
 
-    /// Whether names stay unavailable. The cluster version rises only while the leader is linked with every member, and a node
-    /// that has refused its damaged disk stays down.
-    var canNeverSubscribe: Bool {
-        timeline.latest.clusterVersion < Model.firstClusterVersion && machines.contains { !$0.isUp && $0.refusal != nil }
-    }
+    /// Whether names stay unavailable.
+    var canNeverSubscribe: Bool { timeline.latest.clusterVersion < Model.firstClusterVersion && world.isClusterVersionStuck }
 
     func send(from client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard var state = states[client.index] else { return }
