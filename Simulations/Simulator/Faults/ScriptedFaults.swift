@@ -91,6 +91,11 @@ final class ScriptedFaults: Component {
         machines.contains { $0.disk.stall.rawValue > 0 || $0.slowLink.map { time < $0.until } ?? false }
     }
 
+    /// Whether every node would dial a restarted peer before that peer stops waiting. A stopping node dials no more.
+    private var willAllNodesDial: Bool {
+        machines.allSatisfy { $0.isUp && !$0.isStopping && $0.pausedUntil <= time + options.raft.electionTimeoutMax }
+    }
+
     /// Starts a scripted scenario unless one is in progress.
     func beginScenario(_ kind: FaultKind, _ victim: Machine) throws(Violation) {
         guard activeFaults.scenario == nil, machines.count >= 3 else { return }
@@ -296,7 +301,7 @@ final class ScriptedFaults: Component {
 
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
     private func beginDataLoss(_ kind: FaultKind, _ aimed: Machine) throws(Violation) {
-        guard machines.allSatisfy(\.isUp), let leader = world.leader(), leader.node?.raft.canServe == true,
+        guard willAllNodesDial, let leader = world.leader(), leader.node?.raft.canServe == true,
             !network.partition.isActive, !isAnyNodeSlow
         else { return }
         let victim = aimed !== leader ? aimed : world.faultRandom.choice(of: machines.filter { $0 !== leader })
