@@ -219,6 +219,7 @@ final class ScriptEngine {
     /// The tables KEYS and ARGV. Returns nil after replying with an error.
     private func tables(_ keys: Int, _ execution: Execution) -> (keys: Value, arguments: Value)? {
         let commandArguments = execution.arguments
+        if execution.isSharded { execution.noteDeclaredKeys(keys) }
         do throws(Failure) {
             return (
                 try table(commandArguments, 3, keys), try table(commandArguments, 3 + keys, commandArguments.count - 3 - keys)

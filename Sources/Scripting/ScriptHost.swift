@@ -247,6 +247,9 @@ final class ScriptHost {
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
+        if execution.isSharded, let error = execution.refusalInShard(ofCall: command, arguments) {
+            return count(command, .rejected, error: error)
+        }
         if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite(command) }
         if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {
             return count(command, .rejected)

@@ -67,6 +67,9 @@ enum ClusterCommands {
                     complexity: "O(N) for N nodes", summary: "Starts a snapshot of all nodes and returns its ID."),
             ]),
         CommandDefinition(
+            "kv.shards", arity: 1, [.noScript, .loading, .stale], [.dangerous], group: .coracle, since: "0.4.0",
+            complexity: "O(N) for N nodes", summary: "Lists the shards with their slots, leaders and nodes.", version: .fifth),
+        CommandDefinition(
             "kv.status", arity: 1, [.loading, .stale, .fast], [.dangerous], group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Returns the status of this node and its Raft group."),
         CommandDefinition(

@@ -93,12 +93,15 @@ enum SortCommands {
                 options.by = arguments[index + 1]
                 if !SortPattern.hasStar(arguments[index + 1]) {
                     options.keepsOrder = true
-                } else if !options.readsOtherKeys(by: "BY", execution) {
+                } else if !options.readsOtherKeys(by: "BY", execution)
+                    || execution.refusesSortPattern(arguments[index + 1], of: "BY")
+                {
                     return nil
                 }
                 index += 1
             } else if left >= 1, word.equalsIgnoringCase("get") {
                 if !options.readsOtherKeys(by: "GET", execution) { return nil }
+                if execution.refusesSortPattern(arguments[index + 1], of: "GET") { return nil }
                 options.gets.append(SortPattern(arguments[index + 1]))
                 index += 1
             } else {

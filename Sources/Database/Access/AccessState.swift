@@ -57,12 +57,12 @@ extension StateMachine {
     }
 
     /// `InternalCommand.firstUsers` and `InternalCommand.usersLoaded`: replaces all users with those in the argument.
-    func applyUsers(areInitial: Bool, _ reply: ReplyWriter) {
+    func applyUsers(_ arguments: Arguments, areInitial: Bool, isAuthorized: Bool = false, _ reply: ReplyWriter) {
         guard arguments.count == 2, let load = table.find("acl", "load") else {
             return reply.error("ERR users can be set when all nodes run a release that has them")
         }
         if areInitial && users.wereSet { return }
-        if !areInitial && execution.refuses(load, arguments, .toplevel, reply) { return }
+        if !areInitial && !isAuthorized && execution.refuses(load, arguments, .toplevel, reply) { return }
         do {
             let loaded = try Users(text: arguments[1], path: "users", table: table, version: clusterVersion)
             if !areInitial { execution.audit("ACL LOAD") }

@@ -78,6 +78,8 @@ extension Execution {
     ///
     /// - Parameter name: the user that the action changes. Its rules are never logged, because they contain passwords.
     package func audit(_ action: String, of name: [UInt8]? = nil) {
+        // Shard 0 has logged who made the change.
+        if isSharded && item.owner == ShardID.first.sender { return }
         deliveries.audit(by: item.client) { line in
             line.append(text: action)
             name?.withView { line.append(shown: $0) }
@@ -86,9 +88,10 @@ extension Execution {
         }
     }
 
-    /// Makes a new or updated user. A new user's id is the next change number, so `keep` must be the next change.
+    /// Makes a new or updated user. A new user's id is the next change number or, in a shard, the next user number. So `keep` must
+    /// be the next change.
     package func user(_ name: [UInt8], with rules: UserRules) -> User {
-        User(id: access.users[name: name]?.id ?? changes + 1, name: name, rules, table)
+        User(id: access.users[name: name]?.id ?? (shard?.record.lastUserID ?? changes) + 1, name: name, rules, table)
     }
 
     /// Stores a user, replacing any user of the same name.
@@ -97,6 +100,10 @@ extension Execution {
         let value = UserSystemTable.value(of: user)
         withExtendedLifetime(value) { user.name.withView { setSystemKey(.user, $0, value.view) } }
         access.insert(user)
+        if var record = shard?.record, user.id > record.lastUserID {
+            record.lastUserID = user.id
+            setShardRecord(record)
+        }
         deliveries.accessChanged()
     }
 

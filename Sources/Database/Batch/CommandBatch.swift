@@ -157,12 +157,12 @@ package enum CommandBatch {
 
     /// A decoded item, without its arguments, which go into an `Arguments`.
     package struct Item: Equatable, Sendable {
-        var kind: ItemKind
+        package var kind: ItemKind
         package var database: Int
         package var connection: UInt64
         /// The connection's RESP version.
-        var version: RESPVersion
-        var user: UInt64 = 0
+        package var version: RESPVersion
+        package var user: UInt64 = 0
     }
 
     /// Reads an item and replaces `arguments` with its arguments; nil if the item is malformed or extends past `end`.

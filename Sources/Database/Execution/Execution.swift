@@ -44,6 +44,8 @@ import RESP
     package var access: AccessState
     package internal(set) var budget: MemoryBudget = MemoryBudget()
     var pubSub: PubSubState
+    /// Nil in an unsharded cluster.
+    var shard: ShardState?
     @usableFromInline package var scripting: ScriptingState = ScriptingState()
     package var hyperLogLogCounts = HyperLogLogCounts()
     package internal(set) var statistics = DatabaseStatistics()
@@ -66,6 +68,7 @@ import RESP
     }
 
     @inline(__always) private var selected: Unmanaged<Keyspace> { databaseSet.selected }
+    @inline(__always) package var isSharded: Bool { shard != nil }
     /// Whether the running command is part of a KV.ONCE.
     var isOnceRunning: Bool { onceCapture.running != nil }
     /// Whether the running command is the retry of a blocked one.

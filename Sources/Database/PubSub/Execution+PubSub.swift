@@ -21,6 +21,10 @@ extension Execution {
     @discardableResult
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read-only command publishes no messages")
+        if !isShard && relaysMessages {
+            relay(channel, message, isEvent: isEvent)
+            return 0
+        }
         let receivers = pubSub.subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // Any write can cause a keyspace notification, so one enters the history only if it has a subscriber, or a disconnected
         // subscriber may return for it.

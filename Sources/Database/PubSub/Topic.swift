@@ -60,6 +60,11 @@ package final class Topic {
     /// The number of subscribers on a node, across its incarnations.
     package func count(of owner: NodeID) -> Int { counts.first { $0.node == owner }?.count ?? 0 }
 
+    /// A node's first subscriber.
+    func firstSubscriber(of owner: NodeID) -> ClientReference? {
+        subscribers.first(skipping: { $0.owner < owner }).flatMap { $0.owner == owner ? $0 : nil }
+    }
+
     /// Calls `body` with the connection of each subscriber on one incarnation of a node, in ascending order.
     func forEachConnection(of owner: NodeID, _ incarnation: Incarnation, _ body: (UInt64) -> Void) {
         let start = ClientReference(owner: owner, incarnation: incarnation, connection: 0)

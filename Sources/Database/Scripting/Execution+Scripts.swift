@@ -101,6 +101,9 @@ extension Execution {
     /// The source of a cached script.
     package func script(_ hash: [UInt8]) -> ByteView? { storedScript(hash)?.dropFirst(ScriptCache.headBytes) }
 
+    /// Whether SCRIPT LOAD has stored the script.
+    package func isScriptLoaded(_ hash: [UInt8]) -> Bool { storedScript(hash)?[0] == 1 }
+
     /// Whether a command names a script or function that does not exist.
     func isScriptMissing(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.kind {

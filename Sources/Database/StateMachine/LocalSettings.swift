@@ -10,6 +10,8 @@ package struct LocalSettings {
     package var reportsGroupChanges: Bool = false
     /// Whether the commands that scripts call are added to `Deliveries`, for MONITOR.
     package var isMonitored: Bool = false
+    /// The limit for the feeds of all guests (`GuestFeeds`).
+    package var feedBytesMax: Int = GuestFeeds.defaultBytesMax
 
     package init(owner: NodeID, incarnation: Incarnation) { localIncarnation = (owner, incarnation) }
 }
@@ -21,6 +23,8 @@ extension StateMachine {
         execution.deliveries.configure(isMonitored: settings.isMonitored, reportsReads: settings.reportsChanges)
         execution.changeTracker.set(.caches, isActive: settings.reportsChanges)
         execution.changeTracker.set(.groups, isActive: settings.reportsGroupChanges)
+        feedBytesMax = settings.feedBytesMax
+        feeds?.bytesMax = feedBytesMax
     }
 
     /// Sets the callbacks of `ScriptMeter`.

@@ -84,6 +84,11 @@ import RESP
 
     /// The host of the running transaction; set only on the node that has the client.
     var host: (any TransactionHost)?
+    /// The database of the last SELECT in a transaction, for a guest's feed.
+    var databaseSelectedByTransaction: Int?
+    /// Whether the current batch comes from a guest (`GuestFeeds`).
+    private(set) var isGuestBatch: Bool = false
+    var feedBytesMax: Int = GuestFeeds.defaultBytesMax
 
     var table: CommandTable
     var window: ItemWindow = ItemWindow()
@@ -210,6 +215,7 @@ import RESP
         }
         (entry.owner, entry.incarnation, entry.session) = (batch.owner, batch.incarnation, sessions.position(of: batch.owner))
         (entry.nextNumber, entry.itemsLeft) = (batch.first, batch.count)
+        if let feeds { isGuestBatch = feeds.feed(of: batch.owner, batch.incarnation) != nil }
         return true
     }
 
@@ -274,6 +280,7 @@ import RESP
         if execution.isObserved { execution.settle() }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
+        feeds?.endEntry(entry.index, self)
         appliedIndex = entry.index
         appliedTerm = entry.term
         open = nil

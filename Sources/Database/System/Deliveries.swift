@@ -4,7 +4,7 @@ import RESP
 /// Output of commands other than the caller's reply: replies to unblocked clients, pub/sub messages, invalidations.
 ///
 /// The node drains it after each item and writes to its own connections. None of this is replicated. While `localIncarnation` is
-/// nil (during recovery, in checkers and tools), nothing is collected.
+/// nil (during recovery, in checkers and tools), nothing is collected. Replies and messages for guests go into their `feeds`.
 package final class Deliveries {
     package enum Delivery {
         /// The reply to a blocked command, as a range of `bytes`, and the id of its pending delivery (0 for none).
@@ -51,6 +51,8 @@ package final class Deliveries {
     private var describesCalls: Bool = false
     /// The node incarnation whose connections get deliveries; nil for none.
     var localIncarnation: (owner: NodeID, incarnation: Incarnation)?
+    /// Nil in an unsharded cluster.
+    var feeds: GuestFeeds?
     /// The deliveries in order of creation.
     package private(set) var list: [Delivery] = []
     /// The data that the deliveries refer to.
@@ -92,8 +94,10 @@ package final class Deliveries {
         return localIncarnation.owner == client.owner && localIncarnation.incarnation == client.incarnation
     }
 
-    /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local. `body` returns the id
-    /// of its pending delivery, or 0.
+    func isGuest(_ node: NodeID) -> Bool { feeds?.isGuest(node) ?? false }
+
+    /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local or a guest's. `body`
+    /// returns the id of its pending delivery, or 0.
     ///
     /// - Parameter bytesMax: if the queued deliveries already exceed this size, the reply is replaced with an error. Only for
     ///   read commands.
@@ -103,22 +107,24 @@ package final class Deliveries {
         // Use a separate buffer, because the command may append other deliveries to `bytes` meanwhile.
         let output = ByteBuffer(capacity: 64)
         changingConnection = isHere ? client.connection : 0
-        let pendingDelivery = body(ReplyWriter(output, version: version, discards: !isHere))
+        let pendingDelivery = body(ReplyWriter(output, version: version, discards: !isHere && !isGuest(client.owner)))
         changingConnection = nil
-        if isHere && !output.isEmpty && bytes.count > bytesMax {
+        if output.isEmpty { return }
+        if isHere ? bytes.count > bytesMax : feeds?.openBytes ?? 0 > bytesMax {
             output.removeAll()
             ReplyWriter(output, version: version).error(text: Execution.replyTooLarge(limit: bytesMax, wasExecuted: false))
         }
-        if isHere && !output.isEmpty {
+        feeds?.append(.unblocked, client.connection, pendingDelivery, to: client) { $0.append(output.view) }
+        if isHere {
             let start = bytes.count
             bytes.append(output.view)
             list.append(.reply(connection: client.connection, start..<bytes.count, pendingDelivery: pendingDelivery))
         }
     }
 
-    /// Queues a line for the node's log if a local client runs the script. `owner` is nil for a read.
+    /// Queues a line for the node's log if a local client or a guest runs the script. `owner` is nil for a read.
     package func log(level: Int, _ text: ByteView, by owner: NodeID?) {
-        guard let localIncarnation, owner == nil || owner == localIncarnation.owner else { return }
+        guard let localIncarnation, owner.map({ $0 == localIncarnation.owner || isGuest($0) }) ?? true else { return }
         logLineCount += 1
         if logLineCount > Deliveries.logLinesMax + 1 { return }
         let start = bytes.count
@@ -195,11 +201,12 @@ package final class Deliveries {
     /// Tells the client's node whether a pending delivery is still the client's.
     func claimed(by client: ClientReference, _ isStillValid: Bool) {
         if isLocal(client) { list.append(.claimed(connection: client.connection, isStillValid)) }
+        feeds?.append(.claimed, client.connection, isStillValid ? 1 : 0, to: client) { _ in }
     }
 
     /// Notes that a client of `node` has a delivery.
     func note(nodeToNotify node: NodeID) {
-        if localIncarnation != nil && node != localIncarnation?.owner && !nodesToNotify.contains(node) {
+        if localIncarnation != nil && node != localIncarnation?.owner && !isGuest(node) && !nodesToNotify.contains(node) {
             nodesToNotify.append(node)
         }
     }
@@ -210,8 +217,9 @@ package final class Deliveries {
         if hasTrackingClients { trackingNodes.append(node) }
     }
 
-    /// Sends a message to a topic's local subscribers. `body` writes it once for all of them.
+    /// Sends a message to a topic's local subscribers, and to those of guests. `body` writes it once for each node.
     func send(to topic: Topic, _ body: (ReplyWriter) -> Void) {
+        feeds?.send(to: topic, body)
         guard let localIncarnation else { return }
         topic.forEachNode(note(nodeToNotify:))
         let (start, first) = (bytes.count, connections.count)
@@ -221,8 +229,12 @@ package final class Deliveries {
         list.append(.message(start..<bytes.count, to: first..<connections.count))
     }
 
-    /// Sends a message to one client, if it is local.
+    /// Sends a message to one client, if it is local or a guest's.
     func send(to client: ClientReference, _ body: (ReplyWriter) -> Void) {
+        feeds?.append(.message, 1, 0, to: client) { record in
+            record.append(integer: client.connection)
+            body(ReplyWriter(record, version: .two))
+        }
         if !isLocal(client) { return }
         let (start, first) = (bytes.count, connections.count)
         body(ReplyWriter(bytes, version: .two))

@@ -50,7 +50,7 @@ package enum InternalCommand: UInt8, Sendable {
     /// The users that the sender was started with (`Users.text`). Ignored if users were ever set. Since version 3, like the next
     /// case.
     case firstUsers = 112
-    /// ACL LOAD: replaces all users. The only internal command that a client waits for.
+    /// ACL LOAD: replaces all users. A client waits for its reply, as for `changeSetting`.
     case usersLoaded = 113
     /// Sets the memory budget. Arguments: the leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`.
     /// Since version 4, like the next case.
@@ -65,6 +65,19 @@ package enum InternalCommand: UInt8, Sendable {
     case digestRequested = 168
     /// Reports the sender's digest. Arguments: the index of the entry that requested it, and the digest's high and low halves.
     case digestComputed = 169
+    /// Makes a new cluster a shard, at cluster version 5. Arguments: the shard's number, the number of shards, its identity, and 1
+    /// if it starts in protected mode. The following cases exist only in a shard.
+    case shardCreated = 192
+    /// Stores another shard's identity and members. Argument: its `ShardMembers`.
+    case shardMembers = 193
+    /// Another shard has applied this one's messages. Arguments: its number, and the number of the last message.
+    case messagesAcknowledged = 194
+    /// The sender is a guest, and has received its feed up to an entry. Argument: the entry's index.
+    case feedReceived = 195
+    /// Changes a setting of all shards. Arguments: those of the command, or of `firstUsers` or `usersLoaded`.
+    case changeSetting = 196
+    /// A message that was published in another shard. Arguments: 1 for a keyspace event (one byte), the channel and the message.
+    case publishRelayed = 197
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
     var listedName: String {
@@ -97,8 +110,11 @@ extension StateMachine {
         if internalCommand == .keysMissed { return applyMissedKeys() }
         if internalCommand == .subscriberNamed { return applySubscriberName() }
         if internalCommand == .firstUsers || internalCommand == .usersLoaded {
-            return applyUsers(areInitial: internalCommand == .firstUsers, reply)
+            return applyUsers(arguments, areInitial: internalCommand == .firstUsers, reply)
         }
+        if internalCommand == .changeSetting { return changeSetting(reply) }
+        if internalCommand == .publishRelayed { return publishRelayed() }
+        if internalCommand == .shardMembers && arguments.count == 2 { return execution.storeShardMembers(arguments[1]) }
         var numbers: [UInt64] = []
         for index in 1..<arguments.count {
             if arguments[index].count != 8 { return }
@@ -130,6 +146,11 @@ extension StateMachine {
             execution.indexes.namedSubscribers.nodeReachable(item.owner, execution)
         case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
             incarnationsEnded(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
+            feeds?.remove(NodeID(UInt32(truncatingIfNeeded: numbers[0])))
+        case .shardCreated: createShard(numbers)
+        case .messagesAcknowledged where numbers.count == 2:
+            execution.acknowledgeMessages(to: ShardID(Int(clamping: numbers[0])), through: numbers[1])
+        case .feedReceived where numbers.count == 1: feeds?.trim(item.owner, through: LogIndex(numbers[0]))
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
         case .clusterVersion where numbers.count == 2 && clusterVersion < .third:
             raiseVersion(to: numbers[0])
@@ -143,7 +164,8 @@ extension StateMachine {
         case .digestRequested, .digestComputed: return
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,
             .contactLost,
-            .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict:
+            .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict,
+            .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed:
             return
         }
     }

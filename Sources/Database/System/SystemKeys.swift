@@ -34,6 +34,10 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case userOnceReply = 17
     /// The state of a live import. Since cluster version 5.
     case importState = 20
+    /// A shard's description of itself, or of another shard. Since cluster version 5, like the next case.
+    case shard = 21
+    /// A message for another shard.
+    case outbox = 22
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -67,6 +67,8 @@ enum SystemTables {
         SentinelNameSystemTable.self,
         UserSystemTable.self,
         ImportSystemTable.self,
+        ShardSystemTable.self,
+        OutboxSystemTable.self,
     ]
 
     /// The table of a kind.
@@ -94,6 +96,7 @@ enum SystemTables {
         /// The state's change counter, which no sequence number may exceed.
         let changes: UInt64
         let table: CommandTable
+        var shard: ShardRecord?
         /// Scratch space for the arguments of stored commands.
         let arguments = Arguments()
 
@@ -115,7 +118,9 @@ extension Execution {
     /// Whether all system keys of a loaded state are well-formed and consistent.
     func validateSystemKeys() -> Bool {
         if system.count == 0 { return true }
-        let state = SystemTables.LoadedState(changes: changes, table: table)
+        let state = SystemTables.LoadedState(
+            changes: changes, table: table,
+            shard: systemEntry(.shard, .empty).flatMap { $0.isString && $0.integer == nil ? ShardRecord($0.bytes) : nil })
         var tables = SystemTables.all.map { $0.init() }
         var isSound = true
         system.forEachSubtable { subtable in
@@ -151,6 +156,7 @@ extension StateMachine {
     func indexSystemKeys() {
         check(open == nil, "indexes are rebuilt between entries")
         for table in SystemTables.all { table.index(execution) }
+        startFeeds()
     }
 
     /// Removes a connection's blocked command, watches and subscriptions.

@@ -17,6 +17,7 @@ package final class Command: Sendable {
     package let categories: CommandCategories
     package let access: CommandAccess
     package let kind: CommandKind
+    package let placement: CommandPlacement
     /// The kind of a subcommand's container; `.other` for a top-level command.
     package let containerKind: CommandKind
     /// Where the command is executed. Use `scope(of:)` when the arguments are known.
@@ -59,6 +60,7 @@ package final class Command: Sendable {
         categories = Command.categories(definition)
         access = definition.access
         kind = definition.kind
+        placement = CommandPlacement(of: fullName, definition)
         containerKind = container?.kind ?? .other
         scope = definition.body?.scope ?? .local
         replySize = definition.body?.replySize ?? .short

@@ -116,6 +116,7 @@ extension StateMachine {
         guard let number = parseInteger(innerArguments[1]) else { return reply.error(StateMachine.notInteger) }
         if number < 0 || number >= Int64(Execution.databases) { return reply.error("ERR DB index is out of range") }
         execution.select(Int(number))
+        databaseSelectedByTransaction = Int(number)
         reply.ok()
     }
 

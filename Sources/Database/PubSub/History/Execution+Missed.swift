@@ -29,7 +29,7 @@ extension Execution {
     package func send(_ missed: [MissedMessages], to client: ClientReference) {
         if missed.isEmpty { return }
         deliveries.note(nodeToNotify: client.owner)
-        if !deliveries.isLocal(client) { return }
+        if !deliveries.isLocal(client) && !deliveries.isGuest(client.owner) { return }
         var found: [FoundMessage] = []
         var hasGap = missed.indices.map { collect(missed[$0], $0, &found) }
         found = found.ordered { ($0.sequence, $0.index) < ($1.sequence, $1.index) }

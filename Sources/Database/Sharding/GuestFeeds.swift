@@ -1,0 +1,178 @@
+import Base
+import RESP
+
+/// The replies and messages for one incarnation of a *guest*: a node of another shard that sends commands to this one.
+package final class GuestFeed {
+    package let guest: NodeID
+    package let incarnation: Incarnation
+    /// The records (`FeedRecord`) of the entries up to this index are no longer here, or never were.
+    package fileprivate(set) var droppedThrough: LogIndex
+    /// The guest's commands up to this number were applied by complete entries.
+    package fileprivate(set) var appliedNumber: UInt64 = 0
+    let bytes: ByteBuffer = ByteBuffer(capacity: 256)
+    /// For each complete entry with records: its index, and the stream position (`ByteBuffer.passed`) at which they end.
+    fileprivate var entries: RingBuffer<(index: LogIndex, end: Int)> = RingBuffer()
+    fileprivate var isInOpenEntry: Bool = false
+    fileprivate var isListedAsChanged: Bool = false
+
+    fileprivate init(_ guest: NodeID, _ incarnation: Incarnation, after index: LogIndex) {
+        (self.guest, self.incarnation, droppedThrough) = (guest, incarnation, index)
+    }
+
+    /// The size of the complete entries' records.
+    fileprivate var completeBytes: Int { entries.last.map { $0.end - bytes.passed } ?? 0 }
+
+    /// The records of the complete entries after `index`. Valid until the next entry is applied.
+    package func records(after index: LogIndex) -> ByteView {
+        var position: Int = entries.count
+        while position > 0 && entries[position - 1].index > index { position -= 1 }
+        let start: Int = position == 0 ? 0 : entries[position - 1].end - bytes.passed
+        return bytes.view.slice(start, completeBytes - start)
+    }
+
+    /// Drops the oldest entry's records, and returns their size.
+    fileprivate func dropFirst() -> Int {
+        guard let first = entries.popFirst() else { return 0 }
+        let count: Int = first.end - bytes.passed
+        bytes.consume(count)
+        if bytes.isEmpty { bytes.removeAll() }
+        droppedThrough = first.index
+        return count
+    }
+}
+
+/// The feeds of all guests. Every replica writes them while it applies entries, so a new leader can continue where the last one
+/// stopped. A guest confirms through the log what it has received, which trims the feed on every replica.
+///
+/// Feeds are not replicated state and are not in state files. If a guest needs records that are gone, it closes the connections that
+/// they were for.
+package final class GuestFeeds {
+    package static let defaultBytesMax: Int = 256 << 20
+
+    private let shard: ShardID
+    /// No feed has records of the entries up to this index.
+    package let startIndex: LogIndex
+    /// The limit for all feeds together. An absent guest's feed may have a thirty-second of it.
+    var bytesMax: Int = GuestFeeds.defaultBytesMax
+    /// The size of the complete entries' records in all feeds.
+    package private(set) var byteCount: Int = 0
+    /// The size of the records that `append` has made in the open entry.
+    private(set) var openBytes: Int = 0
+    private var feeds: NumberMap<GuestFeed> = NumberMap()
+    private var inOpenEntry: [GuestFeed] = []
+    private var changed: [GuestFeed] = []
+    /// The feed into which a command is writing its reply. Other records for that feed wait in `deferred`.
+    private var replying: GuestFeed?
+    private let deferred: ByteBuffer = ByteBuffer()
+
+    init(shard: ShardID, after index: LogIndex) { (self.shard, startIndex) = (shard, index) }
+
+    package subscript(guest: NodeID) -> GuestFeed? { feeds[UInt64(guest.rawValue)] }
+
+    func isGuest(_ node: NodeID) -> Bool { node.shard != shard && node != node.shard.sender }
+
+    /// Calls `body` with each feed that an entry has changed since the last call.
+    package func takeChanged(_ body: (GuestFeed) -> Void) {
+        if changed.isEmpty { return }
+        for feed in changed {
+            feed.isListedAsChanged = false
+            body(feed)
+        }
+        changed.removeAll(keepingCapacity: true)
+    }
+
+    // MARK: writing
+
+    /// A guest's feed, for the open entry to write to. Nil if the node is no guest, or has a later incarnation.
+    func feed(of node: NodeID, _ incarnation: Incarnation) -> GuestFeed? {
+        guard isGuest(node) else { return nil }
+        var feed: GuestFeed = self[node] ?? add(node, incarnation)
+        if incarnation < feed.incarnation { return nil }
+        if feed.incarnation < incarnation { feed = add(node, incarnation) }
+        if !feed.isInOpenEntry { inOpenEntry.append(feed) }
+        feed.isInOpenEntry = true
+        return feed
+    }
+
+    private func add(_ node: NodeID, _ incarnation: Incarnation) -> GuestFeed {
+        remove(node)
+        let feed: GuestFeed = GuestFeed(node, incarnation, after: startIndex)
+        feeds[UInt64(node.rawValue)] = feed
+        return feed
+    }
+
+    func remove(_ node: NodeID) {
+        guard let feed = feeds.removeValue(forKey: UInt64(node.rawValue)) else { return }
+        byteCount -= feed.completeBytes
+        inOpenEntry.removeAll { $0 === feed }
+        changed.removeAll { $0 === feed }
+    }
+
+    /// Appends a record for a client, if its node is a guest.
+    func append(
+        _ kind: FeedRecord.Kind, _ subject: UInt64, _ detail: UInt64, to client: ClientReference, _ body: (ByteBuffer) -> Void
+    ) {
+        guard let feed = feed(of: client.owner, client.incarnation) else { return }
+        let buffer: ByteBuffer = feed === replying ? deferred : feed.bytes
+        let start: Int = FeedRecord.begin(kind, subject, detail, in: buffer)
+        body(buffer)
+        FeedRecord.end(start, in: buffer)
+        openBytes += buffer.count - start
+    }
+
+    /// Appends a pub/sub message for each guest that has subscribers of the topic.
+    func send(to topic: Topic, _ body: (ReplyWriter) -> Void) {
+        topic.forEachNode { node in
+            guard isGuest(node), let client = topic.firstSubscriber(of: node) else { return }
+            var connections: [UInt64] = []
+            topic.forEachConnection(of: node, client.incarnation) { connections.append($0) }
+            append(.message, UInt64(connections.count), 0, to: client) { record in
+                for connection in connections { record.append(integer: connection) }
+                body(ReplyWriter(record, version: .two))
+            }
+        }
+    }
+
+    func beginReply(in feed: GuestFeed) { replying = feed }
+
+    /// Appends the records that were made while the reply was written.
+    func endReply() {
+        guard let feed = replying.take(), !deferred.isEmpty else { return }
+        feed.bytes.append(deferred.view)
+        deferred.removeAll()
+    }
+
+    /// Drops the records that a guest has confirmed.
+    func trim(_ guest: NodeID, through index: LogIndex) {
+        guard let feed = self[guest] else { return }
+        while let first = feed.entries.first, first.index <= index { byteCount -= feed.dropFirst() }
+    }
+
+    /// Completes the open entry's records, and enforces the limits. An entry's own records are never dropped at its end.
+    func endEntry(_ index: LogIndex, _ machine: StateMachine) {
+        openBytes = 0
+        if inOpenEntry.isEmpty { return }
+        for feed in inOpenEntry {
+            feed.isInOpenEntry = false
+            if let session = machine.sessions[feed.guest], session.incarnation == feed.incarnation {
+                feed.appliedNumber = session.lastApplied
+            }
+            let added: Int = feed.bytes.count - feed.completeBytes
+            if added > 0 { feed.entries.append((index, feed.bytes.passed + feed.bytes.count)) }
+            byteCount += added
+            if !feed.isListedAsChanged { changed.append(feed) }
+            feed.isListedAsChanged = true
+            while feed.bytes.count > bytesMax / 32, feed.entries.count > 1, machine.isAbsent(feed.guest) {
+                byteCount -= feed.dropFirst()
+            }
+        }
+        inOpenEntry.removeAll(keepingCapacity: true)
+        while byteCount > bytesMax, let largest = largestFeed(withRecordsBefore: index) { byteCount -= largest.dropFirst() }
+    }
+
+    private func largestFeed(withRecordsBefore index: LogIndex) -> GuestFeed? {
+        feeds.values.lazy.filter { $0.entries.first?.index ?? index < index }.max {
+            ($0.bytes.count, $0.guest) < ($1.bytes.count, $1.guest)
+        }
+    }
+}

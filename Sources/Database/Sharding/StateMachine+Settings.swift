@@ -1,0 +1,97 @@
+import Base
+import RESP
+
+// The internal commands of a sharded cluster (docs/internals/sharding.md).
+extension StateMachine {
+    /// `InternalCommand.shardCreated`. Only a new cluster can become a shard.
+    func createShard(_ numbers: [UInt64]) {
+        guard isBlank, numbers.count == 4, let record = ShardRecord(shard: numbers[0], count: numbers[1], identity: numbers[2])
+        else { return }
+        raiseVersion(to: UInt64(ClusterVersion.fifth.rawValue))
+        execution.access.parameters.isProtected = numbers[3] == 1
+        execution.setShardRecord(record)
+        startFeeds()
+    }
+
+    /// `InternalCommand.changeSetting`. Shard 0 checks the command and sends it to the other shards. All execute the same commands in
+    /// the same order, so they end up with the same settings.
+    ///
+    /// The reply is the settings version that includes the change, followed by the command's reply.
+    func changeSetting(_ reply: ReplyWriter) {
+        guard let shard, arguments.count > 1 else { return }
+        let isRelayed: Bool = shard.record.shard != .first
+        if isRelayed && current.owner != ShardID.first.sender { return }
+        innerArguments.take(arguments.views, from: 1, count: arguments.count - 1)
+        let users: InternalCommand? = innerArguments[0].count == 1 ? InternalCommand(rawValue: innerArguments[0][0]) : nil
+        let replacesUsers: Bool = users == .firstUsers || users == .usersLoaded
+        let found: Command? =
+            replacesUsers ? table.find("acl", "load") : table.command(for: innerArguments.views)?.takeUnretainedValue()
+        guard let command = found, replacesUsers || command.placement == .setting else {
+            reply.integer(0)
+            return reply.error("ERR this command is not a setting of the cluster")
+        }
+        if !isRelayed && refusesSetting(command, isInitial: users == .firstUsers, reply) { return }
+        if isRelayed || !isLoadedScript(command) { relaySetting(shard) }
+        reply.integer(Int64(shard.record.settingsVersion))
+        if replacesUsers { return applyUsers(innerArguments, areInitial: users == .firstUsers, isAuthorized: true, reply) }
+        if command.fullName == "script|flush" { shard.scriptFlushes += 1 }
+        execution.select(0)
+        execution.call(command, innerArguments.views, reply: reply)
+    }
+
+    /// The other shards refuse nothing, so every check that depends on the client or on a shard's memory is made here.
+    private func refusesSetting(_ command: Command, isInitial: Bool, _ reply: ReplyWriter) -> Bool {
+        let error: ByteBuffer = ByteBuffer()
+        let writer: ReplyWriter = ReplyWriter(error)
+        let isRefused: Bool =
+            !isInitial && execution.checksPermissions && execution.refuses(command, innerArguments, .toplevel, writer)
+            || execution.refuses(command, innerArguments.views, forMemory: writer)
+        if !isRefused, let shard {
+            let full = shard.record.slots.shards.lazy.compactMap {
+                shard.outboxes.refusal(ofBytes: self.arguments.byteCount, to: $0)
+            }
+            if let text = full.first { writer.error(text: text) }
+        }
+        if error.isEmpty { return false }
+        reply.integer(0)
+        withExtendedLifetime(error) { reply.preformatted(error.view) }
+        return true
+    }
+
+    /// Many clients load their scripts on every connection. That changes nothing, so the other shards need not hear of it.
+    private func isLoadedScript(_ command: Command) -> Bool {
+        command.kind == .scriptLoad && execution.isScriptLoaded(SHA1.hash(innerArguments[2]))
+    }
+
+    private func relaySetting(_ shard: ShardState) {
+        var record: ShardRecord = shard.record
+        record.settingsVersion += 1
+        execution.setShardRecord(record)
+        if record.shard != .first { return }
+        for target in record.slots.shards where target != .first { execution.send(arguments, to: target) }
+    }
+
+    /// `InternalCommand.publishRelayed`.
+    func publishRelayed() {
+        guard shard?.record.shard == .first, arguments.count == 4, arguments[1].count == 1 else { return }
+        execution.publish(arguments[2], arguments[3], isEvent: arguments[1][0] == 1)
+    }
+}
+
+extension Execution {
+    /// Whether this is a shard that sends its messages to shard 0, which has the subscribers.
+    var relaysMessages: Bool { shard.map { $0.record.shard != .first } ?? false }
+
+    /// The error if PUBLISH can't pass its message to shard 0; otherwise nil.
+    package func refusalOfMessage(bytes: Int) -> String? {
+        relaysMessages ? shard?.outboxes.refusal(ofBytes: bytes, to: .first) : nil
+    }
+
+    /// A keyspace event that does not fit into the outbox is dropped, because its command has already run.
+    func relay(_ channel: ByteView, _ message: ByteView, isEvent: Bool) {
+        if refusalOfMessage(bytes: channel.count + message.count) != nil { return }
+        let command: Arguments = Arguments()
+        command.replace(with: [[InternalCommand.publishRelayed.rawValue], [isEvent ? 1 : 0], channel.array, message.array])
+        send(command, to: .first)
+    }
+}
