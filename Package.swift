@@ -105,7 +105,7 @@ let package = Package(
         library(
             "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
         library("Server", ["Base", "CLinux", "HTTP", "Storage", "Node", "Posix"]),
-        program("kvd", ["ArgumentParsing", "Base", "Storage", "Commands", "Node", "Posix", "Server"]),
+        program("kvd", ["ArgumentParsing", "Base", "Storage", "Database", "Commands", "Node", "Posix", "Server"]),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
         library("Transfer", ["Base", "RESP", "Database", "Client"]),

@@ -94,7 +94,19 @@ struct FrameFuzz: FuzzTarget {
             let execution: Execution = StateMachine(seed: 1).execution
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
             return nil
-        case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof:
+        case .shardStatus:
+            ShardStatus(frame.payload)?.encode(into: reencoded)
+            return reencoded.isEmpty || ShardStatus(reencoded.view) != nil
+                ? nil : "a shard's status can't be read after a round trip"
+        case .guestAttach:
+            GuestAttach(frame.payload)?.encode(into: reencoded)
+            return frame.payload.slice(0, reencoded.count).equals(reencoded.view)
+                ? nil : "an attach request re-encodes to different bytes"
+        case .guestFeed:
+            var reader = ByteReader(frame.payload)
+            if FeedHeader(&reader) != nil { while FeedRecord(&reader) != nil {} }
+            return nil
+        case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof, .guestReads, .guestReplies:
             return nil
         }
     }

@@ -34,8 +34,7 @@ extension Node {
     package var derivedState: DerivedState? {
         if isResyncing { return nil }
         let tracked: [NodeID] = machine.nodesWithSessions.filter { node in
-            node == id || components.transport.peers.contains { $0.id == node }
-                || components.absentNodes.removed.contains { $0.id == node }
+            components.absentNodes.isMember(node) || components.absentNodes.removed.contains { $0.id == node }
         }
         return DerivedState(trackedNodes: tracked, version: components.replica.followedVersion)
     }

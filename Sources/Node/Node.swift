@@ -91,13 +91,21 @@ package final class Node {
         case .clientOutputSent(let id): components.connections.outputSent(id)
         case .clientOutputLost(let id): components.connections.outputLost(id)
         case .clientClosed(let id): components.connections.closed(id)
-        case .peerDialled(let link, let peer): components.handshake.dialled(link, to: peer)
-        case .peerDialFailed(let peer, let reason): components.transport.dialFailed(to: peer, reason: reason)
+        case .peerDialled(let link, let peer):
+            if let sharding = sharding(for: peer) {
+                sharding.links.dialled(link, to: peer)
+            } else {
+                components.handshake.dialled(link, to: peer)
+            }
+        case .peerDialFailed(let peer, let reason):
+            if let sharding = sharding(for: peer) { return sharding.frames.dialFailed(to: peer, reason: reason) }
+            components.transport.dialFailed(to: peer, reason: reason)
         case .peerAccepted(let link, let address): components.transport.accepted(link, address: address)
-        case .peerAuthenticated(let link, let node, let proof):
-            components.transport.links[link.rawValue]?.authenticatedPeer = (node, proof)
+        case .peerAuthenticated(let link, let node, let proof): peerLink(link)?.authenticatedPeer = (node, proof)
         case .peerBytes(let link, let bytes): components.peerRouter.bytesArrived(link, bytes)
-        case .peerClosed(let link): components.transport.closed(link)
+        case .peerClosed(let link):
+            components.transport.closed(link)
+            components.sharding?.frames.closed(link)
         case .diskCompleted(let operation): route(operation, .completed)
         case .diskRead(let operation, let bytes): route(operation, .read(bytes))
         case .diskRefused(let operation, let reason):
@@ -113,6 +121,14 @@ package final class Node {
         case .turnEnded: endTurn()
         case .shutdownRequested: components.shutdown.begin()
         }
+    }
+
+    /// Nil unless the node belongs to another shard.
+    private func sharding(for peer: NodeID) -> ShardComponents? { peer.shard == id.shard ? nil : components.sharding }
+
+    @inline(__always)
+    private func peerLink(_ id: PeerLinkID) -> PeerLink? {
+        components.transport.links[id.rawValue] ?? components.sharding?.links.transport.links[id.rawValue]
     }
 
     private func route(_ operation: UInt64, _ outcome: DiskResult.Outcome) {
@@ -172,7 +188,7 @@ package final class Node {
     }
 
     /// The unsent frames for a peer; nil if the link is gone.
-    package func output(of link: PeerLinkID) -> PeerOutput? { components.transport.links[link.rawValue]?.output }
+    package func output(of link: PeerLinkID) -> PeerOutput? { peerLink(link)?.output }
 
     /// The unsent replies that may go to a client now; nil if the connection is gone.
     package func output(of connection: ConnectionID) -> ByteBuffer? { components.gate.output(of: connection) }

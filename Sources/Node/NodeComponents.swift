@@ -67,6 +67,8 @@ final class NodeComponents {
     let logWriter: LogWriter
     let rounds: ProposalRounds
     let idleFreeing: IdleFreeing
+    /// Nil in an unsharded cluster.
+    let sharding: ShardComponents?
 
     init(_ context: NodeContext, _ recovered: RecoveredNode, marker: ApplyMarker?) {
         let options: NodeOptions = context.options
@@ -89,7 +91,8 @@ final class NodeComponents {
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
         readIndex = ReadIndexQueue(context, disk, replica, scripts)
         let upgrader = ClusterUpgrader(context, transport, replica, proposer)
-        absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex)
+        let shardLinks: ShardLinks? = if let slots = options.slots { ShardLinks(context, replica, slots: slots) } else { nil }
+        absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)
         membership = Membership(context, disk, transport, replica, absentNodes)
         store = StateFileStore(context, disk, replica, proposer)
         space = DiskSpace(context, disk, transport, replica, store, archive)
@@ -127,38 +130,47 @@ final class NodeComponents {
         announcer = LeaderAnnouncer(context, transport, replica, clients, subscribers, deliveries)
         outage = OutageDisconnects(context, replica, clients, subscribers)
         writes = WriteSubmitter(context, replica, proposer, readIndex, space, clients, recorder, subscribers, blocked)
-        transactions = Transactions(context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes)
+        let misses = MissedKeys(context: context, replica: replica, proposer: proposer)
+        if let shardLinks {
+            sharding = ShardComponents(
+                context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
+                subscribers, blocked, deliveries, misses, writes)
+        } else {
+            sharding = nil
+        }
+        transactions = Transactions(
+            context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding?.router)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions)
         rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(
             context, disk, transport, replica, proposer, digests, store, saver, space, archive, time, rejoin, membership, memory,
-            clients, pause, subscribers, blocked, tracker, describer, users, recorder)
+            clients, pause, subscribers, blocked, tracker, describer, users, recorder, sharding)
         http = HTTPEndpoints(context, disk, replica, readIndex, recorder, view)
         shutdown = Shutdown(
-            context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view)
+            context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view, sharding)
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
             recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown,
-            logExporter, rdbDownloads)
+            logExporter, rdbDownloads, sharding?.clusterWide)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
-            local)
+            local, misses)
         let runningTransaction = RunningTransaction(context, replica, clients, recorder, tracker, local)
         replies = ClientReplies(
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
-            readServer, runningTransaction)
+            readServer, runningTransaction, sharding?.clusterWide)
         let busyScript = BusyScriptCommands(context, replica, scripts, clients, recorder, transactions, readServer)
         let clusterPort = ClusterPort(
             context: context, replica: replica, proposer: proposer, clients: clients, recorder: recorder, pause: pause,
-            subscribers: subscribers, authenticator: authenticator)
+            subscribers: subscribers, authenticator: authenticator, forwarder: sharding?.forwarder)
         admission = CommandAdmission(
             context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript, clusterPort)
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(
             context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, describer,
             authenticator, admission, busyScript, httpFilter, transactions, writes, readServer, local,
-            ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer))
+            ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer), sharding?.router)
         connections = ConnectionEvents(
             context, clients, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
         keepalives = Keepalives(
@@ -166,7 +178,8 @@ final class NodeComponents {
         handshake = Handshake(context, disk, transport, replica, proposer, rejoin, membership, keepalives, snapshots)
         peerRouter = PeerRouter(
             context, transport, replica, entries, proposer, busyKeepalive, rejoin, membership, keepalives, handshake, sender,
-            fetcher, installer, raft, snapshots, subscribers, volatileChannels, replicaWaits, memory, shutdown)
+            fetcher, installer, raft, snapshots, subscribers, volatileChannels, replicaWaits, memory, shutdown,
+            otherShards: sharding?.frames)
         logWriter = LogWriter(context, disk, replica, rejoin, peerRouter, clients, recorder)
         rounds = ProposalRounds(context, replica, proposer, entries, readIndex, applier, raft, writes, dispatcher)
         idleFreeing = IdleFreeing(context, replica, rounds)
@@ -194,6 +207,7 @@ final class NodeComponents {
         visitor.visit(absentNodes)
         visitor.visit(readServer)
         visitor.visit(readIndex)
+        sharding?.forEach(&visitor)
         visitor.visit(outage)
         visitor.visit(announcer)
         visitor.visit(http)

@@ -32,7 +32,8 @@ final class NodeContext {
         id = options.id
         self.incarnation = incarnation
         startedAt = now.instant
-        traits = CommandTraits(options.commands, hasClusterPort: options.server.listeners.cluster != nil)
+        traits = CommandTraits(
+            options.commands, hasClusterPort: options.server.listeners.cluster != nil, isSharded: options.slots != nil)
         payloads = PayloadPool(sharedBytesMin: options.limits.sharedPayloadBytesMin)
         self.now = now
         self.random = random

@@ -1,4 +1,5 @@
 import Base
+import Database
 import Storage
 
 /// Identifies a client connection. Ids count up from 1 and are never reused within an incarnation, so an event for a closed
@@ -12,10 +13,13 @@ package struct ConnectionID: Hashable, Comparable, Sendable {
     package init(number: UInt64, on node: NodeID) {
         let block: UInt64 =
             number / ConnectionID.blockSize * ConnectionID.nodeCount + UInt64(node.rawValue) % ConnectionID.nodeCount
-        rawValue = block * ConnectionID.blockSize + number % ConnectionID.blockSize
+        let shard: UInt64 = UInt64(node.shard.rawValue % ShardID.countMax)
+        rawValue = shard * ConnectionID.shardSpan + block * ConnectionID.blockSize + number % ConnectionID.blockSize
     }
 
     private static let blockSize: UInt64 = 100_000
+    /// Each shard has ids of its own. All stay below 2^53, for clients that read them as doubles.
+    private static let shardSpan: UInt64 = 10_000_000_000_000
     /// Node ids that are equal modulo this number share their blocks.
     private static let nodeCount: UInt64 = 1000
 

@@ -12,6 +12,10 @@ package struct NodeOptions: Sendable {
     package var members: [Member]
     /// The other nodes in `--peers`, which joined after this node's first start. They provide only addresses.
     package var laterMembers: [Member] = []
+    /// Nil in an unsharded cluster. Otherwise `id` names this node's shard, and `members` are the members of that shard.
+    package var slots: SlotMap?
+    /// The nodes of the other shards. They provide addresses, and the members of a shard that has not reported its own yet.
+    package var otherShards: [Member] = []
     package var raft: RaftOptions
     package var log: LogOptions
     package var limits = NodeLimits()
@@ -122,6 +126,8 @@ package struct NodeLimits: Sendable {
     package var entryBytesMax = 4 << 20
     /// From this size on, the log and the links use an entry's payload in place. They copy smaller ones.
     package var sharedPayloadBytesMin: Int = 8 << 10
+    /// Replies and messages that nodes of other shards have not confirmed (`GuestFeeds`). Above this, the oldest are dropped.
+    package var feedBytesMax: Int = GuestFeeds.defaultBytesMax
     /// The keys tracked for client-side caching (CLIENT TRACKING). Above this, the oldest are invalidated.
     package var trackedKeyBytesMax = 256 << 20
     /// The number of CLIENT TRACKING BCAST prefixes, over all clients of this node.

@@ -8,5 +8,6 @@ extension NodeOptions {
         raft.cacheBytesMax = min(raft.cacheBytesMax, share)
         limits.proposalBytesMax = min(limits.proposalBytesMax, share)
         limits.trackedKeyBytesMax = min(limits.trackedKeyBytesMax, 2 * share)
+        limits.feedBytesMax = min(limits.feedBytesMax, 2 * share)
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Commands
+import Database
 import Glibc
 import Node
 import Posix
@@ -140,6 +141,12 @@ extension Options {
             + "Host names are resolved for each connection, and every address is tried. Without this option the node forms a "
             + "single-node cluster."
     )
+    private static let shards = Option<Int>(
+        "shards", default: 1, placeholder: "n",
+        help:
+            "The number of shards, the same on all nodes. It is fixed when the cluster is created. With more than one, a node's id "
+            + "names its shard (1 to 9998 are in shard 0, 10001 to 19998 in shard 1, and so on), and --peers lists the nodes of all shards.",
+        problem: { $0 >= 1 && $0 <= ShardID.countMax ? nil : "a number from 1 to \(ShardID.countMax)" })
     private static let http = Option<Address>(
         "http", placeholder: "host:port",
         help:
@@ -216,7 +223,7 @@ extension Options {
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, logLevel, logFormat, electionTimeout,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, logLevel, logFormat, electionTimeout,
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
@@ -239,14 +246,32 @@ extension Options {
                 + "move that directory to \(path)")
     }
 
+    private static func problem(withPeers peers: [NodeID], of id: NodeID, in slots: SlotMap?) -> String? {
+        guard let slots else {
+            return peers.count > 9 ? "--peers lists \(peers.count) nodes; a cluster has at most 9 in each shard" : nil
+        }
+        if let stray = ([id] + peers.ordered()).first(where: { !slots.admits($0) }) {
+            return
+                "node \(stray) is in none of the \(slots.shardCount) shards: shard 0 has the ids 1 to 9998, shard 1 has 10001 to "
+                + "19998, and so on"
+        }
+        for shard in slots.shards {
+            let count: Int = peers.count { $0.shard == shard }
+            if count > 9 { return "--peers lists \(count) nodes of shard \(shard); a shard has at most 9" }
+            if count == 0 && shard != id.shard { return "--peers lists no node of shard \(shard), such as \(shard.node(1))" }
+        }
+        return nil
+    }
+
     private static func checked(_ values: Values) -> Result<Options, Problem> {
         let id: NodeID
         do { id = values[HostOrdinal.flag] ? try HostOrdinal.nodeID() : NodeID(UInt32(values[Self.id])) } catch {
             return .failure(error)
         }
         var addresses = values[ifGiven: peers]?.addresses ?? [:]
-        if addresses.count > 9 {
-            return .failure(Problem(message: "--peers lists \(addresses.count) nodes; a cluster has at most 9"))
+        let slots: SlotMap? = values[shards] > 1 ? SlotMap(shardCount: values[shards]) : nil
+        if let message = problem(withPeers: Array(addresses.keys), of: id, in: slots) {
+            return .failure(Problem(message: message))
         }
         addresses[id] = addresses[id] ?? values[peerListen].value
         let timeout = values[electionTimeout]
@@ -256,8 +281,11 @@ extension Options {
                     message: "--heartbeat-ms \(values[heartbeat]) is too long for --election-timeout-ms \(timeout.argumentText); "
                         + "use at most half of the lower bound (\(timeout.lowerBound / 2))"))
         }
-        let members = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }
+        let nodes = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }.ordered { $0.id < $1.id }
+        let members = nodes.filter { slots == nil || $0.id.shard == id.shard }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
+        node.slots = slots
+        node.otherShards = nodes.filter { !members.contains($0) }
         node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
         node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)
@@ -289,6 +317,7 @@ extension Options {
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses
+        options.server.peersMax += 20 * (values[shards] - 1)
         options.server.clientsMax = values[clientsMax]
         options.server.memoryLimitBytes = parseMemorySize(values[memoryLimit]).map(Int.init)
         return .success(options)

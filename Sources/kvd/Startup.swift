@@ -171,9 +171,11 @@ struct Startup {
     private func text(_ sockets: [BoundSocket]) -> String { sockets.map(\.address.text).joined(separator: " and ") }
 
     private mutating func raiseLimits() {
-        let budget = DescriptorBudget.claim(forClients: options.server.clientsMax)
+        // The reserve for peers covers one shard.
+        let shardLinks: Int = 2 * options.node.otherShards.count
+        let budget = DescriptorBudget.claim(forClients: options.server.clientsMax + shardLinks)
         socketCeiling = budget.socketCeiling
-        let fitting = budget.clients
+        let fitting = max(1, budget.clients - shardLinks)
         if fitting == options.server.clientsMax { return }
         logger.log(
             .warning,

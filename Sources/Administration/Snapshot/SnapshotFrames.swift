@@ -67,7 +67,8 @@ enum SnapshotFrames {
                     + "\(batch.owner), run \(batch.incarnation)"
             case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
                 .stateFileRequest,
-                .stateFilePiece, .busyKeepalive, .challenge, .proof:
+                .stateFilePiece, .busyKeepalive, .challenge, .proof, .shardStatus, .guestAttach, .guestFeed, .guestReads,
+                .guestReplies:
                 return "\(frame.type), \(view.count) bytes"
             }
         }

@@ -160,6 +160,9 @@ final class CommandAdmission {
     }
 
     private var loadingError: String {
+        if users.awaitsOtherShards {
+            return "LOADING a new shard serves clients once it has reached all other shards; the command was not executed"
+        }
         let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.machine.clusterVersion < .third
         return "LOADING this node does not have the cluster's users yet, the command was not executed"
             + (isTooOld ? "; ACL users are available when all nodes run a release that supports them" : "")

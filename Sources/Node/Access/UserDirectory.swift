@@ -21,7 +21,10 @@ final class UserDirectory: NodeComponent {
     }
 
     /// The node was started with users, and the cluster has none yet. No client is authenticated until the cluster has users.
-    var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet }
+    /// A new shard also waits for the other shards, which recognize it if it has lost its data.
+    var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet || awaitsOtherShards }
+
+    var awaitsOtherShards: Bool { context.options.slots != nil && replica.machine.shard?.knowsAllShards != true }
 
     /// Whether the state machine holds the cluster's users, possibly stale. False on a new node, and on one that lost its data.
     var hasClusterUsers: Bool { !replica.raft.isResyncing && !replica.machine.isBlank && !awaitsFirstUsers }
@@ -73,9 +76,12 @@ final class UserDirectory: NodeComponent {
         let version: ClusterVersion = replica.machine.clusterVersion
         guard awaitsFirstUsers, proposedAt != version, version >= .third, replica.leader != nil, let first else { return }
         proposedAt = version
+        let isSharded: Bool = context.options.slots != nil
+        if isSharded && context.id.shard != .first { return }
+        let head: [UInt8] = (isSharded ? [InternalCommand.changeSetting.rawValue] : []) + [InternalCommand.firstUsers.rawValue]
         let bytes = ByteBuffer()
-        bytes.append([InternalCommand.firstUsers.rawValue] + first.text)
-        proposer.propose(bytes, argumentEnds: [1, bytes.count])
+        bytes.append(head + first.text)
+        proposer.propose(bytes, argumentEnds: Array(1...head.count) + [bytes.count])
     }
 
     func usersChanged() {

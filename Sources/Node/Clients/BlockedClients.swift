@@ -27,19 +27,26 @@ final class BlockedClients: NodeComponent {
 
     /// Call when a command with the `blocking` flag is proposed. If it can block, later commands wait for its outcome.
     func noteCommand(_ command: Command, _ arguments: Arguments, of connection: ClientConnection) {
-        if command.kind == .once {
-            innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
-            guard case .command(let inner) = replica.table.resolve(innerArguments), inner.mayWait(innerArguments) else { return }
-        } else if !command.mayWait(arguments) {
-            return
-        }
+        if !mayBlock(command, arguments) { return }
         connection.awaitsOutcome = true
         connection.hasReplicatedState = true
     }
 
+    func mayBlock(_ command: Command, _ arguments: Arguments) -> Bool {
+        if command.kind != .once { return command.mayWait(arguments) }
+        innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
+        guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
+        return inner.mayWait(innerArguments)
+    }
+
+    /// The shard that has the connection's unanswered command.
+    private func host(of connection: ClientConnection) -> any DeliveryHost { connection.routing?.session ?? proposer }
+
     /// Marks the connection as blocked, because its command found no data.
-    func block(_ connection: ClientConnection) {
-        if let index = replica.machine.commandIndex { recorder.deferReply(index, replica.machine.arguments, connection) }
+    func block(_ connection: ClientConnection) { block(connection, replica.machine.commandIndex, replica.machine.arguments) }
+
+    func block(_ connection: ClientConnection, _ commandIndex: Int?, _ arguments: Arguments) {
+        if let commandIndex { recorder.deferReply(commandIndex, arguments, connection) }
         connection.isBlocked = true
         count += 1
         if connection.hasInputEnded { closeHalfClosed(connection) }
@@ -67,7 +74,8 @@ final class BlockedClients: NodeComponent {
     var unknownBlockedClient: ConnectionID? {
         if count == 0 { return nil }
         return clients.all.filter {
-            $0.isBlocked && $0.claimed == nil && !$0.isClosing && !replica.machine.isWaiting(context.reference(to: $0))
+            $0.isBlocked && $0.claimed == nil && !$0.isClosing && !$0.isForwarding
+                && !replica.machine.isWaiting(context.reference(to: $0))
         }.map(\.id).min()
     }
 
@@ -82,7 +90,7 @@ final class BlockedClients: NodeComponent {
         guard let connection = clients.open(number) else { return }
         check(connection.proposalsInFlight > 0, "a command is answered once")
         if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
-        if delivery != 0 && !proposer.holdsDeliveryLease { return claim(delivery, connection, reply) }
+        if delivery != 0 && !host(of: connection).holdsDeliveryLease { return claim(delivery, connection, reply) }
         write(reply, to: connection, delivery: delivery)
     }
 
@@ -114,7 +122,7 @@ final class BlockedClients: NodeComponent {
             closeUnanswered(connection)
             return false
         }
-        if proposer.holdsDeliveryLease {
+        if host(of: connection).holdsDeliveryLease {
             awaitSending(delivery, connection)
             return true
         }
@@ -127,7 +135,8 @@ final class BlockedClients: NodeComponent {
     // MARK: pending deliveries
 
     private func awaitSending(_ delivery: UInt64, _ connection: ClientConnection) {
-        connection.pendingDeliveries.append((delivery, end: connection.output.passed + connection.output.count))
+        connection.pendingDeliveries.append(
+            (delivery, end: connection.output.passed + connection.output.count, host: host(of: connection)))
         connection.hasUnrecoverableDelivery = true
         clients.awaitOutput(of: connection.id)
     }
@@ -138,7 +147,12 @@ final class BlockedClients: NodeComponent {
             $0.end <= connection.output.passed
         }
         if sent.isEmpty { return }
-        proposer.propose(.deliveriesConfirmed, sent.map(\.number))
+        var rest = sent
+        while let host = rest.first?.host {
+            let confirmed: [UInt64] = rest.prefix { $0.host === host }.map(\.number)
+            host.propose(.deliveriesConfirmed, confirmed)
+            rest = rest.dropFirst(confirmed.count)
+        }
         connection.pendingDeliveries.removeFirst(sent.count)
         if connection.pendingDeliveries.isEmpty { connection.hasUnrecoverableDelivery = false }
     }
@@ -146,7 +160,7 @@ final class BlockedClients: NodeComponent {
     /// Holds a reply back, and proposes a claim to find out whether its element still belongs to the client.
     private func claim(_ delivery: UInt64, _ connection: ClientConnection, _ reply: ByteView) {
         connection.claimed = (delivery, reply.array)
-        proposer.propose(.claimDelivery, delivery, connection.id.rawValue)
+        host(of: connection).propose(.claimDelivery, [delivery, connection.id.rawValue])
     }
 
     func claimAnswered(_ number: UInt64, isGranted: Bool) {
@@ -157,7 +171,7 @@ final class BlockedClients: NodeComponent {
         }
         reply.withView { reply in
             // The answer renews the lease, unless it took too long.
-            if proposer.holdsDeliveryLease {
+            if host(of: connection).holdsDeliveryLease {
                 write(reply, to: connection, delivery: delivery)
             } else {
                 claim(delivery, connection, reply)

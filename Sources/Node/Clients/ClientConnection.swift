@@ -21,6 +21,8 @@ final class ClientConnection {
         case file
         /// WAIT and WAITAOF.
         case replicas
+        /// A command for all shards (`ClusterWideCommands`).
+        case shards
     }
 
     private static let largeReplyBytes: Int = 16 << 10
@@ -46,7 +48,9 @@ final class ClientConnection {
     var awaitedProposal: UInt64?
     var libraryName: [UInt8] = []
     var libraryVersion: [UInt8] = []
-    /// Commands that are proposed and not yet applied. Their replies are written when they are applied.
+    /// Its state in other shards; nil until it has any.
+    var routing: ConnectionRouting?
+    /// Commands that are proposed and not yet applied, or forwarded to another shard and not yet answered.
     var proposalsInFlight = 0
     /// Reads that wait for a read index.
     var readsInFlight = 0
@@ -80,7 +84,7 @@ final class ClientConnection {
     /// Its blocking command found no data and is waiting.
     var isBlocked = false
     /// Popped elements whose replies are not sent yet (`BlockedClients`), each with the output offset at which its reply ends.
-    var pendingDeliveries: [(number: UInt64, end: Int)] = []
+    var pendingDeliveries: [(number: UInt64, end: Int, host: any DeliveryHost)] = []
     /// The element of a pending delivery exists only in its reply. This does not apply to BLMOVE: its element is in the
     /// destination list, where a reconnecting worker can find it.
     var hasUnrecoverableDelivery = false

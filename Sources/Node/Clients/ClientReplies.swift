@@ -25,13 +25,15 @@ final class ClientReplies: ReplySink {
     private let deliveries: DeliveryRouter
     private let reads: ReadServer
     private let transaction: RunningTransaction
+    private let clusterWide: ClusterWideCommands?
     private var suspended: SuspendedCommand?
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
         _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
-        _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction
+        _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction,
+        _ clusterWide: ClusterWideCommands?
     ) {
         self.context = context
         self.replica = replica
@@ -45,6 +47,7 @@ final class ClientReplies: ReplySink {
         self.deliveries = deliveries
         self.reads = reads
         self.transaction = transaction
+        self.clusterWide = clusterWide
     }
 
     // MARK: writes
@@ -52,8 +55,8 @@ final class ClientReplies: ReplySink {
     func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
         guard let connection = clients.unretained(item.connection) else {
             if item.kind == .internalCommand, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
-            // This is an internal command, or the client has disconnected. Execute it anyway.
-            machine.execute(reply: discardingWriter)
+            // This is an internal command, a part of a command for all shards, or the client has disconnected. Execute it anyway.
+            machine.execute(reply: clusterWide?.writer(for: item, on: machine) ?? discardingWriter)
             return false
         }
         connection._withUnsafeGuaranteedRef { execute(item, for: $0, machine) }
@@ -221,7 +224,9 @@ final class ClientReplies: ReplySink {
     /// unaffected.
     private func closeClientsWithUnknownReplies(_ machine: StateMachine) {
         guard let last = machine.lastApplied(of: context.id), last.incarnation == context.incarnation else { return }
-        let served: [UInt64] = clients.all.filter { ($0.isBlocked || $0.claimed != nil) && !blocked.isBlockedInState($0) }.map(
+        let served: [UInt64] = clients.all.filter {
+            ($0.isBlocked || $0.claimed != nil) && !$0.isForwarding && !blocked.isBlockedInState($0)
+        }.map(
             \.id.rawValue)
         var closed: Int = 0
         for number in Set(proposer.queue.connections(through: last.number) + served).ordered() {
@@ -230,14 +235,10 @@ final class ClientReplies: ReplySink {
                 if !connection.isBlocked { blocked.block(connection) }
                 continue
             }
-            // The client would mistake later replies for the missing ones.
-            connection.repliesAreOff = true
-            (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
-            clients.close(connection, .afterOutput)
+            clients.closeForUnknownOutcome(connection)
             markCoverage("repliesUnknown")
             closed += 1
         }
-        context.statistics.clientsClosedForUnknownOutcome += UInt64(closed)
         if closed == 0 { return }
         context.log(
             .warning,

@@ -76,6 +76,15 @@ final class ClientTable: NodeComponent {
         didReply(connection)
     }
 
+    /// Closes a connection whose next command may have been executed, although its reply will never be known.
+    func closeForUnknownOutcome(_ connection: ClientConnection) {
+        // The client would mistake later replies for the missing one.
+        connection.repliesAreOff = true
+        (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
+        close(connection, .afterOutput)
+        context.statistics.clientsClosedForUnknownOutcome += 1
+    }
+
     /// Closes a connection whose unsent output is over a limit, and drops that output.
     func closeForOutputLimit(_ connection: ClientConnection) {
         context.statistics.clientsClosedForOutputLimit += 1

@@ -36,6 +36,7 @@ final class Dispatcher {
     private let reads: ReadServer
     private let local: LocalCommands
     private let shortPath: ShortPath
+    private let router: ShardRouter?
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
 
@@ -45,7 +46,7 @@ final class Dispatcher {
         _ describer: ClientDescriber, _ authenticator: Authenticator, _ admission: CommandAdmission,
         _ busyScript: BusyScriptCommands,
         _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
-        _ local: LocalCommands, _ shortPath: ShortPath
+        _ local: LocalCommands, _ shortPath: ShortPath, _ router: ShardRouter?
     ) {
         self.context = context
         self.replica = replica
@@ -66,6 +67,7 @@ final class Dispatcher {
         self.reads = reads
         self.local = local
         self.shortPath = shortPath
+        self.router = router
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
@@ -185,6 +187,7 @@ final class Dispatcher {
         }
         if connection.maySubscribe, let outcome = refuseWhileSubscribed(command, connection) { return outcome }
         if pause.holds(command, arguments) { return pause.wait(connection) }
+        if let router, let outcome = router.take(command, arguments, from: connection) { return outcome }
         if command.runsScript, let outcome = reads.takeScript(command, arguments, from: connection) { return outcome }
         switch command.scope(of: arguments) {
         case .write:

@@ -21,7 +21,7 @@ final class OutageDisconnects: NodeComponent {
         if disconnectedAt == replica.roundsWithLeader || !replica.isRefusingCommands { return }
         disconnectedAt = replica.roundsWithLeader
         let waiting: [ClientConnection] = clients.ordered.filter {
-            ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing
+            ($0.proposalsInFlight > 0 && !$0.isForwarding || $0.waiting == .scriptEnd) && !$0.isClosing
         }
         if !waiting.isEmpty {
             context.log(

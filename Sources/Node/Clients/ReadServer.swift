@@ -32,6 +32,7 @@ final class ReadServer: NodeComponent {
     private let deliveries: DeliveryRouter
     private let writes: WriteSubmitter
     private let local: LocalCommands
+    private let misses: MissedKeys
     private(set) var suspended: SuspendedRead?
     /// Connections whose postponed reads are retried in the next turn that has no suspended script.
     private var awaitingScript: Set<ConnectionID> = []
@@ -45,7 +46,8 @@ final class ReadServer: NodeComponent {
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor,
         _ space: DiskSpace, _ snapshots: SnapshotCoordinator, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ tracker: KeyTracker, _ deliveries: DeliveryRouter, _ writes: WriteSubmitter, _ local: LocalCommands
+        _ tracker: KeyTracker, _ deliveries: DeliveryRouter, _ writes: WriteSubmitter, _ local: LocalCommands,
+        _ misses: MissedKeys
     ) {
         self.context = context
         self.replica = replica
@@ -60,6 +62,7 @@ final class ReadServer: NodeComponent {
         self.deliveries = deliveries
         self.writes = writes
         self.local = local
+        self.misses = misses
     }
 
     // MARK: taking
@@ -261,7 +264,7 @@ final class ReadServer: NodeComponent {
         _ machine: StateMachine
     ) {
         if connection.tracking != nil { tracker.noteFinished(command, by: connection) }
-        if !machine.execution.events.isEmpty { proposeMisses(database: database) }
+        if !machine.execution.events.isEmpty { misses.propose(database: database) }
         if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
         recorder.noteAnswered(command.index, arguments, connection, taken: since)
     }
@@ -273,27 +276,6 @@ final class ReadServer: NodeComponent {
         clients.didReply(connection)
         connection.readsInFlight -= 1
         clients.didAnswer(connection)
-    }
-
-    /// Key-miss events (`notify-keyspace-events m`) need the log: the read is not in it, and subscribers may be on any node.
-    private func proposeMisses(database: Int) {
-        let (events, bytesMax) = (replica.machine.execution.events, context.options.limits.fragmentBytesMax)
-        let bytes = ByteBuffer(capacity: 64)
-        var ends: [Int] = []
-        events.forEachKey { key in
-            // Such a key does not fit into one item, so no client can be subscribed to its channel.
-            if key.count > bytesMax { return }
-            if bytes.isEmpty {
-                bytes.append(byte: InternalCommand.keysMissed.rawValue)
-                bytes.append(byte: UInt8(database))
-                ends = [1, 2]
-            }
-            bytes.append(key)
-            ends.append(bytes.count)
-            if bytes.count > bytesMax { proposer.propose(bytes, argumentEnds: ends) }
-        }
-        if !bytes.isEmpty { proposer.propose(bytes, argumentEnds: ends) }
-        events.removeAll()
     }
 
     // MARK: refusing

@@ -25,6 +25,7 @@ final class ShortPath {
     private let pause: ClientPause
     private let writes: WriteSubmitter
     private let reads: ReadServer
+    private let ownSlots: Range<Int>
 
     init(
         _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor, _ space: DiskSpace,
@@ -40,6 +41,7 @@ final class ShortPath {
         self.pause = pause
         self.writes = writes
         self.reads = reads
+        ownSlots = context.options.slots?.slots(of: context.id.shard) ?? 0..<KeySlot.count
     }
 
     /// Decides for the connection's next commands. The decision holds until one of them takes the general path.
@@ -56,6 +58,10 @@ final class ShortPath {
         switch context.traits.route(command) {
         case .general: return nil
         case .write: break
+        case .writeOfKey: if !staysHere(arguments[1], connection) { return nil }
+        case .readOfKey:
+            if !staysHere(arguments[1], connection) { return nil }
+            fallthrough
         case .read:
             if connection.proposalsInFlight == 0 {
                 if reads.hasTooManyReads(connection) { return .mustWait }
@@ -70,5 +76,10 @@ final class ShortPath {
         // The write may move the reads into the log, which recycles their batch.
         run.batch = nil
         return writes.takePlain(command, arguments, from: connection)
+    }
+
+    /// Whether this shard owns the key, and has the connection's last command.
+    private func staysHere(_ key: ByteView, _ connection: ClientConnection) -> Bool {
+        connection.routing?.session == nil && ownSlots.contains(KeySlot.of(key))
     }
 }

@@ -40,9 +40,11 @@ final class Subscribers: NodeComponent {
     func isSubscribed(_ connection: ClientConnection) -> Bool { connection.maySubscribe && !counts(of: connection).isEmpty }
 
     func counts(of connection: ClientConnection) -> SubscriptionCounts {
-        if !connection.maySubscribe || isMuted(connection) { return SubscriptionCounts() }
+        if !connection.maySubscribe { return SubscriptionCounts() }
+        let elsewhere: SubscriptionCounts = connection.routing?.subscriptions ?? SubscriptionCounts()
+        if isMuted(connection) { return elsewhere }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.counts }
-        return replica.machine.subscriptionCounts(of: context.reference(to: connection))
+        return replica.machine.subscriptionCounts(of: context.reference(to: connection)) + elsewhere
     }
 
     var all: [ClientConnection] { clients.ordered.filter { !$0.isClosing && isSubscribed($0) } }
@@ -74,6 +76,7 @@ final class Subscribers: NodeComponent {
     /// For RESET: removes the connection from the state machine. Messages that are applied before the removal are not delivered.
     func reset(_ connection: ClientConnection) {
         connection.sentinelSubscriptions = SentinelSubscriptions()
+        connection.routing?.disconnect(connection.id)
         if !connection.hasReplicatedState { return }
         proposer.propose(.clientDisconnected, connection.id.rawValue)
         connection.hasReplicatedState = false
@@ -102,6 +105,8 @@ final class Subscribers: NodeComponent {
     func pushInvalidation(_ message: ByteView, to connection: ClientConnection) {
         if !connection.isClosing { pushUnmuted(message, to: connection) }
     }
+
+    func pushFromOtherShard(_ message: ByteView, to connection: ClientConnection) { pushUnmuted(message, to: connection) }
 
     @inline(__always)
     private func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
@@ -180,6 +185,7 @@ final class Subscribers: NodeComponent {
 
     /// Proposes to remove a closed connection from the state machine, and to store its position for resuming.
     func reportClosed(_ closed: ClientConnection) {
+        closed.routing?.disconnect(closed.id)
         if !closed.hasReplicatedState && !closed.isWatching { return }
         // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
         // noticed.

@@ -3,7 +3,7 @@ import Database
 import RESP
 
 /// PUBLISH and SPUBLISH to the channels in `volatile-channels`. They bypass the log: the node sends the message to its own subscribers and
-/// directly to its peers, so it arrives at most once.
+/// directly to its peers, so it arrives at most once. In a sharded cluster they use the log, which also reaches guests.
 final class VolatileChannels {
     private let context: NodeContext
     private let transport: PeerTransport
@@ -29,7 +29,7 @@ final class VolatileChannels {
         let machine: StateMachine = replica.machine
         let isShard: Bool = command.kind == .shardPublish
         guard machine.hasVolatileChannels, isShard || command.kind == .publish, machine.isVolatile(arguments[1]),
-            !machine.isSuspended
+            !machine.isSuspended, machine.shard == nil
         else { return nil }
         if !connection.isIdle { return .mustWait }
         connection.beginReply()

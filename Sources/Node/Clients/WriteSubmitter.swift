@@ -193,7 +193,7 @@ final class WriteSubmitter: NodeComponent {
         let others: [ReadQueue.Read] = batch.reads[start...].filter { $0.connection != connection.id }
         batch.reads.replaceSubrange(start..., with: others)
         connection.readsInFlight = 0
-        if batch.reads.isEmpty && batch.logins.isEmpty { reads.dropOpenBatch() }
+        if batch.reads.isEmpty && batch.logins.isEmpty && batch.tasks.isEmpty { reads.dropOpenBatch() }
         return true
     }
 

@@ -20,6 +20,7 @@ final class Shutdown: NodeComponent {
     private let subscribers: Subscribers
     private let writes: WriteSubmitter
     private let view: NodeView
+    private let sharding: ShardComponents?
     /// When the node stops waiting for commands in flight and exits.
     private(set) var activeDeadline: Instant = .never
     private var hasSealedLog: Bool = false
@@ -27,7 +28,7 @@ final class Shutdown: NodeComponent {
     init(
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
         _ reads: ReadIndexQueue, _ store: StateFileStore, _ clients: ClientTable, _ gate: ReplyGate, _ subscribers: Subscribers,
-        _ writes: WriteSubmitter, _ view: NodeView
+        _ writes: WriteSubmitter, _ view: NodeView, _ sharding: ShardComponents?
     ) {
         self.context = context
         self.disk = disk
@@ -41,6 +42,7 @@ final class Shutdown: NodeComponent {
         self.subscribers = subscribers
         self.writes = writes
         self.view = view
+        self.sharding = sharding
     }
 
     func begin(waits: Bool = true) {
@@ -87,12 +89,14 @@ final class Shutdown: NodeComponent {
         }
         subscribers.reportProgress(atOnce: true)
         context.lifecycle.hasEndedIncarnation = true
+        // The other shards are told in the next turn.
+        if sharding != nil { context.isTurnWanted = true }
         if clients.all.contains(where: \.hasReplicatedState) { proposer.propose(.incarnationEnds) }
     }
 
     /// Whether all commands are executed, their replies are sent, and the other nodes can continue without this one.
     private var isAllAnswered: Bool {
-        if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding { return false }
+        if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding || sharding?.isDrained == false { return false }
         if clients.all.contains(where: { $0.isSlowReader && !$0.isClosing }) { return false }
         return replica.raft.role == .leader ? transport.peers.isEmpty : reads.isEmpty
     }

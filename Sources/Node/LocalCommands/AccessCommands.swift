@@ -8,6 +8,7 @@ struct AccessCommands: LocalCommandFamily {
     let denials: DenialRecorder
     let passwords: PasswordGenerator
     let writes: WriteSubmitter
+    let clusterWide: ClusterWideCommands?
 
     func run(_ local: LocalCommand) {
         if arguments.count > 3 { return CommandTable.subcommandSyntaxError(container: "ACL", arguments[1], connection.writer) }
@@ -91,8 +92,9 @@ struct AccessCommands: LocalCommandFamily {
             let users = try Users(
                 text: text, path: context.options.access.filePath ?? "", grantsChannels: machine.accessParameters.grantsChannels,
                 table: node.replica.table)
-            writes.propose(
-                .internalCommand, arguments: [[InternalCommand.usersLoaded.rawValue], users.text], for: connection, database: 0)
+            let words: [[UInt8]] = [[InternalCommand.usersLoaded.rawValue], users.text]
+            if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
+            writes.propose(.internalCommand, arguments: words, for: connection, database: 0)
         } catch {
             replyError("ERR \(error); no user was changed")
         }

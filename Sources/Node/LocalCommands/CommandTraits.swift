@@ -7,6 +7,8 @@ final class CommandTraits {
     /// How `ShortPath` takes a command.
     enum Route: UInt8 {
         case read, write
+        /// The same in a sharded cluster, if this shard owns the command's only key.
+        case readOfKey, writeOfKey
         /// The command needs decisions of its own.
         case general
     }
@@ -20,7 +22,7 @@ final class CommandTraits {
     private let admitted: [Bool]
     private let routes: [Route]
 
-    init(_ table: CommandTable, hasClusterPort: Bool = false) {
+    init(_ table: CommandTable, hasClusterPort: Bool = false, isSharded: Bool = false) {
         self.table = table
         locals = LocalCommand.map(table)
         var holders = [Bool](repeating: false, count: table.indexCount)
@@ -31,18 +33,19 @@ final class CommandTraits {
                 command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
                 || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
             admitted[command.index] = holders[command.index] || hasClusterPort && ClusterPort.handles(command)
-            if !admitted[command.index] { routes[command.index] = CommandTraits.route(of: command) }
+            if !admitted[command.index] { routes[command.index] = CommandTraits.route(of: command, isSharded: isSharded) }
         }
         secretHolders = holders
         self.admitted = admitted
         self.routes = routes
     }
 
-    private static func route(of command: Command) -> Route {
+    private static func route(of command: Command, isSharded: Bool) -> Route {
         let flags: CommandFlags = command.flags
         if flags.contains(.pubsub) || flags.contains(.admin) || flags.contains(.blocking) { return .general }
         if command.runsScript || command.isConditional || command.categories.contains(.transaction) { return .general }
-        return command.scope == .read ? .read : command.scope == .write ? .write : .general
+        if command.scope == .local || isSharded && command.placement != .firstKey { return .general }
+        return command.scope == .read ? isSharded ? .readOfKey : .read : isSharded ? .writeOfKey : .write
     }
 
     @inline(__always) func route(_ command: Command) -> Route { routes[command.index] }

@@ -7,6 +7,7 @@ struct ConfigurationCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
     let writes: WriteSubmitter
+    let clusterWide: ClusterWideCommands?
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -110,8 +111,9 @@ struct ConfigurationCommands: LocalCommandFamily {
 
     private func proposeParameters(_ parameters: [(name: String, value: String)]) {
         let commandArguments = ["KV.SET-PARAMETER"] + parameters.flatMap { [$0.name, $0.value] }
-        writes.propose(
-            .command, arguments: commandArguments.map { Array($0.utf8) }, for: connection, database: connection.database)
+        let words: [[UInt8]] = commandArguments.map { Array($0.utf8) }
+        if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
+        writes.propose(.command, arguments: words, for: connection, database: connection.database)
     }
 
     private func configResetStat() {

@@ -105,6 +105,7 @@ enum LocalCommand: String, CaseIterable {
     case memberList = "kv.member|list"
     case memberRemove = "kv.member|remove"
     case kvConsistency = "kv.consistency"
+    case kvShards = "kv.shards"
     case kvStatus = "kv.status"
     case kvTransferLeader = "kv.transfer-leader"
     case snapshotTake = "kv.snapshot|take"

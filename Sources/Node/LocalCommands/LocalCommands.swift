@@ -29,6 +29,7 @@ final class LocalCommands: ScriptNode {
     private let replicaWaits: ReplicaWaits
     private let shutdown: Shutdown
     private let rdbDownloads: RDBDownloads
+    private let clusterWide: ClusterWideCommands?
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
     private var scriptListener: ClientListener = .ordinary
@@ -42,7 +43,7 @@ final class LocalCommands: ScriptNode {
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads
+        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands?
     ) {
         self.view = view
         self.archive = archive
@@ -69,6 +70,7 @@ final class LocalCommands: ScriptNode {
         self.replicaWaits = replicaWaits
         self.shutdown = shutdown
         self.rdbDownloads = rdbDownloads
+        self.clusterWide = clusterWide
     }
 
     func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection, inTransaction: Bool = false) {
@@ -98,8 +100,9 @@ final class LocalCommands: ScriptNode {
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
-            ConfigurationCommands(call: call, recorder: recorder, writes: writes).run(local)
+            ConfigurationCommands(call: call, recorder: recorder, writes: writes, clusterWide: clusterWide).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
+        case .kvShards: ShardCommands(call: call).run()
         case .info: InfoCommand(call: call, recorder: recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break
@@ -135,7 +138,7 @@ final class LocalCommands: ScriptNode {
     }
 
     private func accessCommands(_ call: LocalCall) -> AccessCommands {
-        AccessCommands(call: call, denials: denials, passwords: passwords, writes: writes)
+        AccessCommands(call: call, denials: denials, passwords: passwords, writes: writes, clusterWide: clusterWide)
     }
 
     /// The driver has finished the file access of ACL LOAD or ACL SAVE.
@@ -144,6 +147,7 @@ final class LocalCommands: ScriptNode {
         connection.waiting = nil
         let start: Int = connection.output.count
         accessCommands(LocalCall(arguments: scratch, connection: connection, node: view)).fileDone(outcome)
+        if connection.hasDeferredReply { return }
         recorder.noteDeferredReply(connection, from: start)
         clients.endWait(connection)
     }

@@ -31,6 +31,8 @@ struct NodeStatistics {
     var entriesProposed: UInt64 = 0
     var entryBytesProposed: UInt64 = 0
     var entriesApplied: UInt64 = 0
+    /// Commands of this node's clients that were sent to another shard.
+    var commandsForwardedToShards: UInt64 = 0
     var proposalsForwarded: UInt64 = 0
     var peerFramesIn: UInt64 = 0
     var peerFramesOut: UInt64 = 0

@@ -36,6 +36,9 @@ final class NodeView {
     let describer: ClientDescriber
     let users: ReadOnly<UserDirectory>
     let recorder: ReadOnly<CommandRecorder>
+    /// These two are nil in an unsharded cluster.
+    let shardLinks: ReadOnly<ShardLinks>?
+    let forwarder: ReadOnly<Forwarder>?
     private let clientTable: ClientTable
 
     init(
@@ -43,7 +46,7 @@ final class NodeView {
         _ digests: DigestCheck, _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace, _ archive: SnapshotArchive,
         _ time: ClusterTime, _ rejoin: RejoinGuard, _ membership: Membership, _ memory: MemoryManager, _ clients: ClientTable,
         _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
-        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder
+        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder, _ sharding: ShardComponents?
     ) {
         self.context = context
         self.disk = ReadOnly(disk)
@@ -67,6 +70,8 @@ final class NodeView {
         self.describer = describer
         self.users = ReadOnly(users)
         self.recorder = ReadOnly(recorder)
+        shardLinks = sharding.map { ReadOnly($0.links) }
+        forwarder = sharding.map { ReadOnly($0.forwarder) }
         clientTable = clients
     }
 

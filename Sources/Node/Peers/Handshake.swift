@@ -111,8 +111,7 @@ final class Handshake {
         membership.setListeners(ListenerAddresses(), of: peer)
         let proof: String = link.authenticatedPeer.map { ", authenticated by \($0.by.rawValue)" } ?? ""
         context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
-        sendClientAddress(on: link)
-        if hello.release.newest >= .fifth { sendListenerAddresses(on: link) }
+        transport.sendOwnAddresses(on: link, withListeners: hello.release.newest >= .fifth)
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
         // Send a keepalive before any vote, so that an elected leader knows the clocks of a majority.
         keepalives.send(on: link)
@@ -122,24 +121,12 @@ final class Handshake {
 
     /// Why a hello is rejected, for the operators of both sides; nil if it is fine.
     private func rejectionReason(_ hello: PeerHello, on link: PeerLink) -> String? {
-        let (options, id) = (context.options, context.id)
-        if hello.version < PeerHello.protocolVersionMin {
-            return "peer protocol version \(hello.version) is too old, \(PeerHello.protocolVersionMin) is needed: "
-                + "run the same release on all nodes"
-        }
-        if hello.clusterID != options.clusterID {
-            return "cluster id \(hello.clusterID) is not \(options.clusterID): it belongs to another cluster"
-        }
-        if !hello.release.agrees(with: options.release) {
-            return "release \(hello.release.name) executes commands differently from release \(options.release.name), "
-                + "or stores them differently: run the same release on all nodes"
-        }
+        let id: NodeID = context.id
+        if let reason = hello.mismatch(with: context.options) { return reason }
         if hello.release.newest < replica.machine.clusterVersion {
             return "release \(hello.release.name) supports cluster versions up to \(hello.release.newest), but this cluster has "
                 + "version \(replica.machine.clusterVersion): start the newer release again"
         }
-        if hello.receiver != id { return "it looks for node \(hello.receiver), this is node \(id): check the list of peers" }
-        if hello.incarnation.rawValue == 0 { return "incarnation 0 is invalid" }
         guard let peer = transport[hello.sender] else {
             if transport.peers.isEmpty && replica.raft.lastIndex > .zero && hello.lastIndex > .zero {
                 return "the directory of node \(id) holds a cluster of its own: to join another one, start it with an empty "
@@ -161,23 +148,31 @@ final class Handshake {
 
     // MARK: client addresses
 
-    private func sendClientAddress(on link: PeerLink) {
-        let server: ServerInformation = context.options.server
-        if server.clientPort == 0 || server.clientAddress.isEmpty { return }
-        let address: ClientAddress = server.listeners.announced.client ?? server.ordinaryAddress
-        transport.send(.clientAddress, on: link) { $0.append(text: address.text) }
-    }
-
-    private func sendListenerAddresses(on link: PeerLink) {
-        let listeners: ListenerAddresses = context.options.server.listeners
-        if !listeners.isEmpty { transport.send(.listeners, on: link) { $0.append(text: listeners.text) } }
-    }
-
     func takeListenerAddresses(_ payload: ByteView, from node: NodeID) {
         if let peer = transport[node] { membership.setListeners(ListenerAddresses(payload), of: peer) }
     }
 
     func receiveClientAddress(_ payload: ByteView, from peer: NodeID) {
-        transport[peer]?.clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)
+        transport[peer]?.setClientAddress(payload)
+    }
+}
+
+extension PeerHello {
+    /// Why this node can't talk to the sender, whatever its shard; nil if it can.
+    func mismatch(with options: NodeOptions) -> String? {
+        if version < PeerHello.protocolVersionMin {
+            return "peer protocol version \(version) is too old, \(PeerHello.protocolVersionMin) is needed: "
+                + "run the same release on all nodes"
+        }
+        if clusterID != options.clusterID {
+            return "cluster id \(clusterID) is not \(options.clusterID): it belongs to another cluster"
+        }
+        if !release.agrees(with: options.release) {
+            return "release \(release.name) executes commands differently from release \(options.release.name), "
+                + "or stores them differently: run the same release on all nodes"
+        }
+        if receiver != options.id { return "it looks for node \(receiver), this is node \(options.id): check the list of peers" }
+        if incarnation.rawValue == 0 { return "incarnation 0 is invalid" }
+        return nil
     }
 }

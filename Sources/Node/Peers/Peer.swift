@@ -46,4 +46,9 @@ final class Peer {
         dialAt = now
         unlinkedSince = now
     }
+
+    /// Takes the payload of a `clientAddress` frame.
+    func setClientAddress(_ payload: ByteView) {
+        clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)
+    }
 }

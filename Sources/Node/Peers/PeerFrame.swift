@@ -35,6 +35,16 @@ package enum PeerFrameType: UInt8, Sendable {
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFileChunk`).
     case stateFilePiece = 17
+    /// The sender's role in its shard (`ShardStatus`). This and the next four are sent only between shards.
+    case shardStatus = 18
+    /// A guest asks a leader to take its commands (`GuestAttach`).
+    case guestAttach = 19
+    /// Records of a guest's feed, after a `FeedHeader`.
+    case guestFeed = 20
+    /// The number of the first read, then a guest's reads as log items.
+    case guestReads = 21
+    /// The number of the first read, then the replies, each after its length as a UInt32.
+    case guestReplies = 22
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -45,7 +55,7 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
-            .logProbe,
+            .logProbe, .shardStatus, .guestAttach, .guestFeed, .guestReads, .guestReplies,
             .challenge,
             .proof:
             false

@@ -25,13 +25,14 @@ final class PeerRouter: PeerTransportDelegate {
     private let replicaWaits: ReplicaWaits
     private let memory: MemoryManager
     private let shutdown: Shutdown
+    private let otherShards: ShardFrameRouter?
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ busyKeepalive: BusyKeepalive, _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives,
         _ handshake: Handshake, _ sender: StateFileSender, _ fetcher: StateFileFetcher, _ installer: StateInstaller,
         _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown
+        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown, otherShards: ShardFrameRouter?
     ) {
         self.context = context
         self.transport = transport
@@ -53,10 +54,12 @@ final class PeerRouter: PeerTransportDelegate {
         self.replicaWaits = replicaWaits
         self.memory = memory
         self.shutdown = shutdown
+        self.otherShards = otherShards
     }
 
     func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {
-        guard let link = transport.links[id.rawValue], !link.isClosing else { return }
+        guard let link = transport.links[id.rawValue] else { return otherShards?.bytesArrived(id, bytes) ?? () }
+        if link.isClosing { return }
         link.heardAt = context.now.instant
         busyKeepalive.noteInput(on: link)
         if !context.lifecycle.isActive { return transport.buffer(bytes, on: link) }
@@ -69,7 +72,14 @@ final class PeerRouter: PeerTransportDelegate {
         for link in transport.orderedLinks where !link.input.isEmpty { bytesArrived(link.id, .empty) }
     }
 
-    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { handshake.canReceive(hello, on: link) }
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool {
+        isFromOtherShard(hello, on: link) || handshake.canReceive(hello, on: link)
+    }
+
+    private func isFromOtherShard(_ hello: PeerHello, on link: PeerLink) -> Bool {
+        !link.isDialled && otherShards?.isInOtherShard(hello.sender) == true
+    }
+
     func colour(ofFrameTo peer: NodeID) -> SnapshotID { snapshots.colour(ofFrameTo: peer) }
 
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
@@ -84,6 +94,11 @@ final class PeerRouter: PeerTransportDelegate {
 
     func take(_ frame: PeerFrame, on link: PeerLink) {
         guard link.isOpen, let peer = link.peer else {
+            if frame.type == .hello, let otherShards, let hello = PeerHello(payload: frame.payload),
+                isFromOtherShard(hello, on: link)
+            {
+                return otherShards.adopt(link, hello, from: transport)
+            }
             return frame.type == .removal ? receiveRemoval(frame.payload, on: link) : handshake.take(frame, on: link)
         }
         // A rejection does not show that the peer has accepted this node's hello.

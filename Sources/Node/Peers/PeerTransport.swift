@@ -121,6 +121,12 @@ final class PeerTransport: NodeComponent {
         links[id.rawValue] = PeerLink(id: id, isDialled: false, address: address, peer: nil, openedAt: context.now.instant)
     }
 
+    /// Passes a link that is not open yet to another transport, and drops its input.
+    func move(_ link: PeerLink, to other: PeerTransport) {
+        other.links[link.id.rawValue] = links.removeValue(forKey: link.id.rawValue)
+        link.input.removeAll()
+    }
+
     /// Marks a link as open after a successful handshake.
     func open(_ link: PeerLink, to peer: Peer) {
         link.peer = peer.id
@@ -270,6 +276,16 @@ final class PeerTransport: NodeComponent {
             context.channelEvents?.append(
                 .sent(link.id, checksum: link.output.buffer.view.integer(at: start + 4, as: UInt32.self)))
         }
+    }
+
+    /// Sends the addresses at which clients reach this node.
+    func sendOwnAddresses(on link: PeerLink, withListeners: Bool) {
+        let server: ServerInformation = context.options.server
+        if server.clientPort != 0 && !server.clientAddress.isEmpty {
+            let address: ClientAddress = server.listeners.announced.client ?? server.ordinaryAddress
+            send(.clientAddress, on: link) { $0.append(text: address.text) }
+        }
+        if withListeners && !server.listeners.isEmpty { send(.listeners, on: link) { $0.append(text: server.listeners.text) } }
     }
 
     func listForOutput(_ link: PeerLink) {

@@ -14,6 +14,8 @@ import Database
 /// - The declaration also includes the node's last applied command, and is void if a later one has been applied. So once a
 ///   command that the node sent on its current link is applied, all declarations from before that link are void
 ///   (`Proposer.holdsDeliveryLease`).
+///
+/// The same holds for a guest, with its attachment in place of the link and its feed in place of the commit index.
 final class AbsentNodeTracker: NodeComponent {
     /// How long a declaration may take before it is proposed again.
     private static let retryInterval: Nanoseconds = .milliseconds(500)
@@ -23,29 +25,39 @@ final class AbsentNodeTracker: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let reads: ReadIndexQueue
+    private let guests: ShardLinks?
     /// Nodes that are no longer members but still have a session in the state machine.
     private(set) var removed: [(id: NodeID, since: Instant)] = []
     private var declaredAt: [NodeID: Instant] = [:]
     /// The number of the last command in which this node reported that it is back.
     private var returnReportNumber: UInt64 = 0
 
-    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue) {
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue,
+        guests: ShardLinks?
+    ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.proposer = proposer
         self.reads = reads
+        self.guests = guests
     }
 
     /// Updates `removed` from the state machine's sessions, because this node may never have seen those nodes in a configuration.
     func trackRemovedNodes() {
         let known: [(id: NodeID, since: Instant)] = removed
-        removed = replica.machine.nodesWithSessions.filter { $0 != context.id && transport[$0] == nil }.map { node in
+        removed = replica.machine.nodesWithSessions.filter { !isMember($0) }.map { node in
             if let entry = known.first(where: { $0.id == node }) { return entry }
             declaredAt[node] = nil
             return (node, context.now.instant)
         }
-        declaredAt = declaredAt.filter { node, _ in transport[node] != nil || removed.contains { $0.id == node } }
+        declaredAt = declaredAt.filter { node, _ in isMember(node) || removed.contains { $0.id == node } }
+    }
+
+    /// Whether a session belongs to a member of any shard, or to a shard's messages.
+    func isMember(_ node: NodeID) -> Bool {
+        node == context.id || transport[node] != nil || guests.map { $0[node] != nil || node == node.shard.sender } ?? false
     }
 
     // MARK: on the node that may be absent
@@ -83,6 +95,9 @@ final class AbsentNodeTracker: NodeComponent {
             // Earlier leaders may have sent it any commit index before this term's first entry.
             declareAbsent(peer.id, mayKnowThrough: max(sent, replica.raft.termStart))
         }
+        for guest in guests?.detached ?? [] where absenceDue(of: guest) <= now {
+            declareAbsent(guest.id, mayKnowThrough: max(guest.mayKnowThrough, replica.raft.termStart))
+        }
         for (node, since) in removed where absenceDue(node, since: since) <= now {
             declareAbsent(node, mayKnowThrough: replica.raft.commitIndex)
         }
@@ -96,11 +111,17 @@ final class AbsentNodeTracker: NodeComponent {
         var deadline: Instant = .never
         if !isAnyNodeAbsent || !replica.canServe { return deadline }
         for peer in transport.peers { deadline = min(deadline, absenceDue(peer.id, since: peer.unlinkedSince)) }
+        for guest in guests?.detached ?? [] { deadline = min(deadline, absenceDue(of: guest)) }
         for (node, since) in removed { deadline = min(deadline, absenceDue(node, since: since), cleanupDue(node, since: since)) }
         return deadline
     }
 
-    private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer }
+    private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer || guests?.detached.isEmpty == false }
+
+    /// A guest needs time to attach to a new leader.
+    private func absenceDue(of guest: RemoteNode) -> Instant {
+        absenceDue(guest.id, since: max(guest.detachedAt, replica.leadsSince))
+    }
 
     /// When to declare a node absent that has had no link since `since`, or to requeue its deliveries if it is absent already.
     /// Never if no client depends on it.

@@ -123,7 +123,7 @@ final class Applier: NodeComponent {
             if item.owner == context.id && item.incarnation == context.incarnation {
                 mustDeliver = sink.executeOwn(item, on: machine)
             } else {
-                machine.execute(reply: discardingWriter)
+                machine.executeForOtherNode(discarding: discardingWriter)
             }
             if machine.isSuspended { return true }
             if case .internalCommand = item.kind {

@@ -22,6 +22,7 @@ final class ClusterUpgrader {
     func raiseVersionIfSupported() {
         let (raft, machine) = (replica.raft, replica.machine)
         guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
+        if let slots = context.options.slots, machine.shard == nil { return createShard(of: slots) }
         if machine.isBlank && machine.appliedTerm == raft.term { hasLedBlankCluster = true }
         var newest: ClusterVersion = context.options.release.newest
         for peer in raft.peerIDs {
@@ -33,5 +34,14 @@ final class ClusterUpgrader {
         let isNew: Bool = hasLedBlankCluster && machine.clusterVersion == .first
         let enablesProtectedMode: Bool = isNew && newest >= .third && context.options.access.protectsNewCluster
         proposer.propose(.clusterVersion, [UInt64(newest.rawValue)] + (enablesProtectedMode ? [1] : []))
+    }
+
+    /// A shard's first version is the first that has shards. Every node that accepts `--shards` supports it.
+    private func createShard(of slots: SlotMap) {
+        if proposed == (.fifth, replica.raft.term) { return }
+        proposed = (.fifth, replica.raft.term)
+        proposer.propose(
+            .shardCreated, UInt64(context.id.shard.rawValue), UInt64(slots.shardCount), context.random.next() | 1,
+            context.options.access.protectsNewCluster ? 1 : 0)
     }
 }

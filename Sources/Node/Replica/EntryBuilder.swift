@@ -68,13 +68,18 @@ final class EntryBuilder: NodeComponent {
 
     /// Takes a frame in which a follower forwards a batch to the leader of a term.
     func receiveForwarded(_ frame: ByteView, from peer: NodeID, on link: PeerLink) {
-        var reader = ByteReader(frame)
-        guard let term = reader.integer(UInt64.self), let batch = reader.bytes(reader.remaining),
-            CommandBatch.validateBatch(batch), let header = header(of: batch), header.owner == peer, header.count > 0
-        else { return transport.close(link, because: "a frame of commands is malformed") }
+        guard let batch = ForwardedBatch(frame), batch.header.owner == peer else {
+            return transport.close(link, because: "a frame of commands is malformed")
+        }
+        add(batch)
+    }
+
+    /// Takes a batch of a follower or a guest.
+    func add(_ received: ForwardedBatch) {
+        let (header, batch, peer) = (received.header, received.bytes, received.header.owner)
         // The sender will learn of the current leader and send the batch again.
-        guard replica.raft.role == .leader, replica.raft.term.rawValue == term else { return markCoverage("proposedToOldLeader") }
-        let last: UInt64 = header.first + UInt64(header.count) - 1
+        guard replica.raft.role == .leader, replica.raft.term == received.term else { return markCoverage("proposedToOldLeader") }
+        let last: UInt64 = received.lastNumber
         let known: Int? = proposedThrough.firstIndex { $0.node == peer }
         if let known, proposedThrough[known].incarnation == header.incarnation {
             // The batch was sent again on a new link, and is already in an entry of this term.
@@ -132,11 +137,6 @@ final class EntryBuilder: NodeComponent {
     private func clearPayload() {
         ownBatches.removeAll(keepingCapacity: true)
         (ownBytes, payloadBytes) = (0, 0)
-    }
-
-    private func header(of batch: ByteView) -> CommandBatch.BatchHeader? {
-        var reader = ByteReader(batch)
-        return CommandBatch.batchHeader(&reader)
     }
 
     // MARK: entries

@@ -3,9 +3,16 @@ import Consensus
 import Database
 import RESP
 
+/// A shard that pops elements for this node's clients: its own (`Proposer`) or another (`ShardSession`).
+protocol DeliveryHost: AnyObject {
+    /// Whether a reply with a just-popped element may be sent at once.
+    var holdsDeliveryLease: Bool { get }
+    func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64])
+}
+
 /// Batches this node's commands and sends them to the leader, which may be this node. After a change of leader or link it resends
 /// all commands that are not applied yet. The state machine skips duplicates by their numbers.
-final class Proposer: NodeComponent {
+final class Proposer: NodeComponent, DeliveryHost {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica

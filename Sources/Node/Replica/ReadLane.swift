@@ -91,6 +91,7 @@ final class ReadLane {
         while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
             let applied: LogIndex = replica.machine.appliedIndex
             if needed > applied { return markCoverage("readBeforeApply") }
+            batch.runTasks(.confirmed(batch.wall))
             if !replica.sink.serve(batch) { return }
             queue.removeNext()
             batch.probe?()
@@ -134,6 +135,7 @@ final class ReadLane {
     }
 
     private func refuse(_ batch: ReadQueue.Batch, _ error: String) {
+        batch.runTasks(.refused(error))
         replica.sink.refuse(batch, error)
         queue.recycle(batch)
     }

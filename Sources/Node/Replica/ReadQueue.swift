@@ -23,6 +23,13 @@ struct ReadQueue {
         var isRefused: Bool { argumentCount == 0 }
     }
 
+    /// How a batch's wait for its index has ended.
+    enum Outcome {
+        /// The state may be read now, at this time.
+        case confirmed(WallTime)
+        case refused(String)
+    }
+
     /// The reads of one request. They are stored as they were parsed and resolved.
     final class Batch {
         var reads: [Read] = []
@@ -46,6 +53,8 @@ struct ReadQueue {
         var probe: (() -> Void)?
         /// Connections that wait for this node's copy of the users to be current (`Authenticator`).
         var logins: [ConnectionID] = []
+        /// Reads that have no connection here (`GuestReads`). Each is called once.
+        var tasks: [(Outcome) -> Void] = []
         /// The number of reads that are already served.
         var served = 0
         /// The error reply for rejected reads.
@@ -62,6 +71,11 @@ struct ReadQueue {
                 Read(
                     connection: connection, database: database, first: first, argumentCount: added.count, command: command,
                     since: since ?? self.since))
+        }
+
+        @inline(__always)
+        func runTasks(_ outcome: @autoclosure () -> Outcome) {
+            if !tasks.isEmpty { for task in exchange(&tasks, with: []) { task(outcome()) } }
         }
 
         /// Points `target` at the arguments of a read.

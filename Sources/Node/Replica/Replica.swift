@@ -23,7 +23,7 @@ final class Replica: NodeComponent {
     private(set) var table: CommandTable
     /// The cluster version that `table` belongs to.
     private(set) var followedVersion: ClusterVersion = .first
-    /// The cluster has a version that this release does not support.
+    /// The cluster has a version that this release does not support, or another number of shards.
     private(set) var isOutdated: Bool = false
     /// Set while `machine` must not be used.
     private(set) var resync: Resync?
@@ -40,6 +40,7 @@ final class Replica: NodeComponent {
         self.raft = raft
         self.machine = machine
         localSettings = LocalSettings(owner: context.id, incarnation: context.incarnation)
+        localSettings.feedBytesMax = context.options.limits.feedBytesMax
         table = context.options.commands
     }
 
@@ -126,8 +127,10 @@ final class Replica: NodeComponent {
         machine.configure(localSettings)
     }
 
-    /// Switches to the state machine's cluster version. Returns false, and makes the node exit, if this release does not support it.
+    /// Switches to the state machine's cluster version. Returns false, and makes the node exit, if this release does not support it,
+    /// or if the state has another number of shards than the node was started with.
     @discardableResult func followClusterVersion() -> Bool {
+        if machine.shard?.record.slots != context.options.slots && !machine.isBlank { return exitForOtherShardCount() }
         let version: ClusterVersion = machine.clusterVersion
         if version == followedVersion { return true }
         followedVersion = version
@@ -141,6 +144,17 @@ final class Replica: NodeComponent {
             .error,
             "the cluster has version \(version), but release \(release.name) only supports versions up to "
                 + "\(release.newest): exiting; start the newer release again. No data is lost")
+        isOutdated = true
+        context.effects.exit = 1
+        return false
+    }
+
+    private func exitForOtherShardCount() -> Bool {
+        let (stored, given) = (machine.shard?.record.slots.shardCount ?? 1, context.options.slots?.shardCount ?? 1)
+        context.log(
+            .error,
+            "the cluster was created with --shards \(stored), but this node has --shards \(given): exiting. The number of shards "
+                + "can't be changed yet. No data is lost")
         isOutdated = true
         context.effects.exit = 1
         return false

@@ -39,7 +39,7 @@ extension StateMachine {
         -> Bool
     {
         apply(entry, marker: marker, resuming: { resumeScript(payload: $0) }) {
-            execute(reply: discardingWriter)
+            executeForOtherNode(discarding: discardingWriter)
             return true
         }
     }

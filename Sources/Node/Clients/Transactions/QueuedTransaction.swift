@@ -28,6 +28,7 @@ final class QueuedTransaction {
     var hasLocalCommand = false
     /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
     private(set) var expectedBytes: Int?
+    var sharding: Sharding = Sharding()
 
     /// Adds a command.
     ///

@@ -17,13 +17,15 @@ final class Transactions: NodeComponent {
     private let pause: ClientPause
     private let subscribers: Subscribers
     private let writes: WriteSubmitter
+    private let router: ShardRouter?
     /// Bytes of all queued commands.
     private(set) var queuedBytes: Int = 0
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue, _ space: DiskSpace,
         _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ writes: WriteSubmitter
+        _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ writes: WriteSubmitter,
+        _ router: ShardRouter?
     ) {
         self.context = context
         self.replica = replica
@@ -35,6 +37,7 @@ final class Transactions: NodeComponent {
         self.pause = pause
         self.subscribers = subscribers
         self.writes = writes
+        self.router = router
     }
 
     /// MULTI outside of a transaction.
@@ -97,7 +100,8 @@ final class Transactions: NodeComponent {
     }
 
     func unwatch(_ connection: ClientConnection) {
-        if connection.isWatching { proposer.propose(.unwatched, connection.id.rawValue) }
+        let host: any DeliveryHost = connection.routing?.watch.session ?? proposer
+        if connection.isWatching { host.propose(.unwatched, [connection.id.rawValue]) }
         connection.isWatching = false
     }
 
@@ -183,10 +187,15 @@ final class Transactions: NodeComponent {
     private func prepare(
         _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
     ) -> String? {
-        if let error = space.refusal(of: command, arguments) ?? limitExceeded(by: arguments, in: transaction) { return error }
+        if let error = router?.queue(command, arguments, in: transaction, of: connection) { return error }
+        let staysHere: Bool = router?.mayStayHere(transaction) ?? true
+        if staysHere, let error = space.refusal(of: command, arguments) { return error }
+        if let error = limitExceeded(by: arguments, in: transaction) { return error }
         // As in Redis, check the memory limit when queueing. Skip this if commands in flight may still free memory; EXEC checks
         // again.
-        if connection.proposalsInFlight == 0, let error = replica.machine.execution.memoryRefusal(of: command) { return error }
+        if staysHere, connection.proposalsInFlight == 0, let error = replica.machine.execution.memoryRefusal(of: command) {
+            return error
+        }
         if context.traits.local(command) == .configSet, !rewriteClusterParameters(arguments) {
             return "ERR in a transaction, one CONFIG SET can't set both cluster-wide and per-node parameters"
         }
@@ -262,6 +271,16 @@ final class Transactions: NodeComponent {
             return abort(command, arguments, connection, error: "EXECABORT Transaction discarded because of previous errors.")
         }
         if transaction.hasWrites && pause.isActive { return pause.wait(connection) }
+        switch router?.decide(on: transaction, of: connection, isOnce: id != nil) {
+        case nil, .inOwnShard: break
+        case .wait(let wait): return wait
+        case .abort(let reason): return abort(command, arguments, connection, because: reason)
+        case .forward(let session):
+            recorder.noteDispatched(command, arguments, from: connection)
+            close(transaction, of: connection, once: id)
+            router?.forward(transaction, command, of: connection, to: session)
+            return .taken
+        }
         let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
         // Watched keys and KV.ONCE ids are replicated state, and a read must see the connection's unanswered writes.
         let isRead: Bool =
@@ -287,16 +306,20 @@ final class Transactions: NodeComponent {
         if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
         // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
         recorder.noteDispatchedWithoutMonitoring(command, from: connection)
-        drop(connection)
-        transaction.close(watches: connection.isWatching, once: id)
-        connection.isWatching = false
-        connection.awaitsOutcome = transaction.changesConnection
+        close(transaction, of: connection, once: id)
         if isLarge {
             return writes.beginLarge(.transaction, transaction.commandArguments, in: transaction.bytes, for: connection)
         }
         writes.propose(.transaction, transaction.commandArguments, for: connection, database: connection.database)
         if connection.skipsNextReply { writes.skipLastReply(connection) }
         return .taken
+    }
+
+    private func close(_ transaction: QueuedTransaction, of connection: ClientConnection, once id: ByteView?) {
+        drop(connection)
+        transaction.close(watches: connection.isWatching, once: id)
+        connection.isWatching = false
+        connection.awaitsOutcome = transaction.changesConnection
     }
 
     private func takeAsRead(_ exec: Command, _ transaction: QueuedTransaction, _ connection: ClientConnection) -> Dispatch {

@@ -1,0 +1,63 @@
+import Base
+import Database
+
+/// What a client connection has in other shards.
+final class ConnectionRouting {
+    /// The shard that has the connection's unanswered commands; nil for the node's own. A connection has commands in flight in one
+    /// shard at a time, which keeps them in order.
+    var session: ShardSession?
+    /// How many of those are reads outside the log. They count in `ClientConnection.proposalsInFlight` too.
+    var readsInFlight: Int = 0
+    /// The shards that may hold a blocked command, watches or subscriptions of the connection.
+    private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
+    /// The shard of the watched keys, and its session unless it is the node's own. Valid while `ClientConnection.isWatching`.
+    var watch: (shard: ShardID, session: ShardSession?) = (.first, nil)
+    /// The owner of the shard channels that it has last subscribed to.
+    var shardChannelOwner: ShardID?
+    /// Its user's rules when it first subscribed in another shard.
+    var subscriberRules: [UInt8] = []
+
+    var hasHosts: Bool { !hosts.isEmpty }
+
+    func noteState(in session: ShardSession) {
+        if !hosts.contains(where: { $0.session === session }) { hosts.append((session, SubscriptionCounts())) }
+    }
+
+    /// The subscriptions in all other shards.
+    var subscriptions: SubscriptionCounts { hosts.reduce(SubscriptionCounts()) { $0 + $1.subscriptions } }
+
+    func subscriptions(in session: ShardSession) -> SubscriptionCounts {
+        hosts.first { $0.session === session }?.subscriptions ?? SubscriptionCounts()
+    }
+
+    func setSubscriptions(_ counts: SubscriptionCounts, in session: ShardSession) {
+        if let position = hosts.firstIndex(where: { $0.session === session }) { hosts[position].subscriptions = counts }
+    }
+
+    /// Removes the state of a closed or reset connection from the other shards.
+    func disconnect(_ id: ConnectionID) {
+        for host in hosts { host.session.propose(.clientDisconnected, [id.rawValue]) }
+        hosts.removeAll()
+    }
+}
+
+extension SubscriptionCounts {
+    static func + (a: SubscriptionCounts, b: SubscriptionCounts) -> SubscriptionCounts {
+        var sum: SubscriptionCounts = a
+        (sum.channels, sum.patterns, sum.shards) = (a.channels + b.channels, a.patterns + b.patterns, a.shards + b.shards)
+        return sum
+    }
+}
+
+extension ClientConnection {
+    /// Whether its unanswered commands are in another shard.
+    var isForwarding: Bool { routing?.session != nil && proposalsInFlight > 0 }
+
+    /// `routing`, which is created on first use.
+    var shardRouting: ConnectionRouting {
+        if let routing { return routing }
+        let created: ConnectionRouting = ConnectionRouting()
+        routing = created
+        return created
+    }
+}

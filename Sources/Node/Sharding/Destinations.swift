@@ -1,0 +1,130 @@
+import Base
+import Database
+import RESP
+
+/// Where a command goes.
+enum Destination: Equatable {
+    /// It needs no particular shard, and runs in this node's.
+    case anyShard
+    case shard(ShardID)
+    /// It involves all shards (`ClusterWideCommands`).
+    case cluster
+    case refused(String)
+}
+
+/// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.
+final class Destinations {
+    static let crossShardError: String =
+        "CROSSSLOT Keys in request belong to different shards, the command was not executed; give them the same {hash tag}"
+    static let wrappedError: String =
+        "CROSSSLOT a command for all shards can't be in a transaction or in KV.ONCE; it was not executed"
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let links: ShardLinks
+    private let slots: SlotMap
+    private let own: ShardID
+    private let inner: Arguments = Arguments()
+
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ links: ShardLinks) {
+        (self.context, self.replica, self.clients, self.links) = (context, replica, clients, links)
+        (slots, own) = (links.slots, context.id.shard)
+    }
+
+    func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
+        let isClusterPort: Bool = connection.listener == .cluster
+        switch command.placement {
+        case .firstKey: return ofSlot(KeySlot.of(arguments[1]), connection)
+        case .keys, .watch, .shardChannels: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
+        case .anyShard: return command.scope == .local ? ofLocal(command, arguments, connection) : .anyShard
+        case .slot:
+            guard !isClusterPort, let slot = parseInteger(arguments[2]), (0..<Int64(KeySlot.count)).contains(slot) else {
+                return .anyShard
+            }
+            return .shard(slots.owner(ofSlot: Int(slot)))
+        case .wrapped: return ofWrapped(arguments, connection)
+        case .unwatch: return connection.isWatching ? .shard(connection.shardRouting.watch.shard) : .anyShard
+        case .publish: return .shard(.first)
+        case .channels:
+            guard isClusterPort, command.changesSubscriptions, command.access != .plain,
+                (1..<arguments.count).contains(where: { Destinations.namesKeyspaceEvents(arguments[$0]) })
+            else { return .shard(.first) }
+            return .refused("ERR a sharded cluster sends keyspace events only on the ordinary port, for all shards together")
+        case .blockedClient:
+            let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
+            return target?.isForwarding == true ? .shard(target?.routing?.session?.shard ?? own) : .anyShard
+        case .setting: return .cluster
+        case .allShards: return isClusterPort ? .shard(own) : .cluster
+        case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
+        }
+    }
+
+    /// The command inside KV.ONCE and its arguments, or else the command itself. Nil if the inner one is malformed.
+    func unwrapped(_ command: Command, _ arguments: Arguments) -> (command: Command, arguments: Arguments)? {
+        if command.kind != .once { return (command, arguments) }
+        inner.take(arguments.views, from: 2, count: arguments.count - 2)
+        return replica.table.command(for: inner.views).map { ($0.takeUnretainedValue(), inner) }
+    }
+
+    /// The id is stored where the command runs, so a retry through any node must go to the same shard.
+    private func ofWrapped(_ arguments: Arguments, _ connection: ClientConnection) -> Destination {
+        inner.take(arguments.views, from: 2, count: arguments.count - 2)
+        guard let command = replica.table.command(for: inner.views)?.takeUnretainedValue() else { return .anyShard }
+        switch command.placement {
+        case .setting, .allShards: return .refused(Destinations.wrappedError)
+        // KV.ONCE refuses these.
+        case .wrapped, .watch, .unwatch, .shardChannels: return .anyShard
+        default:
+            let destination: Destination = of(command, inner, from: connection)
+            return destination == .anyShard ? .shard(.first) : destination
+        }
+    }
+
+    private func ofKeys(_ indexes: [Int], in arguments: Arguments, _ connection: ClientConnection) -> Destination {
+        guard let first = indexes.first else { return .anyShard }
+        let slot: Int = KeySlot.of(arguments[first])
+        let owner: ShardID = slots.owner(ofSlot: slot)
+        guard indexes.dropFirst().allSatisfy({ slots.owner(of: arguments[$0]) == owner }) else {
+            return .refused(Destinations.crossShardError)
+        }
+        return ofSlot(slot, connection)
+    }
+
+    private func ofSlot(_ slot: Int, _ connection: ClientConnection) -> Destination {
+        let owner: ShardID = slots.owner(ofSlot: slot)
+        return owner == own || connection.listener != .cluster
+            ? .shard(owner) : .refused(redirection(slot, to: owner, connection))
+    }
+
+    /// Any node of a shard serves its keys, but the leader does it fastest.
+    private func redirection(_ slot: Int, to owner: ShardID, _ connection: ClientConnection) -> String {
+        let book: AddressBook = AddressBook(context: context, transport: ReadOnly(links.transport))
+        let nodes: [RemoteNode] = (links[owner].leader.map { [$0] } ?? []) + links[owner].nodes.filter { $0.status != nil }
+        if let address = nodes.lazy.compactMap({ book.address(of: $0.id, on: .cluster, for: connection) }).first {
+            return "MOVED \(slot) \(address.host):\(address.port)"
+        }
+        return "CLUSTERDOWN shard \(owner) has no reachable node with a cluster port; the command was not executed"
+    }
+
+    private func ofLocal(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Destination {
+        switch context.traits.local(command) {
+        case .sync where connection.listener != .cluster: return unsupported("SYNC outside the cluster port")
+        case .clientTracking where arguments[2].equalsIgnoringCase("on"):
+            if connection.listener != .cluster { return unsupported("CLIENT TRACKING outside the cluster port") }
+            let redirects: Bool = (3..<arguments.count).contains { arguments[$0].equalsIgnoringCase("redirect") }
+            return redirects ? unsupported("CLIENT TRACKING with REDIRECT") : .anyShard
+        case .configSet where connection.transaction != nil && context.configuration.hasClusterParameter(matching: arguments):
+            return .cluster
+        default: return .anyShard
+        }
+    }
+
+    private func unsupported(_ what: String) -> Destination {
+        .refused("ERR a sharded cluster does not support \(what) yet; nothing was executed")
+    }
+
+    private static func namesKeyspaceEvents(_ channel: ByteView) -> Bool {
+        channel.count >= 5 && channel.slice(0, 5).equals(ByteView("__key"))
+    }
+}

@@ -1,0 +1,193 @@
+import Base
+import Database
+import RESP
+
+/// Passes the replies and messages from other shards on to this node's clients.
+final class ForwardedReplies {
+    private let context: NodeContext
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let subscribers: Subscribers
+    private let blocked: BlockedClients
+    /// A forwarded command's arguments are not kept, so the slow log shows only its name.
+    private let name: Arguments = Arguments()
+    private var namedIndex: Int = -1
+    private let scratch: ByteBuffer = ByteBuffer()
+
+    init(
+        _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers,
+        _ blocked: BlockedClients
+    ) {
+        (self.context, self.clients, self.recorder, self.subscribers, self.blocked) = (
+            context, clients, recorder, subscribers, blocked
+        )
+    }
+
+    // MARK: the feed
+
+    /// Takes a frame of the feed. Returns false if it is malformed.
+    func takeFeed(_ payload: ByteView, of session: ShardSession) -> Bool {
+        var reader: ByteReader = ByteReader(payload)
+        guard let header = FeedHeader(&reader), session.isSealed(header.appliedNumber) else { return false }
+        if header.attachID != session.attachment?.id { return true }
+        var records: ByteView = payload.dropFirst(reader.offset)
+        if header.continues || !session.partialRecords.isEmpty {
+            session.partialRecords.append(records)
+            if header.continues { return session.partialRecords.count <= context.options.limits.peerOutputBytesMax }
+            records = session.partialRecords.view
+        }
+        defer { session.partialRecords.removeAll() }
+        // Check first: the records would be sent again, and must not be processed twice.
+        guard areWellFormed(records, session) else { return false }
+        if header.followsGap { closeWaitingClients(of: session, because: "replies or messages for them may have been lost") }
+        reader = ByteReader(records)
+        while let record = FeedRecord(&reader) { take(record, of: session) }
+        giveUpWrites(through: header.appliedNumber, of: session)
+        session.noteApplied(through: header.appliedNumber)
+        session.noteFeed(header, recordBytes: records.count)
+        return true
+    }
+
+    private func areWellFormed(_ records: ByteView, _ session: ShardSession) -> Bool {
+        var reader: ByteReader = ByteReader(records)
+        while reader.remaining > 0 {
+            guard let record = FeedRecord(&reader) else { return false }
+            if record.kind == .reply || record.kind == .blocked, record.subject == 0 || !session.isSealed(record.subject) {
+                return false
+            }
+        }
+        return true
+    }
+
+    private func take(_ record: FeedRecord, of session: ShardSession) {
+        switch record.kind {
+        case .reply, .blocked:
+            giveUpWrites(through: record.subject - 1, of: session)
+            session.noteApplied(through: record.subject)
+            guard let request = session.takeWrite(through: record.subject) else { return }
+            if record.kind == .reply { answer(request, record.bytes, delivery: record.detail) } else { block(request) }
+        case .unblocked:
+            if isWaiting(record.subject, in: session) { blocked.answer(record.subject, record.bytes, delivery: record.detail) }
+        case .claimed:
+            if isWaiting(record.subject, in: session) { blocked.claimAnswered(record.subject, isGranted: record.detail == 1) }
+        case .message:
+            let message: ByteView = record.bytes.dropFirst(Int(record.subject) * 8)
+            for position in 0..<Int(record.subject) {
+                // After RESET, a connection has no subscriptions here although the shard may not know that yet.
+                guard let connection = clients.open(record.bytes.integer(at: position * 8, as: UInt64.self)),
+                    connection.routing?.subscriptions(in: session).isEmpty == false
+                else { continue }
+                subscribers.pushFromOtherShard(message, to: connection)
+            }
+        case .subscriptions:
+            clients[record.subject]?.routing?.setSubscriptions(SubscriptionCounts(packed: record.detail), in: session)
+        case .selected: clients[record.subject]?.database = Int(record.detail)
+        }
+    }
+
+    private func isWaiting(_ number: UInt64, in session: ShardSession) -> Bool {
+        clients[number].map { $0.routing?.session === session && ($0.isBlocked || $0.claimed != nil) } ?? false
+    }
+
+    // MARK: replies
+
+    /// Takes a frame with the replies to consecutive reads. Returns false if it is malformed.
+    func takeReadReplies(_ payload: ByteView, of session: ShardSession) -> Bool {
+        var reader: ByteReader = ByteReader(payload)
+        guard var number = reader.integer(UInt64.self) else { return false }
+        while reader.remaining > 0 {
+            guard let length = reader.integer(UInt32.self), let reply = reader.bytes(Int(length)) else { return false }
+            // A read that was sent again may be answered twice.
+            if session.reads.first?.number == number { answerNextRead(of: session, reply) }
+            number &+= 1
+        }
+        return true
+    }
+
+    private func answerNextRead(of session: ShardSession, _ reply: ByteView) {
+        guard let request = session.takeRead() else { return }
+        if request.completion == nil { clients[request.connection]?.routing?.readsInFlight -= 1 }
+        answer(request, reply, delivery: 0)
+    }
+
+    private func answer(_ request: ShardSession.Request, _ reply: ByteView, delivery: UInt64) {
+        if let completion = request.completion { return completion(reply) }
+        guard let connection = clients[request.connection] else { return }
+        let command: Command = request.command.takeUnretainedValue()
+        let start: Int = connection.output.count
+        // The replies of SUBSCRIBE and its like are messages, which CLIENT REPLY does not turn off.
+        if !request.discards && !connection.repliesAreOff || command.changesSubscriptions && !connection.isClosing {
+            connection.output.append(reply)
+        }
+        recorder.noteAnswered(command.index, name(of: command), connection, taken: request.taken)
+        if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }
+        connection.noteReply(bytes: reply.count)
+        if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
+        connection.proposalsInFlight -= 1
+        clients.didReply(connection)
+        clients.didAnswer(connection)
+    }
+
+    private func block(_ request: ShardSession.Request) {
+        guard let connection = clients[request.connection] else { return }
+        let command: Command = request.command.takeUnretainedValue()
+        if request.discards { connection.skippedProposal = request.number }
+        blocked.block(connection, command.index, name(of: command))
+    }
+
+    private func name(of command: Command) -> Arguments {
+        if namedIndex != command.index { name.replace(with: command.fullName.split(separator: "|").map { Array($0.utf8) }) }
+        namedIndex = command.index
+        return name
+    }
+
+    // MARK: unknown outcomes
+
+    /// The shard has had no leader for too long. Reads get an error. A write may still be executed, so its connection is closed.
+    func giveUp(on session: ShardSession) {
+        scratch.removeAll()
+        ReplyWriter(scratch).error(text: session.refusal)
+        while !session.reads.isEmpty { answerNextRead(of: session, scratch.view) }
+        giveUpWrites(through: .max - 1, of: session)
+        closeWaitingClients(of: session, because: "the shard has no known leader")
+    }
+
+    /// Closes the connections of the unanswered writes up to a number.
+    @inline(__always)
+    private func giveUpWrites(through number: UInt64, of session: ShardSession) {
+        if session.writes.first?.number ?? .max <= number { closeWriters(through: number, of: session) }
+    }
+
+    @inline(never)
+    private func closeWriters(through number: UInt64, of session: ShardSession) {
+        var closed: Int = 0
+        while let request = session.takeWrite(through: number) {
+            if let completion = request.completion {
+                completion(nil)
+            } else if let connection = clients.open(request.connection.rawValue) {
+                clients.closeForUnknownOutcome(connection)
+                closed += 1
+            }
+        }
+        if closed == 0 { return }
+        context.log(
+            .warning, "closed \(closed) clients: shard \(session.shard) may have executed their commands, but no reply arrived")
+    }
+
+    private func closeWaitingClients(of session: ShardSession, because reason: String) {
+        var closed: Int = 0
+        for connection in clients.ordered where !connection.isClosing {
+            if isWaiting(connection.id.rawValue, in: session) {
+                clients.closeForUnknownOutcome(connection)
+            } else if connection.routing?.subscriptions(in: session).isEmpty == false {
+                clients.close(connection, .afterOutput)
+            } else {
+                continue
+            }
+            closed += 1
+        }
+        if closed > 0 {
+            context.log(.warning, "closed \(closed) blocked clients and subscribers of shard \(session.shard): \(reason)")
+        }
+    }
+}

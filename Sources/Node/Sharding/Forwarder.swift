@@ -1,0 +1,237 @@
+import Base
+import Database
+import RESP
+
+/// Sends this node's commands to the other shards, with backpressure, and keeps each `ShardSession` attached to its leader.
+final class Forwarder: NodeComponent {
+    /// The size of a forwarded reply can't be estimated, so only this many that may be large are in flight for one connection.
+    private static let uncheckedMax: Int = 128
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let links: ShardLinks
+    private let space: DiskSpace
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let blocked: BlockedClients
+    private let replies: ForwardedReplies
+    /// By shard; nil for this node's own.
+    private let byShard: [ShardSession?]
+    let sessions: [ShardSession]
+    private var unflushed: [ShardSession] = []
+    /// `ShardLinks.changes` and `ShardState.directoryChanges`, when the sessions last followed them.
+    private var followed: (links: UInt64, directory: UInt64) = (0, 0)
+    private var timersDue: Instant = Instant(nanoseconds: 0)
+    /// By shard: the start of the outage for which clients were disconnected.
+    private var handledOutages: [Instant?]
+    private var hasEndedIncarnation: Bool = false
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ links: ShardLinks, _ space: DiskSpace, _ clients: ClientTable,
+        _ recorder: CommandRecorder, _ blocked: BlockedClients, _ replies: ForwardedReplies
+    ) {
+        (self.context, self.replica, self.links, self.space) = (context, replica, links, space)
+        (self.clients, self.recorder, self.blocked, self.replies) = (clients, recorder, blocked, replies)
+        byShard = links.slots.shards.map { $0 == context.id.shard ? nil : ShardSession(context, links, shard: $0) }
+        sessions = byShard.compactMap { $0 }
+        handledOutages = Array(repeating: nil, count: byShard.count)
+        for session in sessions { session.wantsFlush = { [unowned self, unowned session] in unflushed.append(session) } }
+    }
+
+    /// Nil for this node's own shard.
+    subscript(shard: ShardID) -> ShardSession? { byShard[shard.rawValue] }
+
+    // MARK: taking commands
+
+    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, to session: ShardSession) -> Dispatch
+    {
+        let routing: ConnectionRouting = connection.shardRouting
+        // A script may have to write or to wait, so it always goes through the log. As on this node, a read follows its
+        // connection's writes through the log, and PUBSUB follows everyone's.
+        let isRead: Bool =
+            command.scope(of: arguments) == .read && !command.runsScript && routing.readsInFlight == connection.proposalsInFlight
+            && !(command.flags.contains(.pubsub) && !session.queue.isEmpty)
+        if let wait = wait(for: session, connection, isRead: isRead, mayReplyLarge: command.repliesWithStoredData(arguments)) {
+            return wait
+        }
+        let isWrite: Bool = command.scope(of: arguments) == .write
+        if let error = refusal(
+            by: session, bytes: arguments.byteCountBound, isWrite: isWrite, mayGrow: space.mayGrow(command, arguments))
+        {
+            return clients.refuseInOrder(connection, error)
+        }
+        recorder.noteDispatched(command, arguments, from: connection)
+        if isRead {
+            read(command, arguments, from: connection, in: session)
+            return .taken
+        }
+        if command.flags.contains(.blocking) && blocked.mayBlock(command, arguments) {
+            connection.awaitsOutcome = true
+            routing.noteState(in: session)
+        }
+        if command.changesSubscriptions { noteSubscriber(connection, in: session) }
+        if command.categories.contains(.transaction) {
+            connection.isWatching = command.kind == .watch
+            routing.noteState(in: session)
+        }
+        write(.command, command, arguments, from: connection, in: session)
+        return .taken
+    }
+
+    /// Nil if the connection's next command may go to the shard now.
+    func wait(for session: ShardSession, _ connection: ClientConnection, isRead: Bool, mayReplyLarge: Bool) -> Dispatch? {
+        if !connection.isIdle {
+            guard let routing = connection.routing, routing.session === session, isRead || routing.readsInFlight == 0,
+                connection.proposalsInFlight < context.options.limits.clientProposalsMax
+            else { return .mustWait }
+            let ahead: Int = connection.proposalsInFlight
+            if mayReplyLarge,
+                ahead >= Forwarder.uncheckedMax
+                    || ahead * connection.recentReplyBytesMax > context.options.limits.clientAheadBytesMax
+            {
+                return .mustWait
+            }
+        }
+        return isFull(session) && session.unavailableSince == nil ? .noCapacity : nil
+    }
+
+    private func isFull(_ session: ShardSession) -> Bool { session.bytes > context.options.limits.proposalBytesMax }
+
+    /// The error if the shard can't take a command now; otherwise nil.
+    func refusal(by session: ShardSession, bytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? {
+        if session.unavailableSince != nil {
+            if session.isRefusingCommands { return session.refusal }
+            if isFull(session) {
+                return
+                    "CLUSTERDOWN \(session.bytes) bytes of commands are waiting for a leader of shard \(session.shard), and the "
+                    + "limit is \(context.options.limits.proposalBytesMax); the command was not executed"
+            }
+        }
+        if !isWrite && bytes <= context.options.limits.unfragmentedBytesMax { return nil }
+        guard let status = session.leaderStatus else { return nil }
+        if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
+            return status.diskError
+        }
+        if bytes <= max(context.options.limits.unfragmentedBytesMax, min(status.workBytes, clients.memoryLimit)) { return nil }
+        return "OOM the command has \(MemoryBudget.text(bytes)), and this node and shard \(session.shard) can spare "
+            + "\(MemoryBudget.text(min(status.workBytes, clients.memoryLimit))) of memory for it; it was not executed"
+    }
+
+    func noteSubscriber(_ connection: ClientConnection, in session: ShardSession) {
+        let routing: ConnectionRouting = connection.shardRouting
+        if routing.subscriptions.isEmpty {
+            routing.subscriberRules = replica.machine.users[id: connection.login.user]?.line ?? []
+        }
+        connection.maySubscribe = true
+        routing.noteState(in: session)
+    }
+
+    func write(
+        _ kind: CommandBatch.ItemKind, _ command: Command, _ arguments: Arguments, from connection: ClientConnection,
+        in session: ShardSession
+    ) {
+        session.addWrite(kind, arguments, begin(command, from: connection, in: session), of: connection)
+    }
+
+    func read(
+        _ command: Command, _ arguments: Arguments, from connection: ClientConnection, in session: ShardSession,
+        options: GuestReadOptions = []
+    ) {
+        session.addRead(
+            arguments, begin(command, from: connection, in: session), of: connection, version: connection.version,
+            options: options)
+        connection.shardRouting.readsInFlight += 1
+    }
+
+    private func begin(_ command: Command, from connection: ClientConnection, in session: ShardSession) -> ShardSession.Request {
+        check(connection.login.isAccepted, "only an authenticated client's commands are forwarded")
+        var request: ShardSession.Request = ShardSession.Request(
+            connection: connection.id, command: command, taken: context.now.instant)
+        request.discards = connection.skipsNextReply
+        connection.skipsNextReply = false
+        connection.shardRouting.session = session
+        connection.proposalsInFlight += 1
+        recorder.noteBypassedLog()
+        context.statistics.commandsForwardedToShards += 1
+        return request
+    }
+
+    // MARK: frames from leaders
+
+    /// Call when a node's status or link has changed. A leader that has stepped down has dropped the attachment, even if it leads
+    /// again by the end of this turn.
+    func noteChange(of shard: ShardID) {
+        guard let session = self[shard], let attachment = session.attachment else { return }
+        let leader: RemoteNode? = links[shard].leader
+        if leader?.link !== attachment.link || leader?.status?.role.term != attachment.term { session.detach() }
+    }
+
+    func receiveFeed(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
+        guard let session = self[shard], session.attachment?.link === link else { return true }
+        let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
+        defer { noteProgress(of: session, wasFull: wasFull) }
+        return replies.takeFeed(payload, of: session)
+    }
+
+    func receiveReplies(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
+        guard let session = self[shard], session.attachment?.link === link else { return true }
+        let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
+        defer { noteProgress(of: session, wasFull: wasFull) }
+        return replies.takeReadReplies(payload, of: session)
+    }
+
+    private func noteProgress(of session: ShardSession, wasFull: Bool) {
+        timersDue = min(timersDue, session.confirmationDue)
+        if wasFull && session.bytes <= context.options.limits.proposalBytesMax / 2 { clients.capacityIsFree() }
+    }
+
+    // MARK: the end of a turn
+
+    func afterProposing() {
+        let state: ShardState? = replica.machine.shard
+        if followed != (links.changes, state?.directoryChanges ?? 0) {
+            followed = (links.changes, state?.directoryChanges ?? 0)
+            for session in sessions { session.followLeader(identity: state?.members(of: session.shard)?.identity) }
+            timersDue = context.now.instant
+        }
+        if timersDue <= context.now.instant { runTimers() }
+        if context.lifecycle.hasEndedIncarnation && !hasEndedIncarnation { endIncarnation() }
+        for session in unflushed { session.flush() }
+        unflushed.removeAll(keepingCapacity: true)
+    }
+
+    var activeDeadline: Instant { unflushed.isEmpty ? timersDue : context.now.instant }
+
+    private func runTimers() {
+        timersDue = .never
+        for session in sessions {
+            if session.confirmationDue <= context.now.instant { session.confirmFeed() }
+            timersDue = min(timersDue, session.confirmationDue)
+            guard let since = session.unavailableSince, handledOutages[session.shard.rawValue] != since else { continue }
+            if session.isRefusingCommands {
+                handledOutages[session.shard.rawValue] = since
+                replies.giveUp(on: session)
+            } else {
+                timersDue = min(timersDue, since + context.options.noLeaderGrace)
+            }
+            // Commands that wait for capacity are refused while the shard has no leader.
+            if isFull(session) { clients.capacityIsFree() }
+        }
+        if clients.hasResumable { context.isTurnWanted = true }
+    }
+
+    /// Tells the other shards that this node's connections are closing, so that they pop no more elements for them.
+    private func endIncarnation() {
+        hasEndedIncarnation = true
+        if clients.all.contains(where: { $0.routing?.hasHosts == true }) {
+            for session in sessions { session.propose(.incarnationEnds, []) }
+        }
+    }
+
+    /// Whether a stopping node has nothing more to wait for from the shards that have a leader.
+    var isDrained: Bool {
+        hasEndedIncarnation && sessions.allSatisfy { $0.isIdle || $0.attachment == nil && $0.writes.isEmpty && $0.reads.isEmpty }
+    }
+
+    var leak: String? { sessions.first { !$0.isIdle || !$0.writes.isEmpty }.map { "commands for shard \($0.shard)" } }
+}

@@ -1,0 +1,85 @@
+import Base
+import Database
+
+/// On a leader: sends the messages in the outboxes to the other shards' leaders, and has acknowledged ones removed.
+///
+/// It reads only applied state, so no shard ever sees a message that a later leader could take back.
+final class OutboxSender: NodeComponent {
+    private struct Progress {
+        /// The attachment and this node's term when `sentThrough` was reset.
+        var attachID: UInt64 = 0
+        var term: Term = .zero
+        var sentThrough: UInt64 = 0
+        /// The proposal with the last acknowledgement.
+        var proposal: UInt64 = 0
+    }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let links: ShardLinks
+    private let directory: ShardDirectory
+    private let forwarder: Forwarder
+    private var progress: [Progress]
+    private let items: ByteBuffer = ByteBuffer()
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ directory: ShardDirectory,
+        _ forwarder: Forwarder
+    ) {
+        (self.context, self.replica, self.proposer) = (context, replica, proposer)
+        (self.links, self.directory, self.forwarder) = (links, directory, forwarder)
+        progress = Array(repeating: Progress(), count: links.slots.shardCount)
+    }
+
+    /// Nil unless this node has messages to send.
+    private var outboxes: Outboxes? {
+        guard directory.role.leads, replica.resync == nil, let outboxes = replica.machine.shard?.outboxes else { return nil }
+        return outboxes.messageCount > 0 ? outboxes : nil
+    }
+
+    func beforeProposing() {
+        guard let outboxes else { return }
+        for session in forwarder.sessions
+        where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
+            && proposer.queue.appliedThrough >= progress[session.shard.rawValue].proposal
+        {
+            proposer.propose(
+                .messagesAcknowledged, UInt64(session.shard.rawValue), min(session.appliedMessages, outboxes[session.shard].last))
+            progress[session.shard.rawValue].proposal = proposer.lastNumber
+        }
+    }
+
+    func afterProposing() {
+        // A suspended script's entry is not completely applied.
+        guard let outboxes, !replica.machine.isSuspended else { return }
+        for session in forwarder.sessions { send(outboxes[session.shard], through: session) }
+    }
+
+    private func send(_ box: Outboxes.Box, through session: ShardSession) {
+        guard let attachment = session.attachment else { return }
+        var state: Progress = progress[session.shard.rawValue]
+        defer { progress[session.shard.rawValue] = state }
+        let applied: UInt64 = max(box.acknowledged, session.appliedMessages)
+        if state.attachID != attachment.id || state.term != directory.role.term {
+            (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
+        }
+        // One batch is in flight, which bounds what the receiver must hold.
+        if state.sentThrough > applied || applied >= box.last { return }
+        state.sentThrough = applied
+        while state.sentThrough < box.last && items.count < context.options.limits.batchBytesMax {
+            state.sentThrough += 1
+            items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
+        }
+        links.transport.send(.proposals, on: attachment.link) { output in
+            output.append(integer: attachment.term.rawValue)
+            CommandBatch.appendBatchHeader(
+                owner: context.id.shard.sender, incarnation: Incarnation(1), first: applied + 1,
+                count: Int(state.sentThrough - applied), byteCount: items.count, to: output)
+            output.append(items.view)
+        }
+        items.removeAll()
+    }
+
+    var leak: String? { replica.machine.shard?.outboxes.messageCount ?? 0 > 0 ? "messages for other shards" : nil }
+}

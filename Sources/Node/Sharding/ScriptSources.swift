@@ -1,0 +1,90 @@
+import Base
+import Database
+import RESP
+
+/// The sources of the scripts that this node's clients have sent with EVAL. EVAL caches a script only in the shard that runs it, so
+/// this node supplies the source before it sends EVALSHA to another shard.
+final class ScriptSources {
+    private final class Script {
+        let source: [UInt8]
+        /// The shards that have been sent the source.
+        var shards: Set<ShardID> = []
+        var lastUse: UInt64 = 0
+
+        init(_ source: [UInt8]) { self.source = source }
+    }
+
+    /// As many as a shard caches.
+    private static let countMax: Int = 500
+    private static let bytesMax: Int = 16 << 20
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let forwarder: Forwarder
+    private var scripts: [[UInt8]: Script] = [:]
+    private var byteCount: Int = 0
+    private var uses: UInt64 = 0
+    /// The state and its count of SCRIPT FLUSH when `scripts` was last emptied.
+    private var flushes: (state: ObjectIdentifier, count: UInt64)?
+    /// The last proposal with a source for this node's own shard.
+    private var lastOwnProposal: UInt64 = 0
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ forwarder: Forwarder) {
+        (self.context, self.replica, self.proposer, self.forwarder) = (context, replica, proposer, forwarder)
+    }
+
+    /// Whether a source is on its way into this shard's log. Scripts must then follow it through the log.
+    var isSupplyingOwnShard: Bool { proposer.queue.appliedThrough < lastOwnProposal }
+
+    /// Call for EVAL.
+    func remember(_ source: ByteView) {
+        forgetIfFlushed()
+        let hash: [UInt8] = SHA1.hash(source)
+        use(scripts[hash] ?? add(hash, source))
+    }
+
+    /// Makes sure that a shard has the script with this hash in hexadecimal, if this node knows its source.
+    func supply(_ digits: ByteView, to shard: ShardID) {
+        forgetIfFlushed()
+        let execution: Execution = replica.machine.execution
+        guard let hash = SHA1.hash(digits: digits), !execution.isScriptLoaded(hash) else { return }
+        let session: ShardSession? = forwarder[shard]
+        let cached: ByteView? = execution.script(hash)
+        if session == nil && cached != nil || session?.isRefusingCommands ?? replica.isRefusingCommands { return }
+        guard let script = scripts[hash] ?? cached.flatMap({ add(hash, $0) }) else { return }
+        use(script)
+        guard script.shards.insert(shard).inserted else { return }
+        if let session { return session.propose([[InternalCommand.cacheScript.rawValue], script.source]) }
+        let bytes: ByteBuffer = ByteBuffer()
+        bytes.append([InternalCommand.cacheScript.rawValue] + script.source)
+        proposer.propose(bytes, argumentEnds: [1, bytes.count])
+        lastOwnProposal = proposer.lastNumber
+    }
+
+    private func use(_ script: Script?) {
+        uses += 1
+        script?.lastUse = uses
+    }
+
+    private func add(_ hash: [UInt8], _ source: ByteView) -> Script? {
+        if source.count > context.options.limits.unfragmentedBytesMax { return nil }
+        while scripts.count >= ScriptSources.countMax || byteCount + source.count > ScriptSources.bytesMax,
+            let oldest = scripts.min(by: { $0.value.lastUse < $1.value.lastUse })
+        {
+            byteCount -= oldest.value.source.count
+            scripts[oldest.key] = nil
+        }
+        let script: Script = Script(source.array)
+        scripts[hash] = script
+        byteCount += source.count
+        return script
+    }
+
+    private func forgetIfFlushed() {
+        guard let state = replica.machine.shard else { return }
+        if let flushes, flushes == (ObjectIdentifier(state), state.scriptFlushes) { return }
+        flushes = (ObjectIdentifier(state), state.scriptFlushes)
+        (scripts, byteCount) = ([:], 0)
+    }
+}

@@ -1,0 +1,49 @@
+import Base
+import Database
+
+/// Creates and owns the components that only a sharded node has (docs/internals/sharding.md).
+final class ShardComponents {
+    let links: ShardLinks
+    let directory: ShardDirectory
+    let forwarder: Forwarder
+    let host: GuestHost
+    let outbox: OutboxSender
+    let clusterWide: ClusterWideCommands
+    let router: ShardRouter
+    let frames: ShardFrameRouter
+
+    init(
+        _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
+        _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
+        _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
+        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter
+    ) {
+        self.links = links
+        directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space)
+        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked)
+        forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
+        let reads: GuestReads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
+        host = GuestHost(context, replica, entries, links, directory, reads)
+        outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
+        clusterWide = ClusterWideCommands(context, replica, proposer, space, clients, recorder, links, forwarder, reads)
+        router = ShardRouter(
+            context, replica, clients, recorder, subscribers, writes, Destinations(context, replica, clients, links), forwarder,
+            clusterWide, ScriptSources(context, replica, proposer, forwarder))
+        frames = ShardFrameRouter(context, links, directory, host, forwarder)
+        links.transport.delegate = frames
+    }
+
+    /// The directory decides whether this node leads before the others act on that. Messages follow their session's attachment.
+    @inline(__always)
+    func forEach(_ visitor: inout some ComponentVisitor) {
+        visitor.visit(directory)
+        visitor.visit(links)
+        visitor.visit(host)
+        visitor.visit(forwarder)
+        visitor.visit(outbox)
+        visitor.visit(clusterWide)
+    }
+
+    /// Whether a stopping node has nothing more to wait for from other shards.
+    var isDrained: Bool { forwarder.isDrained && clusterWide.isIdle }
+}

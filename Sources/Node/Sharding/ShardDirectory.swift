@@ -1,0 +1,160 @@
+import Base
+import Consensus
+import Database
+
+/// Keeps the shards informed of each other. Every node sends its status to the other shards' nodes. A leader stores what other
+/// leaders report about their members, and every node links to the stored members.
+final class ShardDirectory: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let links: ShardLinks
+    private let membership: Membership
+    private let absentNodes: AbsentNodeTracker
+    private let space: DiskSpace
+    /// By shard: the nodes that this one was started with.
+    private var givenMembers: [[ShardMembers.Member]]
+    /// What the other shards were last told.
+    private(set) var role: ShardStatus.Role = ShardStatus.Role()
+    private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
+    /// Counts the rounds of keepalives.
+    private(set) var keepalives: UInt64 = 0
+    /// `ShardLinks.changes` and the state of the stored directory, when they were last compared.
+    private var followed: (links: UInt64, directory: UInt64, machine: ObjectIdentifier)?
+    /// The last proposal with another shard's members.
+    private var lastProposal: UInt64 = 0
+    private var hasUnstoredMembers: Bool = false
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ membership: Membership,
+        _ absentNodes: AbsentNodeTracker, _ space: DiskSpace
+    ) {
+        (self.context, self.replica, self.proposer, self.links) = (context, replica, proposer, links)
+        (self.membership, self.absentNodes, self.space) = (membership, absentNodes, space)
+        givenMembers = Array(repeating: [], count: links.slots.shardCount)
+        for node in context.options.otherShards {
+            givenMembers[node.id.shard.rawValue].append(ShardMembers.Member(id: node.id, address: node.address))
+        }
+    }
+
+    // MARK: members of other shards
+
+    func beforeProposing() {
+        let machine: StateMachine = replica.machine
+        if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges ?? 0, ObjectIdentifier(machine)) }) ?? true {
+            followDirectory()
+            followed = (links.changes, machine.shard?.directoryChanges ?? 0, ObjectIdentifier(machine))
+            hasUnstoredMembers = true
+        }
+        if hasUnstoredMembers && role.leads && proposer.queue.appliedThrough >= lastProposal { storeReportedMembers() }
+    }
+
+    private func followDirectory() {
+        var hasChanged: Bool = false
+        for shard in links.slots.shards where shard != context.id.shard {
+            let given: [ShardMembers.Member] = givenMembers[shard.rawValue]
+            let members: [ShardMembers.Member] = replica.machine.shard?.members(of: shard)?.members ?? given
+            for member in members {
+                hasChanged = hasChanged || links[member.id] == nil
+                let node: RemoteNode = links[member.id] ?? links.add(member.id)
+                let address: String? = node.peer.listeners.announced.peer?.text ?? given.first { $0.id == member.id }?.address
+                links.setAddress(address ?? member.address, of: node)
+            }
+            // A node that has dialled this one may have joined just now, so it stays while it is linked.
+            for node in links[shard].nodes where node.peer.link == nil && !members.contains(where: { $0.id == node.id }) {
+                links.remove(node)
+                hasChanged = true
+            }
+        }
+        if hasChanged || !absentNodes.removed.isEmpty { absentNodes.trackRemovedNodes() }
+    }
+
+    private func storeReportedMembers() {
+        hasUnstoredMembers = false
+        for shard in links.slots.shards {
+            guard let reported = links[shard].leader?.status?.members, reported.shard == shard else { continue }
+            if let stored = replica.machine.shard?.members(of: shard),
+                stored.members == reported.members || stored.index >= reported.index || stored.identity != reported.identity
+            {
+                continue
+            }
+            let bytes: ByteBuffer = ByteBuffer()
+            bytes.append(byte: InternalCommand.shardMembers.rawValue)
+            reported.encode(into: bytes)
+            proposer.propose(bytes, argumentEnds: [1, bytes.count])
+            lastProposal = proposer.lastNumber
+        }
+    }
+
+    // MARK: this node's status
+
+    func afterProposing() {
+        let current: ShardStatus.Role = currentRole
+        let isDue: Bool = activeDeadline <= context.now.instant
+        if current == role && !isDue { return }
+        if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
+        if current.leads && !role.leads { (hasUnstoredMembers, context.isTurnWanted) = (true, true) }
+        role = current
+        if isDue { closeSilentLinks() }
+        let status: ShardStatus = status
+        for node in links.all { send(status, to: node) }
+    }
+
+    private var currentRole: ShardStatus.Role {
+        let record: ShardRecord? = replica.machine.shard?.record
+        var current: ShardStatus.Role = ShardStatus.Role(term: replica.raft.term, identity: record?.identity ?? 0)
+        current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
+        guard let record, replica.raft.role == .leader, replica.canServe, replica.machine.appliedIndex >= replica.raft.termStart
+        else { return current }
+        (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
+        return current
+    }
+
+    private var status: ShardStatus {
+        var status: ShardStatus = ShardStatus()
+        (status.role, status.shardCount, status.appliedIndex) = (role, links.slots.shardCount, replica.machine.appliedIndex)
+        if !role.leads { return status }
+        status.workBytes = replica.machine.execution.budget.workBytes
+        status.diskError = role.refusedWrites == .nothing ? "" : space.error
+        let index: LogIndex = replica.raft.commitIndex
+        let members: [ShardMembers.Member] = replica.raft.configuration(at: index).members.ordered().map {
+            // A node's own address may be a wildcard, which no other node can dial.
+            let address: String = membership.address(of: $0)
+            return ShardMembers.Member(id: $0, address: ClientAddress.isAny(ClientAddress.host(of: address)) ? "" : address)
+        }
+        status.members = ShardMembers(shard: context.id.shard, identity: role.identity, index: index, members: members)
+        return status
+    }
+
+    /// Sends what a node needs to know first on a new link.
+    func linkOpened(to node: RemoteNode) {
+        guard let link = node.link else { return }
+        links.transport.sendOwnAddresses(on: link, withListeners: true)
+        send(status, to: node)
+    }
+
+    private func send(_ status: ShardStatus, to node: RemoteNode) {
+        guard let link = node.link else { return }
+        var status: ShardStatus = status
+        status.receiverIdentity = replica.machine.shard?.members(of: node.id.shard)?.identity ?? 0
+        links.transport.send(.shardStatus, on: link) { status.encode(into: $0) }
+    }
+
+    private func closeSilentLinks() {
+        let now: Instant = context.now.instant
+        // If this node was paused, the silence on its links is not the other nodes' fault.
+        let wasPaused: Bool = now - activeDeadline > ShardLinks.keepaliveInterval
+        let silenceMax: Nanoseconds = Nanoseconds(
+            2 * ShardLinks.keepaliveInterval.rawValue + context.options.linkSilenceMax.rawValue)
+        activeDeadline = now + ShardLinks.keepaliveInterval
+        keepalives += 1
+        for link in links.all.compactMap(\.link) {
+            if wasPaused { link.heardAt = now }
+            if now - link.heardAt > silenceMax {
+                links.transport.close(link, because: "received nothing for \((now - link.heardAt).rawValue / 1_000_000) ms")
+            } else if link.output.count > context.options.limits.peerOutputBytesMax {
+                links.transport.close(link, because: "\(link.output.count) bytes wait to be sent, over the limit")
+            }
+        }
+    }
+}

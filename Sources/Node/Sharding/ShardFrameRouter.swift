@@ -1,0 +1,94 @@
+import Base
+import Database
+import DistributedSnapshot
+
+/// Routes the events and frames of the links to other shards.
+final class ShardFrameRouter: PeerTransportDelegate {
+    private let context: NodeContext
+    private let links: ShardLinks
+    private let directory: ShardDirectory
+    private let host: GuestHost
+    private let forwarder: Forwarder
+
+    init(_ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder) {
+        (self.context, self.links, self.directory, self.host, self.forwarder) = (context, links, directory, host, forwarder)
+    }
+
+    func isInOtherShard(_ node: NodeID) -> Bool { node.shard != context.id.shard }
+
+    /// Takes over an accepted link whose hello comes from another shard. The dialler sends nothing else before it has an answer.
+    func adopt(_ link: PeerLink, _ hello: PeerHello, from transport: PeerTransport) {
+        transport.move(link, to: links.transport)
+        take(hello, on: link)
+    }
+
+    func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {
+        guard let link = links.transport.links[id.rawValue], !link.isClosing else { return }
+        link.heardAt = context.now.instant
+        if !link.isOpen { links.noteChange() }
+        links.transport.receive(bytes, on: link)
+    }
+
+    func dialFailed(to node: NodeID, reason: String) {
+        links.transport.dialFailed(to: node, reason: reason)
+        links.noteDialFailed()
+    }
+
+    func closed(_ id: PeerLinkID) {
+        if links.transport.links[id.rawValue] == nil { return }
+        links.transport.closed(id)
+        links.noteChange()
+    }
+
+    // MARK: PeerTransportDelegate
+
+    func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID { .none }
+
+    func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
+        links.linkEnded(to: peer.id)
+        forwarder.noteChange(of: peer.id.shard)
+    }
+
+    func take(_ frame: PeerFrame, on link: PeerLink) {
+        if frame.type == .refusal { return receiveRejection(frame.payload.text, on: link) }
+        guard link.isOpen, let node = link.peer.flatMap({ links[$0] }) else {
+            if frame.type == .hello, let hello = PeerHello(payload: frame.payload) { return take(hello, on: link) }
+            return links.transport.close(link, because: "its first frame was not a valid hello")
+        }
+        if !take(frame, from: node, on: link) {
+            links.transport.close(link, because: "a frame of type \(frame.type) is malformed or unexpected")
+        }
+    }
+
+    private func take(_ hello: PeerHello, on link: PeerLink) {
+        if let node = links.take(hello, on: link) { directory.linkOpened(to: node) }
+    }
+
+    private func take(_ frame: PeerFrame, from node: RemoteNode, on link: PeerLink) -> Bool {
+        switch frame.type {
+        case .proposals: return host.receiveProposals(frame.payload, from: node)
+        case .guestReads: return host.receiveReads(frame.payload, from: node, on: link)
+        case .guestAttach: return host.receiveAttach(frame.payload, from: node, on: link)
+        case .guestFeed: return forwarder.receiveFeed(frame.payload, from: node.id.shard, on: link)
+        case .guestReplies: return forwarder.receiveReplies(frame.payload, from: node.id.shard, on: link)
+        case .shardStatus:
+            guard let status = ShardStatus(frame.payload) else { return false }
+            links.take(status, from: node)
+            forwarder.noteChange(of: node.id.shard)
+        case .clientAddress: node.peer.setClientAddress(frame.payload)
+        case .listeners:
+            node.peer.listeners = ListenerAddresses(frame.payload)
+            links.setAddress(node.peer.listeners.announced.peer?.text ?? "", of: node)
+        default: return false
+        }
+        return true
+    }
+
+    private func receiveRejection(_ reason: String, on link: PeerLink) {
+        defer { links.transport.close(link) }
+        guard let peer = link.peer.flatMap({ links[$0]?.peer }), peer.lastFailure != reason else { return }
+        peer.lastFailure = reason
+        context.log(.error, "the node at \(link.address) refused this one: \(reason)")
+    }
+}

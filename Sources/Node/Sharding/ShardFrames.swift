@@ -1,0 +1,149 @@
+import Base
+import Database
+
+/// What a node reports about itself to a node of another shard. It is also the keepalive of their link.
+package struct ShardStatus: Equatable {
+    /// The part that is sent at once when it changes.
+    struct Role: Equatable {
+        var term: Term = .zero
+        /// It leads its shard, and has applied the entries of all earlier terms.
+        var leads: Bool = false
+        /// It takes clients' commands.
+        var serves: Bool = false
+        /// `ShardRecord.identity`; 0 while it is unknown.
+        var identity: UInt64 = 0
+        /// Only a leader reports these two.
+        var settingsVersion: UInt64 = 0
+        var refusedWrites: RefusedWrites = .nothing
+    }
+
+    private static let refusals: [RefusedWrites] = [.nothing, .growing, .all]
+    private static let errorBytesMax: Int = 4096
+
+    var role: Role = Role()
+    var shardCount: Int = 0
+    /// The identity that the sender has stored for the receiver's shard; 0 for none.
+    var receiverIdentity: UInt64 = 0
+    var appliedIndex: LogIndex = .zero
+    /// `MemoryBudget.workBytes`.
+    var workBytes: Int = MemoryBudget.unlimited
+    /// The error for refused writes.
+    var diskError: String = ""
+    /// Only a leader reports them.
+    var members: ShardMembers?
+
+    init() {}
+
+    package init?(_ payload: ByteView) {
+        var reader: ByteReader = ByteReader(payload)
+        guard let head = reader.bytes(3), head[2] < ShardStatus.refusals.count, let term = reader.integer(UInt64.self),
+            let identity = reader.integer(UInt64.self), let settingsVersion = reader.integer(UInt64.self),
+            let receiverIdentity = reader.integer(UInt64.self), let applied = reader.integer(UInt64.self),
+            let workBytes = reader.integer(UInt64.self), let error = ShardStatus.field(&reader),
+            let members = ShardStatus.field(&reader)
+        else { return nil }
+        role = Role(
+            term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
+            settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])])
+        (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
+        (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
+        if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
+    }
+
+    private static func field(_ reader: inout ByteReader) -> ByteView? {
+        reader.integer(UInt32.self).flatMap { reader.bytes(Int($0)) }
+    }
+
+    /// A later release may append fields.
+    package func encode(into output: ByteBuffer) {
+        output.append(byte: (role.leads ? 1 : 0) | (role.serves ? 2 : 0))
+        output.append(byte: UInt8(shardCount))
+        output.append(byte: UInt8(ShardStatus.refusals.firstIndex(of: role.refusedWrites) ?? 0))
+        for number in [role.term.rawValue, role.identity, role.settingsVersion, receiverIdentity, appliedIndex.rawValue] {
+            output.append(integer: number)
+        }
+        output.append(integer: UInt64(clamping: workBytes))
+        output.appendWithLength { output.append(Array(diskError.utf8.prefix(ShardStatus.errorBytesMax))) }
+        output.appendWithLength { members?.encode(into: output) }
+    }
+}
+
+/// A guest's request that a shard's leader take its commands and continue its feed.
+package struct GuestAttach {
+    /// Tells the feed's frames from those for earlier requests.
+    let id: UInt64
+    let term: Term
+    /// The guest has the feed's records of the entries up to this index.
+    let position: LogIndex
+
+    init(id: UInt64, term: Term, position: LogIndex) { (self.id, self.term, self.position) = (id, term, position) }
+
+    package init?(_ payload: ByteView) {
+        var reader: ByteReader = ByteReader(payload)
+        guard let id = reader.integer(UInt64.self), let term = reader.integer(UInt64.self),
+            let index = reader.integer(UInt64.self)
+        else { return nil }
+        self.init(id: id, term: Term(term), position: LogIndex(index))
+    }
+
+    package func encode(into output: ByteBuffer) {
+        for number in [id, term.rawValue, position.rawValue] { output.append(integer: number) }
+    }
+}
+
+/// The start of a frame with records of a feed (`FeedRecord`).
+package struct FeedHeader {
+    let attachID: UInt64
+    /// The frame ends with the records of this entry.
+    let through: LogIndex
+    /// The guest's commands are applied at least up to this number.
+    let appliedNumber: UInt64
+    /// The messages from the guest's shard are applied up to this number.
+    let appliedMessages: UInt64
+    /// Records before this frame's may be lost.
+    var followsGap: Bool = false
+    /// The records continue in the next frame, whose header applies to all of them.
+    var continues: Bool = false
+
+    init(attachID: UInt64, through: LogIndex, appliedNumber: UInt64, appliedMessages: UInt64) {
+        (self.attachID, self.through) = (attachID, through)
+        (self.appliedNumber, self.appliedMessages) = (appliedNumber, appliedMessages)
+    }
+
+    package init?(_ reader: inout ByteReader) {
+        guard let id = reader.integer(UInt64.self), let through = reader.integer(UInt64.self),
+            let number = reader.integer(UInt64.self), let messages = reader.integer(UInt64.self),
+            let flags = reader.integer(UInt8.self)
+        else { return nil }
+        self.init(attachID: id, through: LogIndex(through), appliedNumber: number, appliedMessages: messages)
+        (followsGap, continues) = (flags & 1 != 0, flags & 2 != 0)
+    }
+
+    func encode(into output: ByteBuffer) {
+        output.append(integer: attachID)
+        output.append(integer: through.rawValue)
+        output.append(integer: appliedNumber)
+        output.append(integer: appliedMessages)
+        output.append(byte: (followsGap ? 1 : 0) | (continues ? 2 : 0))
+    }
+}
+
+/// How a guest's read is executed. A read is encoded as a log item, with these options in place of the connection.
+struct GuestReadOptions: OptionSet {
+    let rawValue: UInt64
+
+    /// CLIENT NO-TOUCH.
+    static let noTouch: GuestReadOptions = GuestReadOptions(rawValue: 1)
+    /// PUBSUB counts only the guest's own subscribers, as on its cluster port.
+    static let ownSubscribers: GuestReadOptions = GuestReadOptions(rawValue: 2)
+}
+
+extension ByteBuffer {
+    /// Appends what `body` appends, after its length as a UInt32.
+    func appendWithLength(_ body: () -> Void) {
+        let start: Int = count
+        append(integer: UInt32(0))
+        body()
+        overwrite(at: start, integer: UInt32(count - start - 4))
+    }
+}

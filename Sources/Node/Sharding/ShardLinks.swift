@@ -1,0 +1,243 @@
+import Base
+import Database
+import Storage
+
+/// A node of another shard.
+final class RemoteNode {
+    /// On a leader: the node is a guest that sends its commands here and gets its feed.
+    struct Attachment {
+        let id: UInt64
+        let link: PeerLink
+        var position: LogIndex
+        /// The last `FeedHeader.appliedMessages` that it was sent.
+        var appliedMessages: UInt64 = 0
+    }
+
+    let peer: Peer
+    /// Nil unless the link is open.
+    fileprivate(set) var link: PeerLink?
+    /// Its last status on that link. Nil while there is none, or while the node is ignored.
+    fileprivate(set) var status: ShardStatus?
+    fileprivate(set) var attachment: Attachment?
+    /// When its last attachment ended.
+    fileprivate(set) var detachedAt: Instant
+    /// It may have received the feed's records up to this entry from this node.
+    var mayKnowThrough: LogIndex
+
+    var id: NodeID { peer.id }
+
+    fileprivate init(_ peer: Peer, now: Instant, mayKnowThrough: LogIndex) {
+        (self.peer, detachedAt, self.mayKnowThrough) = (peer, now, mayKnowThrough)
+    }
+
+    func noteFeedSent(through index: LogIndex, appliedMessages: UInt64) {
+        attachment?.position = index
+        attachment?.appliedMessages = appliedMessages
+        mayKnowThrough = max(mayKnowThrough, index)
+    }
+}
+
+/// The links to the nodes of the other shards, and what those nodes report.
+///
+/// They have a transport of their own, because everything in a Raft group takes `PeerTransport.peers` to be its members. There may be
+/// hundreds, so no work of an ordinary turn depends on their number.
+final class ShardLinks: NodeComponent {
+    /// What is known about another shard.
+    struct Shard {
+        /// In order of id.
+        fileprivate(set) var nodes: [RemoteNode] = []
+        /// The linked node that claims to lead in the highest term.
+        fileprivate(set) var leader: RemoteNode?
+        fileprivate(set) var settingsVersion: UInt64 = 0
+        /// Why one of its nodes is ignored; nil if none is.
+        fileprivate(set) var problem: String?
+    }
+
+    static let keepaliveInterval: Nanoseconds = .milliseconds(1_000)
+    /// The most nodes of one shard: its members, and some that have just joined or left.
+    private static let nodesOfShardMax: Int = 32
+
+    let transport: PeerTransport
+    let slots: SlotMap
+    private let context: NodeContext
+    private let replica: Replica
+    private var nodes: NumberMap<RemoteNode> = NumberMap()
+    private(set) var shards: [Shard]
+    /// The nodes that have no attachment.
+    private(set) var detached: [RemoteNode] = []
+    /// Counts the changes of nodes, links and roles, so that other components know when to look again.
+    private(set) var changes: UInt64 = 0
+    private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
+
+    init(_ context: NodeContext, _ replica: Replica, slots: SlotMap) {
+        (self.context, self.replica, self.slots) = (context, replica, slots)
+        transport = PeerTransport(context)
+        shards = Array(repeating: Shard(), count: slots.shardCount)
+    }
+
+    subscript(id: NodeID) -> RemoteNode? { nodes[UInt64(id.rawValue)] }
+    subscript(shard: ShardID) -> Shard { shards[shard.rawValue] }
+
+    /// In order of id.
+    var all: [RemoteNode] { shards.flatMap(\.nodes) }
+
+    // MARK: nodes
+
+    @discardableResult func add(_ id: NodeID) -> RemoteNode {
+        let peer: Peer = Peer(
+            id: id, address: "", knownState: KnownPeerState(node: id), now: context.now.instant,
+            retryDelay: context.options.dialRetryMin)
+        let node: RemoteNode = RemoteNode(peer, now: context.now.instant, mayKnowThrough: replica.raft.commitIndex)
+        transport.add(peer)
+        nodes[UInt64(id.rawValue)] = node
+        shards[id.shard.rawValue].nodes = (self[id.shard].nodes + [node]).ordered { $0.id < $1.id }
+        detached.append(node)
+        noteChange()
+        return node
+    }
+
+    /// Removes a node that has no link.
+    func remove(_ node: RemoteNode) {
+        transport.remove(node.peer)
+        _ = nodes.removeValue(forKey: UInt64(node.id.rawValue))
+        shards[node.id.shard.rawValue].nodes.removeAll { $0 === node }
+        detached.removeAll { $0 === node }
+        noteChange()
+    }
+
+    func setAddress(_ address: String, of node: RemoteNode) {
+        if address.isEmpty || address == node.peer.address { return }
+        node.peer.address = address
+        context.effects.addresses.append((node.id, address))
+    }
+
+    func attach(_ node: RemoteNode, _ attachment: RemoteNode.Attachment) {
+        if node.attachment == nil { detached.removeAll { $0 === node } }
+        node.attachment = attachment
+    }
+
+    func detach(_ node: RemoteNode) {
+        if node.attachment.take() == nil { return }
+        node.detachedAt = context.now.instant
+        detached.append(node)
+    }
+
+    // MARK: links
+
+    /// Makes the next turn look at dials and timeouts.
+    func noteChange() {
+        changes += 1
+        activeDeadline = Instant(nanoseconds: 0)
+    }
+
+    func noteDialFailed() { activeDeadline = Instant(nanoseconds: 0) }
+
+    func beforeProposing() {
+        if activeDeadline > context.now.instant { return }
+        transport.prepareTurn()
+        transport.beforeProposing()
+        activeDeadline = min(transport.deadline, transport.activeDeadline)
+    }
+
+    func finishTurn() { transport.finishTurn() }
+
+    func dialled(_ id: PeerLinkID, to node: NodeID) {
+        defer { noteChange() }
+        guard let peer = transport[node] else { return context.effects.closePeers.append(id) }
+        if let link = transport.dialled(id, to: node, address: peer.address) { sendHello(on: link, to: node) }
+    }
+
+    private func sendHello(on link: PeerLink, to node: NodeID) {
+        PeerHello(
+            clusterID: context.options.clusterID, sender: context.id, receiver: node, incarnation: context.incarnation,
+            release: context.options.release
+        ).encodeFrame(into: link.output.buffer)
+        context.statistics.peerFramesOut += 1
+        transport.listForOutput(link)
+    }
+
+    /// Opens a link. Returns the node, or nil if the hello is rejected or the link is not needed.
+    func take(_ hello: PeerHello, on link: PeerLink) -> RemoteNode? {
+        defer { noteChange() }
+        if let reason = rejectionReason(hello, on: link) {
+            transport.reject(link, reason)
+            return nil
+        }
+        let node: RemoteNode = self[hello.sender] ?? add(hello.sender)
+        if let earlier = node.peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
+            // If both nodes have dialled, both keep the link that the node with the larger id dialled.
+            let keepsOld: Bool = old.isDialled && !old.isOpen && !link.isDialled && context.id > hello.sender
+            transport.close(keepsOld ? link : old)
+            if keepsOld { return nil }
+        }
+        transport.open(link, to: node.peer)
+        if !link.isDialled { sendHello(on: link, to: node.id) }
+        (node.link, node.peer.incarnation, node.peer.release) = (link, hello.incarnation, hello.release)
+        node.peer.listeners = ListenerAddresses()
+        context.log(.debug, "linked with node \(node.id) of shard \(node.id.shard) at \(link.address)")
+        return node
+    }
+
+    private func rejectionReason(_ hello: PeerHello, on link: PeerLink) -> String? {
+        if let authenticated = link.authenticatedPeer?.node, authenticated != hello.sender {
+            return "it claims to be node \(hello.sender), but authenticated as node \(authenticated)"
+        }
+        if let reason = hello.mismatch(with: context.options) { return reason }
+        if let expected = link.peer, expected != hello.sender {
+            return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
+        }
+        if !slots.admits(hello.sender) {
+            return "node \(hello.sender) is in none of this cluster's \(slots.shardCount) shards: check --id and --shards"
+        }
+        if self[hello.sender] == nil && self[hello.sender.shard].nodes.count >= ShardLinks.nodesOfShardMax {
+            return "\(ShardLinks.nodesOfShardMax) nodes of shard \(hello.sender.shard) are known already, which is the limit"
+        }
+        return nil
+    }
+
+    func linkEnded(to id: NodeID) {
+        guard let node = self[id] else { return }
+        (node.link, node.status) = (nil, nil)
+        detach(node)
+        findLeader(of: id.shard)
+    }
+
+    // MARK: reports
+
+    /// Takes a node's status, unless it shows that the two nodes don't belong together.
+    func take(_ status: ShardStatus, from node: RemoteNode) {
+        let shard: ShardID = node.id.shard
+        let problem: String? = problem(with: status, from: node)
+        if let problem, problem != self[shard].problem { context.log(.error, problem) }
+        let accepted: ShardStatus? = problem == nil ? status : nil
+        let hasChanged: Bool = accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
+        node.status = accepted
+        if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }
+        shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
+        if hasChanged { findLeader(of: shard) }
+    }
+
+    private func problem(with status: ShardStatus, from node: RemoteNode) -> String? {
+        if status.shardCount != slots.shardCount {
+            return
+                "a node of shard \(node.id.shard) has --shards \(status.shardCount), but node \(context.id) has \(slots.shardCount)"
+        }
+        guard let own = replica.machine.shard else { return nil }
+        let lost: ShardID
+        if let known = own.members(of: node.id.shard), status.role.identity != 0, status.role.identity != known.identity {
+            lost = node.id.shard
+        } else if status.receiverIdentity != 0 && status.receiverIdentity != own.record.identity {
+            lost = own.record.shard
+        } else {
+            return nil
+        }
+        return "shard \(lost) has lost its data and started again empty, so the other shards don't use it; start its nodes with "
+            + "their old data directories"
+    }
+
+    private func findLeader(of shard: ShardID) {
+        let leaders: [RemoteNode] = self[shard].nodes.filter { $0.status?.role.leads == true }
+        shards[shard.rawValue].leader = leaders.max { $0.status?.role.term ?? .zero < $1.status?.role.term ?? .zero }
+        noteChange()
+    }
+}

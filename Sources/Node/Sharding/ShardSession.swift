@@ -1,0 +1,254 @@
+import Base
+import Database
+import RESP
+
+/// This node as a *guest* of another shard: its commands that the shard has not answered, and its position in its feed.
+///
+/// Writes are numbered and resent like a follower's (`ProposalQueue`), so each executes once. Reads are resent until they are answered.
+final class ShardSession: DeliveryHost {
+    /// A command that waits for its reply.
+    struct Request {
+        var number: UInt64 = 0
+        let connection: ConnectionID
+        /// The command table keeps it alive.
+        let command: Unmanaged<Command>
+        let taken: Instant
+        /// CLIENT REPLY SKIP applies to it.
+        var discards: Bool = false
+        /// Set if the reply is not for the connection's output. It is called with nil if the outcome is unknown.
+        var completion: ((ByteView?) -> Void)?
+        /// A read's size in `readItems`.
+        fileprivate var itemBytes: Int = 0
+
+        init(connection: ConnectionID, command: Command, taken: Instant) {
+            (self.connection, self.command, self.taken) = (connection, .passUnretained(command), taken)
+        }
+    }
+
+    /// The leader that has been asked to take this node's commands.
+    struct Attachment {
+        let id: UInt64
+        let link: PeerLink
+        let term: Term
+    }
+
+    /// Unconfirmed records above this size are confirmed at once, and others after `confirmationDelay`.
+    private static let unconfirmedBytesMax: Int = 64 << 10
+    private static let confirmationDelay: Nanoseconds = .milliseconds(1_000)
+    private static let readFrameBytesMax: Int = 1 << 20
+
+    let shard: ShardID
+    private let context: NodeContext
+    private let links: ShardLinks
+    private let buffer: BatchBuffer
+    private(set) var queue: ProposalQueue
+    private(set) var writes: RingBuffer<Request> = RingBuffer()
+    private(set) var reads: RingBuffer<Request> = RingBuffer()
+    /// The items of `reads`, and how many of those reads and bytes were sent to the current leader.
+    private let readItems: ByteBuffer = ByteBuffer()
+    private var sent: (reads: Int, bytes: Int) = (0, 0)
+    private var lastReadNumber: UInt64 = 0
+
+    private(set) var attachment: Attachment?
+    private var attachCount: UInt64 = 0
+    /// Nil while the attached leader has answered.
+    private(set) var unavailableSince: Instant?
+    /// The feed's records are processed up to this entry.
+    private var position: LogIndex = .zero
+    /// Records whose frame continues (`FeedHeader.continues`).
+    let partialRecords: ByteBuffer = ByteBuffer(capacity: 16)
+    private var unconfirmedBytes: Int = 0
+    private(set) var confirmationDue: Instant = .never
+    /// The shard has applied the messages from this node's shard up to this number.
+    private(set) var appliedMessages: UInt64 = 0
+    /// For the delivery lease, as in `Proposer`.
+    private var unconfirmedThrough: UInt64 = 0
+    private var contactAt: Instant = Instant(nanoseconds: 0)
+    /// Called when there is something to send.
+    var wantsFlush: () -> Void = {}
+    private var isFlushWanted: Bool = false
+
+    init(_ context: NodeContext, _ links: ShardLinks, shard: ShardID) {
+        (self.context, self.links, self.shard) = (context, links, shard)
+        buffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
+        queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: buffer)
+        unavailableSince = context.now.instant
+    }
+
+    /// The bytes of the commands that are not answered.
+    var bytes: Int { queue.bytes + readItems.count }
+    var isIdle: Bool { queue.isEmpty && reads.isEmpty }
+    var leaderStatus: ShardStatus? { links[shard].leader?.status }
+
+    /// Whether new commands are refused, because the shard has had no reachable leader for too long.
+    var isRefusingCommands: Bool { unavailableSince.map { context.now.instant - $0 >= context.options.noLeaderGrace } ?? false }
+
+    var refusal: String {
+        let reason: String = links[shard].problem ?? "a quorum of its nodes must be running and reachable from node \(context.id)"
+        return "CLUSTERDOWN shard \(shard) has no known leader, the command was not executed; \(reason)"
+    }
+
+    // MARK: adding commands
+
+    /// Adds a command or a transaction that goes through the shard's log.
+    func addWrite(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection) {
+        let limits: NodeLimits = context.options.limits
+        if arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
+            kind != .internalCommand
+        {
+            var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
+                kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
+                user: connection.login.user, arguments: arguments)
+            while !item.isComplete {
+                item.appendFragment(
+                    arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: queue.openBuffer)
+                itemAdded()
+            }
+        } else {
+            CommandBatch.appendItem(
+                kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
+                user: connection.login.user, arguments: arguments, to: queue.openBuffer)
+            itemAdded()
+        }
+        var request: Request = request
+        request.number = queue.nextNumber - 1
+        writes.append(request)
+    }
+
+    func addRead(
+        _ arguments: Arguments, _ request: Request, of connection: ClientConnection, version: RESPVersion,
+        options: GuestReadOptions
+    ) {
+        let start: Int = readItems.count
+        GuestReads.appendItem(arguments, of: connection, version: version, options: options, to: readItems)
+        lastReadNumber += 1
+        var request: Request = request
+        (request.number, request.itemBytes) = (lastReadNumber, readItems.count - start)
+        reads.append(request)
+        requestFlush()
+    }
+
+    func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64]) {
+        propose([[internalCommand.rawValue]] + numbers.map { withUnsafeBytes(of: $0.littleEndian) { [UInt8]($0) } })
+    }
+
+    /// Adds an internal command that no client waits for.
+    func propose(_ words: [[UInt8]]) {
+        let arguments: Arguments = Arguments()
+        arguments.replace(with: words)
+        CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: queue.openBuffer)
+        itemAdded()
+    }
+
+    private func itemAdded() {
+        _ = queue.noteAppended()
+        if queue.openBytes >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
+        requestFlush()
+    }
+
+    // MARK: sending
+
+    private func requestFlush() {
+        if !isFlushWanted { wantsFlush() }
+        isFlushWanted = true
+    }
+
+    /// Attaches to the shard's leader if that has changed, and resends everything that is not answered.
+    ///
+    /// - Parameter identity: the shard's stored identity. A leader with another one has lost the shard's data.
+    func followLeader(identity: UInt64?) {
+        let leader: RemoteNode? = links[shard].leader.flatMap { $0.status?.role.identity == identity ? $0 : nil }
+        let term: Term? = leader?.status?.role.term
+        if attachment?.link === leader?.link && attachment?.term == term { return }
+        detach()
+        guard let link = leader?.link, let term else { return }
+        attachCount += 1
+        attachment = Attachment(id: attachCount, link: link, term: term)
+        links.transport.send(.guestAttach, on: link) {
+            GuestAttach(id: attachCount, term: term, position: position).encode(into: $0)
+        }
+        unconfirmedThrough = queue.nextNumber - 1
+        // This ends an absence, and removes the clients of this node's earlier incarnation.
+        if !context.lifecycle.hasEndedIncarnation { propose(.nodeReturned, []) }
+        queue.leaderChanged()
+        requestFlush()
+    }
+
+    func detach() {
+        attachment = nil
+        unavailableSince = unavailableSince ?? context.now.instant
+        sent = (0, 0)
+        partialRecords.removeAll()
+    }
+
+    /// Closes this turn's batch, and sends what the leader has not been sent.
+    func flush() {
+        isFlushWanted = false
+        queue.seal(now: context.now.instant)
+        buffer.finishCurrent()
+        guard let attachment else { return }
+        let (link, transport): (PeerLink, PeerTransport) = (attachment.link, links.transport)
+        queue.takeUnsent(windowBytes: context.options.limits.proposalWindowBytes) { batch in
+            transport.send(.proposals, on: link) { output in
+                output.append(integer: attachment.term.rawValue)
+                link.output.append(batch.slice)
+            }
+        }
+        while sent.reads < reads.count {
+            let (first, start): (UInt64, Int) = (reads[sent.reads].number, sent.bytes)
+            while sent.reads < reads.count && sent.bytes - start < ShardSession.readFrameBytesMax {
+                sent = (sent.reads + 1, sent.bytes + reads[sent.reads].itemBytes)
+            }
+            transport.send(.guestReads, on: link) { output in
+                output.append(integer: first)
+                output.append(readItems.view.slice(start, sent.bytes - start))
+            }
+        }
+    }
+
+    // MARK: progress
+
+    /// Whether the number belongs to a command that has been sealed, so that the shard can have applied it.
+    func isSealed(_ number: UInt64) -> Bool { number < queue.nextNumber - UInt64(queue.openCount) }
+
+    func noteApplied(through number: UInt64) {
+        if number <= queue.appliedThrough { return }
+        if let taken = queue.takenAt(number) { contactAt = max(contactAt, taken) }
+        queue.applied(through: number)
+        // The window may have held batches back.
+        if !queue.isEmpty { requestFlush() }
+    }
+
+    /// Removes the oldest unanswered write, if its number is at most `number`.
+    func takeWrite(through number: UInt64) -> Request? { writes.first?.number ?? .max <= number ? writes.popFirst() : nil }
+
+    func takeRead() -> Request? {
+        guard let read = reads.popFirst() else { return nil }
+        readItems.consume(read.itemBytes)
+        if readItems.isEmpty { readItems.removeAll() }
+        if sent.reads > 0 { sent = (sent.reads - 1, sent.bytes - read.itemBytes) }
+        return read
+    }
+
+    /// Call when a frame of the feed has been processed.
+    func noteFeed(_ header: FeedHeader, recordBytes: Int) {
+        unavailableSince = nil
+        position = max(position, header.through)
+        appliedMessages = max(appliedMessages, header.appliedMessages)
+        unconfirmedBytes += recordBytes
+        if recordBytes > 0 || header.followsGap {
+            confirmationDue = min(confirmationDue, context.now.instant + ShardSession.confirmationDelay)
+        }
+        if unconfirmedBytes >= ShardSession.unconfirmedBytesMax { confirmFeed() }
+    }
+
+    func confirmFeed() {
+        (unconfirmedBytes, confirmationDue) = (0, .never)
+        propose(.feedReceived, [position.rawValue])
+    }
+
+    var holdsDeliveryLease: Bool {
+        queue.appliedThrough > unconfirmedThrough
+            && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
+    }
+}
