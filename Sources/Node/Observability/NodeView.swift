@@ -116,8 +116,9 @@ final class NodeView {
 
     /// The master of which this node claims to be a replica; nil if it reports itself as a master.
     func master(for connection: ClientConnection) -> ClientAddress? {
-        guard connection.listener == .cluster, let first = servingNodes(for: connection).first, first.id != id else { return nil }
-        return first.address
+        guard connection.listener == .cluster else { return nil }
+        let first: ServingNode? = ClusterMap(self, for: connection).groups.first { $0.shard == ownShard }?.nodes.first
+        return first?.id == id ? nil : first?.address
     }
 
     private func peers(on listener: ClientListener, for connection: ClientConnection) -> [ServingNode] {
@@ -135,8 +136,12 @@ final class NodeView {
     /// there is no leader, or the client can't reach it, this node reports itself. So a client is never sent to a dead node and
     /// need not wait for an election.
     func servingNodes(for connection: ClientConnection) -> [ServingNode] {
-        var nodes: [ServingNode] = otherNodes(for: connection)
-        if let own = addresses.address(of: id, on: connection.listener.dataListener, for: connection) {
+        servingNodes(on: connection.listener.dataListener, for: connection)
+    }
+
+    func servingNodes(on listener: ClientListener, for connection: ClientConnection) -> [ServingNode] {
+        var nodes: [ServingNode] = peers(on: listener, for: connection)
+        if let own = addresses.address(of: id, on: listener, for: connection) {
             nodes.append(ServingNode(id: id, address: own, offset: replica.raft.commitIndex))
         }
         nodes = nodes.ordered { $0.id < $1.id }

@@ -97,11 +97,11 @@ final class Destinations {
             ? .shard(owner) : .refused(redirection(slot, to: owner, connection))
     }
 
+    private var addresses: AddressBook { AddressBook(context: context, transport: ReadOnly(links.transport)) }
+
     /// Any node of a shard serves its keys, but the leader does it fastest.
     private func redirection(_ slot: Int, to owner: ShardID, _ connection: ClientConnection) -> String {
-        let book: AddressBook = AddressBook(context: context, transport: ReadOnly(links.transport))
-        let nodes: [RemoteNode] = (links[owner].leader.map { [$0] } ?? []) + links[owner].nodes.filter { $0.status != nil }
-        if let address = nodes.lazy.compactMap({ book.address(of: $0.id, on: .cluster, for: connection) }).first {
+        if let (node, address) = links[owner].clusterPorts(addresses, for: connection).first, node.status != nil {
             return "MOVED \(slot) \(address.host):\(address.port)"
         }
         return "CLUSTERDOWN shard \(owner) has no reachable node with a cluster port; the command was not executed"

@@ -48,6 +48,8 @@ final class ShardLinks: NodeComponent {
         fileprivate(set) var nodes: [RemoteNode] = []
         /// The linked node that claims to lead in the highest term.
         fileprivate(set) var leader: RemoteNode?
+        /// The highest term in which a leader was seen.
+        fileprivate(set) var term: Term = .zero
         fileprivate(set) var settingsVersion: UInt64 = 0
         /// Why one of its nodes is ignored; nil if none is.
         fileprivate(set) var problem: String?
@@ -238,6 +240,7 @@ final class ShardLinks: NodeComponent {
     private func findLeader(of shard: ShardID) {
         let leaders: [RemoteNode] = self[shard].nodes.filter { $0.status?.role.leads == true }
         shards[shard.rawValue].leader = leaders.max { $0.status?.role.term ?? .zero < $1.status?.role.term ?? .zero }
+        shards[shard.rawValue].term = max(self[shard].term, self[shard].leader?.status?.role.term ?? .zero)
         noteChange()
     }
 }

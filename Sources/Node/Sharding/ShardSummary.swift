@@ -49,9 +49,12 @@ extension NodeView {
             members: members)
     }
 
-    /// The addresses of a shard's nodes.
-    func addresses(in shard: ShardID) -> AddressBook {
-        guard shard != ownShard, let shardLinks else { return addresses }
-        return AddressBook(context: context, transport: ReadOnly(shardLinks.transport))
+    /// The links to a shard's nodes.
+    func transport(to shard: ShardID) -> ReadOnly<PeerTransport> {
+        guard shard != ownShard, let shardLinks else { return transport }
+        return ReadOnly(shardLinks.transport)
     }
+
+    /// The addresses of a shard's nodes.
+    func addresses(in shard: ShardID) -> AddressBook { AddressBook(context: context, transport: transport(to: shard)) }
 }
