@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Client
+import Database
 import Node
 import Transfer
 
@@ -88,8 +89,11 @@ package enum Tool {
 
     // Options for the cluster commands.
     static let nodes = Option(
-        "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes.",
+        "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes in each shard.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
+    static let shards: Option<Int> = Option(
+        "shards", default: 1, help: "Number of shards. It is fixed when the cluster is created.",
+        problem: between(1, ShardID.countMax))
     static let restoredNodes = Option<Int>(
         "nodes", help: "Number of nodes. Defaults to the number of voters in the original cluster.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
@@ -241,9 +245,13 @@ package enum Tool {
                             Use --client-port and --peer-port to move a stopped cluster to other ports. In the foreground, \
                             Ctrl-C stops all nodes, and a node that exits is reported but not restarted. If a minority of an \
                             existing cluster fails to start, kvctl reports it and the other nodes continue.
+
+                            With --shards, shard 0 has the node IDs from 1, shard 1 those from 10001, and so on. The nodes use \
+                            consecutive ports, and each also gets a cluster port, by default 100 above its peer port. With more \
+                            than 90 nodes, the default port ranges lie further apart.
                             """,
                         declares: [
-                            nodes, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
+                            nodes, shards, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
                             serverOptions,
                         ], action: .up),
                     ToolCommand(

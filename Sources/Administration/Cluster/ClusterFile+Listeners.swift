@@ -13,7 +13,7 @@ extension ClusterFile {
 
     func listeners(of node: Node) -> [Listener] {
         [("cluster", clusterPort), ("sentinel", sentinelPort)].compactMap { name, first in
-            first.map { Listener(name: name, port: $0 + node.id - 1) }
+            first.map { Listener(name: name, port: $0 + node.portOffset) }
         }
     }
 

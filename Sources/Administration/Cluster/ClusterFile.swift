@@ -1,14 +1,17 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import Glibc
 import Posix
 import Storage
 
 /// The description of a local cluster, stored as `cluster.json` in its data directory.
 package struct ClusterFile: Equatable, Sendable {
-    /// Version of this file's format.
-    package var format = 1
+    /// Version of this file's format. Format 2 has shards, which an earlier kvctl would start as one Raft group.
+    package var format: Int { slots == nil ? 1 : 2 }
+    /// Nil for an unsharded cluster.
+    package var slots: SlotMap?
     /// 32 random hexadecimal digits. Nodes with different cluster IDs reject each other.
     package var clusterID: String
     /// Set once the nodes have stored data. If all node directories later vanish, `cluster up` reports data loss instead of
@@ -38,11 +41,18 @@ package struct ClusterFile: Equatable, Sendable {
         package var peer: Address
         /// The node's data directory, relative to the cluster directory.
         package var directory: String
+        /// The distance of the node's HTTP, cluster and Sentinel ports from the first ones. It is stored only in a sharded
+        /// cluster, whose IDs are not consecutive.
+        package var storedPortOffset: Int?
+
+        var portOffset: Int { storedPortOffset ?? id - 1 }
     }
 
     /// The settings given on the command line; nil means not given.
     package struct Request: Equatable, Sendable {
+        /// In each shard.
         package var nodes: Int?
+        package var shards: Int?
         package var clientPort: Int?
         package var peerPort: Int?
         package var httpPort: Int?
@@ -52,11 +62,13 @@ package struct ClusterFile: Equatable, Sendable {
         package var options: [String]?
 
         package init(
-            nodes: Int? = nil, clientPort: Int? = nil, peerPort: Int? = nil, httpPort: Int? = nil, clusterPort: Int? = nil,
+            nodes: Int? = nil, shards: Int? = nil, clientPort: Int? = nil, peerPort: Int? = nil, httpPort: Int? = nil,
+            clusterPort: Int? = nil,
             sentinelPort: Int? = nil, logLevel: String? = nil,
             options: [String]? = nil
         ) {
             self.nodes = nodes
+            self.shards = shards
             self.clientPort = clientPort
             self.peerPort = peerPort
             self.httpPort = httpPort
@@ -74,21 +86,28 @@ package struct ClusterFile: Equatable, Sendable {
     ///
     /// - Throws: a usage failure if the port ranges overlap or exceed 65535.
     package init(_ request: Request, clusterID: ClusterID) throws(Failure) {
-        let count = request.nodes ?? ClusterFile.defaults.nodes
+        let perShard: Int = request.nodes ?? ClusterFile.defaults.nodes
+        let count: Int = perShard * (request.shards ?? 1)
         let clientPort = request.clientPort ?? ClusterFile.defaults.clientPort
-        let peerPort = request.peerPort ?? ClusterFile.defaults.peerPort
+        let peerPort = request.peerPort ?? ClusterFile.defaults.clientPort + ClusterFile.portRangeWidth(nodes: count)
         check(count > 0, "a cluster has at least one node")
         try ClusterFile.requirePorts(count, clientPort, peerPort)
         httpPort = request.httpPort
+        slots = request.shards.flatMap { $0 > 1 ? SlotMap(shardCount: $0) : nil }
         clusterPort = request.clusterPort
+        if slots != nil && clusterPort == nil {
+            clusterPort = ClusterFile.portRange(
+                after: max(clientPort, peerPort), nodes: count, avoiding: [request.httpPort, request.sentinelPort])
+        }
         sentinelPort = request.sentinelPort
         self.clusterID = clusterID.description
         logLevel = request.logLevel ?? ClusterFile.defaults.logLevel
         options = request.options ?? []
-        nodes = (1...count).map { id in
-            Node(
-                id: id, client: Address(port: UInt16(clientPort + id - 1)), peer: Address(port: UInt16(peerPort + id - 1)),
-                directory: "node-\(id)")
+        nodes = (0..<count).map { place in
+            let id: Int = Int(ShardID(place / perShard).node(place % perShard + 1).rawValue)
+            return Node(
+                id: id, client: Address(port: UInt16(clientPort + place)), peer: Address(port: UInt16(peerPort + place)),
+                directory: "node-\(id)", storedPortOffset: count == perShard ? nil : place)
         }
     }
 
@@ -96,7 +115,7 @@ package struct ClusterFile: Equatable, Sendable {
     var nodeNames: String { MemberList(nodes.map { NodeID(UInt32($0.id)) }).description }
 
     /// The node's HTTP address, if HTTP is enabled.
-    package func http(of node: Node) -> Address? { httpPort.map { Address(port: UInt16(clamping: $0 + node.id - 1)) } }
+    package func http(of node: Node) -> Address? { httpPort.map { Address(port: UInt16(clamping: $0 + node.portOffset)) } }
 
     private static func requirePorts(_ count: Int, _ clientPort: Int, _ peerPort: Int) throws(Failure) {
         guard clientPort + count <= 65536, peerPort + count <= 65536 else {
@@ -131,10 +150,11 @@ package struct ClusterFile: Equatable, Sendable {
     /// The file's content.
     package var json: JSONValue {
         let list = nodes.map { node in
-            JSONValue.object([
-                .init("client", .string("\(node.client)")), .init("directory", .string(node.directory)),
-                .init("id", .integer(node.id)), .init("peer", .string("\(node.peer)")),
-            ])
+            JSONValue.object(
+                [
+                    .init("client", .string("\(node.client)")), .init("directory", .string(node.directory)),
+                    .init("id", .integer(node.id)), .init("peer", .string("\(node.peer)")),
+                ] + (node.storedPortOffset.map { [.init("portOffset", .integer($0))] } ?? []))
         }
         var members: [JSONValue.Member] = [
             .init("clusterID", .string(clusterID)), .init("format", .integer(format)), .init("hasData", .bool(hasData)),
@@ -144,6 +164,7 @@ package struct ClusterFile: Equatable, Sendable {
         if let httpPort { members.append(.init("httpPort", .integer(httpPort))) }
         if let clusterPort { members.append(.init("clusterPort", .integer(clusterPort))) }
         if let sentinelPort { members.append(.init("sentinelPort", .integer(sentinelPort))) }
+        if let slots { members.append(.init("shards", .integer(slots.shardCount))) }
         return .object(members)
     }
 
@@ -155,8 +176,12 @@ package struct ClusterFile: Equatable, Sendable {
             guard let value else { throw Failure("'\(name)' is missing or has the wrong type") }
             return value
         }
-        format = try need(json["format"]?.integer, "format")
-        guard format == 1 else { throw Failure("format \(format) is not supported by this kvctl") }
+        let format: Int = try need(json["format"]?.integer, "format")
+        guard format == 1 || format == 2 else { throw Failure("format \(format) is not supported by this kvctl") }
+        if format == 2 {
+            let count: Int? = json["shards"]?.integer.flatMap { (2...ShardID.countMax).contains($0) ? $0 : nil }
+            slots = SlotMap(shardCount: try need(count, "shards"))
+        }
         clusterID = try need(json["clusterID"]?.string, "clusterID")
         logLevel = try need(json["logLevel"]?.string, "logLevel")
         // Files from earlier releases lack this key.
@@ -168,18 +193,22 @@ package struct ClusterFile: Equatable, Sendable {
         for option in try need(json["options"]?.array, "options") { options.append(try need(option.string, "options")) }
         nodes = []
         for node in try need(json["nodes"]?.array, "nodes") {
+            let offset: Int? = node["portOffset"]?.integer.flatMap { (0...65535).contains($0) ? $0 : nil }
             nodes.append(
                 Node(
                     id: try need(node["id"]?.integer, "id"),
                     client: try need((node["client"]?.string).flatMap { Address(argument: $0) }, "client"),
                     peer: try need((node["peer"]?.string).flatMap { Address(argument: $0) }, "peer"),
-                    directory: try need(node["directory"]?.string, "directory")))
+                    directory: try need(node["directory"]?.string, "directory"),
+                    storedPortOffset: format == 1 ? nil : try need(offset, "portOffset")))
         }
         guard !nodes.isEmpty, ClusterID(text: clusterID) != nil else {
             throw Failure("it lists no nodes or has an invalid cluster ID")
         }
+        if let slots, let stray = nodes.first(where: { !slots.admits(id: $0.id) }) {
+            throw Failure("node \(stray.id) is in none of its \(slots.shardCount) shards")
+        }
     }
-
 }
 
 /// The directory of a local cluster.

@@ -2,6 +2,7 @@ import ArgumentParsing
 import Base
 import CLinux
 import Client
+import Database
 import Glibc
 
 /// `kvctl cluster up`: creates or restarts a local cluster and waits for a leader. Without `--detach` it runs until Ctrl-C.
@@ -28,17 +29,13 @@ struct ClusterUp {
         directory = ClusterDirectory(values[Tool.data])
         let options = values[Tool.serverOptions]
         let request = ClusterFile.Request(
-            nodes: values[ifGiven: Tool.nodes], clientPort: values[ifGiven: Tool.clientPort],
+            nodes: values[ifGiven: Tool.nodes], shards: values[ifGiven: Tool.shards],
+            clientPort: values[ifGiven: Tool.clientPort],
             peerPort: values[ifGiven: Tool.peerPort], httpPort: values[ifGiven: Tool.httpPort],
             clusterPort: values[ifGiven: Tool.clusterPort], sentinelPort: values[ifGiven: Tool.sentinelPort],
             logLevel: values[ifGiven: Tool.logLevel]?.rawValue, options: options.isEmpty ? nil : options)
         if var present = try directory.fileIfPresent() {
-            if let nodes = request.nodes, nodes != present.nodes.count {
-                throw .usage(
-                    "the cluster in '\(directory.path)' has \(counted(present.nodes.count, "node")), not \(nodes). Omit --nodes to start it. "
-                        + "For a cluster of another size, pass a new --data directory, or run 'kvctl snapshot restore --nodes \(nodes)'"
-                )
-            }
+            try present.requireSize(of: request, in: directory.path)
             try present.move(to: request)
             stored = present
             // These options apply only to this start and are not stored.
@@ -88,6 +85,7 @@ struct ClusterUp {
                     + "with no data. Put the directories back, or restore a snapshot into a new directory. To start from scratch, remove '\(directory.path)' first"
             )
         }
+        if cluster.slots != nil && stored.hasData { try requireDataInEveryShard() }
         try cluster.requireDistinctListeners()
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         for node in starting { try cluster.requireFreeListeners(of: node) }
@@ -100,7 +98,8 @@ struct ClusterUp {
             close(lock)
             let isQuiet = values[Tool.json]
             if !isQuiet {
-                Console.output("\(isNew ? "created" : "found") the cluster in '\(directory.path)', waiting for a leader…\n")
+                let awaited: String = cluster.slots.map { "its \($0.shardCount) shards" } ?? "a leader"
+                Console.output("\(isNew ? "created" : "found") the cluster in '\(directory.path)', waiting for \(awaited)…\n")
             }
             guard let status = try waitForLeader(seconds: values[Tool.wait]) else {
                 stopStarted()
@@ -125,6 +124,16 @@ struct ClusterUp {
         return values[Tool.detach] ? 0 : supervise()
     }
 
+    /// A shard that starts empty gets another identity, and the other shards never accept it.
+    private func requireDataInEveryShard() throws(Failure) {
+        for shard in cluster.shards where !cluster.nodes(in: shard).contains(where: directory.hasData) {
+            throw Failure(
+                "shard \(shard) of the cluster in '\(directory.path)' had data, but all its node directories are missing or empty. "
+                    + "Put them back. To run the other shards without it, start each of their nodes with '\(directory.tool) cluster start NODE'"
+            )
+        }
+    }
+
     /// Checks that the nodes' ports are free.
     ///
     /// - Parameter advice: returns the hint for the error message, given the option that sets the port.
@@ -147,15 +156,16 @@ struct ClusterUp {
             ("\(tool) set greeting hello", "send a command without redis-cli"),
         ]
         // A smaller cluster has no quorum without its leader.
-        if status.nodes.count >= 3 {
+        let offset: Int = cluster.nodes.first { $0.id == leader.id }?.portOffset ?? 0
+        if cluster.nodes(in: .first).count >= 3 {
             lines.append(("\(tool) cluster kill \(leader.id)", "crash the leader to see a failover"))
             lines.append(("\(tool) cluster status", "show the new leader"))
         }
         if let port = cluster.clusterPort {
-            lines.append(("redis-cli -c -p \(port + leader.id - 1)", "connect a Redis Cluster client"))
+            lines.append(("redis-cli -c -p \(port + offset)", "connect a Redis Cluster client"))
         }
         if let port = cluster.sentinelPort {
-            lines.append(("redis-cli -p \(port + leader.id - 1) sentinel masters", "ask a Sentinel"))
+            lines.append(("redis-cli -p \(port + offset) sentinel masters", "ask a Sentinel"))
         }
         if let page = cluster.nodes.first.flatMap(cluster.http) {
             lines.append(("http://\(page)/", "open the live dashboard"))
@@ -170,7 +180,7 @@ struct ClusterUp {
         return values[Tool.detach] ? text : text + "Ctrl-C stops the cluster. Its data is kept in '\(values[Tool.data])'.\n"
     }
 
-    /// Waits until there is a leader that all running nodes know. Returns nil if a stop signal arrives first.
+    /// Waits until there is a leader of each shard that all running nodes know. Returns nil if a stop signal arrives first.
     ///
     /// An existing cluster tolerates a minority of nodes that fail to start. A new cluster needs all of them.
     private mutating func waitForLeader(seconds: Int) throws(Failure) -> ClusterStatus? {
@@ -186,7 +196,7 @@ struct ClusterUp {
                     exited.append((node.id, "node \(node.id) \(ProcessExit(status: code).text); \(message)"))
                 }
             }
-            if !exited.isEmpty && (isNew || !isMajority(processes.count)) {
+            if !exited.isEmpty && (isNew || !cluster.shards.allSatisfy { isMajority(runningCount(in: $0), of: $0) }) {
                 throw Failure(exited.map(\.message).joined(separator: "\n"))
             }
             let status = ClusterStatus.query(directory, cluster, timeout: .milliseconds(300))
@@ -197,18 +207,46 @@ struct ClusterUp {
                 return status
             }
             let isPastDeadline = deadline < monotonicNow()
-            if let leader = status.leader, (leader.number("commit-index") ?? 0) > 0 {
-                let following = status.nodes.count { $0.number("leader") == Int64(leader.id) }
-                if following == processes.count || isPastDeadline && isMajority(following) { return status }
-            }
+            let leaderless: ShardID? = cluster.shards.first { !hasLeader($0, status, needsAllNodes: !isPastDeadline) }
+            let problem: String? = leaderless == nil ? routingProblem(status, needsAllNodes: !isPastDeadline) : nil
+            if leaderless == nil && problem == nil { return status }
             if isPastDeadline {
+                let shard: ShardID = leaderless ?? .first
+                let summary: String =
+                    problem.map { "the shards did not serve within \(seconds) s: \($0)" }
+                    ?? "no leader was elected \(cluster.slots == nil ? "" : "in shard \(shard) ")within \(seconds) s"
+                let logs: [String] =
+                    exited.isEmpty ? cluster.nodes(in: shard).prefix(1).map { directory.logTail(of: $0) } : exited.map(\.message)
                 throw Failure(
-                    "no leader was elected within \(seconds) s\n" + StatusText.table(status) + ClusterUp.dataLossAdvice(status)
-                        + (exited.isEmpty
-                            ? directory.logTail(of: cluster.nodes[0]) : exited.map(\.message).joined(separator: "\n")))
+                    summary + "\n" + StatusText.table(status) + ClusterUp.dataLossAdvice(status.group(shard))
+                        + logs.joined(separator: "\n"))
             }
         }
     }
+
+    private func hasLeader(_ shard: ShardID, _ status: ClusterStatus, needsAllNodes: Bool) -> Bool {
+        let group: ClusterStatus = status.group(shard)
+        guard let leader = group.leader, (leader.number("commit-index") ?? 0) > 0 else { return false }
+        let following: Int = group.nodes.count { $0.number("leader") == Int64(leader.id) }
+        return needsAllNodes ? following == runningCount(in: shard) : isMajority(following, of: shard)
+    }
+
+    /// Why a node can't yet serve the keys of all shards; nil if the running nodes can.
+    private func routingProblem(_ status: ClusterStatus, needsAllNodes: Bool) -> String? {
+        if cluster.slots == nil { return nil }
+        for node in status.nodes where node.state == .running && (needsAllNodes || node.isLeader) {
+            if let shard = (try? ShardListing.all(at: node.client))?.first(where: { $0.leader == nil }) {
+                return "node \(node.id) knows no leader of shard \(shard.shard)"
+            }
+            // A shard serves only once it has stored the members of all others, and DBSIZE asks every shard.
+            guard let reply = try? Connection(to: node.client).ask(["DBSIZE"], deadline: monotonicNow() + .milliseconds(1000))
+            else { return "node \(node.id) did not answer DBSIZE" }
+            if reply.isError, let text = reply.text, NodeStatus.accessAdvice(text) == nil { return "node \(node.id): \(text)" }
+        }
+        return nil
+    }
+
+    private func runningCount(in shard: ShardID) -> Int { cluster.nodes(in: shard).count { processes[$0.id] != nil } }
 
     /// Advice for when most nodes have lost data, because waiting longer won't elect a leader.
     private static func dataLossAdvice(_ status: ClusterStatus) -> String {
@@ -219,7 +257,7 @@ struct ClusterUp {
             + "cluster from the node that still has its data: see \"A node that lost its disk\" in docs/guides/backup.md\n"
     }
 
-    private func isMajority(_ count: Int) -> Bool { count > cluster.nodes.count / 2 }
+    private func isMajority(_ count: Int, of shard: ShardID) -> Bool { count > cluster.nodes(in: shard).count / 2 }
 
     private func takesStopSignal(within time: Nanoseconds) -> Bool { stop?.wait(until: monotonicNow() + time) == true }
 

@@ -36,23 +36,17 @@ package struct ClusterMember: Equatable, Sendable {
     ///
     /// - Throws: if a required field is missing.
     init(_ reply: Reply) throws(Failure) {
-        let elements = reply.elements ?? []
-        func value(_ name: String) -> Reply? {
-            stride(from: 0, to: elements.count - 1, by: 2).first { elements[$0].text == name }.map { elements[$0 + 1] }
-        }
-        func number(_ name: String) -> Int? {
-            if case .integer(let number)? = value(name) { Int(number) } else { nil }
-        }
-        guard let id = number("id"), let state = value("state")?.text.flatMap({ State(rawValue: $0) }),
-            let peer = value("address")?.text, let isLeader = number("leads"), let linked = number("linked"),
-            let lag = number("lacks")
+        guard let id = reply.number(named: "id"), let state = reply.value(named: "state")?.text.flatMap({ State(rawValue: $0) }),
+            let peer = reply.value(named: "address")?.text, let isLeader = reply.number(named: "leads"),
+            let linked = reply.number(named: "linked"),
+            let lag = reply.number(named: "lacks")
         else { throw Failure("unexpected reply to KV.MEMBER LIST; the server may run another kvd version") }
         self.id = id
         self.state = state
         self.peer = peer
-        client = value("client")?.text.flatMap { Address(argument: $0) }
-        release = value("release")?.text.flatMap { $0.isEmpty ? nil : $0 }
-        clusterVersionMax = release == nil ? nil : number("knows")
+        client = reply.value(named: "client")?.text.flatMap { Address(argument: $0) }
+        release = reply.value(named: "release")?.text.flatMap { $0.isEmpty ? nil : $0 }
+        clusterVersionMax = release == nil ? nil : reply.number(named: "knows")
         self.isLeader = isLeader == 1
         isLinked = linked == 1
         self.lag = lag < 0 ? nil : lag

@@ -15,6 +15,9 @@ extension ClusterStatus {
     ///
     /// - Parameter given: addresses to try for a member that is running but does not respond at its known address.
     func matchingMembership(given: [Address] = []) -> ClusterStatus {
+        if slots != nil {
+            return ClusterStatus(shards.flatMap { group($0).matchingMembership(given: given).nodes }, slots: slots)
+        }
         guard let source = leader ?? nodes.first(where: { $0.state == .running }),
             let members = ClusterMember.known(to: source.client)
         else { return self }

@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Glibc
 import RESP
 
@@ -117,8 +118,17 @@ package struct NodeStatus: Equatable, Sendable {
 /// The status of all nodes of a cluster.
 package struct ClusterStatus: Sendable {
     package var nodes: [NodeStatus]
+    /// Nil for an unsharded cluster.
+    package let slots: SlotMap?
 
-    package init(_ nodes: [NodeStatus]) { self.nodes = nodes }
+    package init(_ nodes: [NodeStatus], slots: SlotMap? = nil) { (self.nodes, self.slots) = (nodes, slots) }
+
+    package var shards: [ShardID] { slots?.shards ?? [.first] }
+
+    package func shard(of node: NodeStatus) -> ShardID { slots == nil ? .first : ShardID(ofNode: node.id) }
+
+    /// The status of one shard's Raft group. Terms and log indexes can be compared only within a group.
+    package func group(_ shard: ShardID) -> ClusterStatus { ClusterStatus(nodes.filter { self.shard(of: $0) == shard }) }
 
     /// Queries every node of a local cluster.
     static func query(_ directory: ClusterDirectory, _ cluster: ClusterFile, timeout: Nanoseconds = .milliseconds(1000))
@@ -132,18 +142,23 @@ package struct ClusterStatus: Sendable {
                     state: NodeStatus.State(process?.state))
                 if status.state == .running { status.ask(timeout: timeout) }
                 return status
-            })
+            }, slots: cluster.slots)
     }
 
-    /// The node with the highest term among those that claim to be the leader.
+    /// The node with the highest term among those that claim to be the leader, in shard 0 if there are shards.
     package var leader: NodeStatus? {
-        nodes.filter { $0.isLeader }.max { ($0.number("term") ?? 0) < ($1.number("term") ?? 0) }
+        group(.first).nodes.filter { $0.isLeader }.max { ($0.number("term") ?? 0) < ($1.number("term") ?? 0) }
     }
 
-    /// Apply lag: the highest commit index of any node, minus this node's applied index.
+    /// The key count of a group's leader, or else of its most up-to-date node.
+    var keys: Int64? {
+        (leader ?? nodes.max { ($0.number("applied-index") ?? -1) < ($1.number("applied-index") ?? -1) })?.number("keys")
+    }
+
+    /// Apply lag: the highest commit index in the node's shard, minus this node's applied index.
     package func lag(of node: NodeStatus) -> Int64? {
         guard let applied = node.number("applied-index") else { return nil }
-        let committed = nodes.compactMap { $0.number("commit-index") }.max() ?? applied
+        let committed = group(shard(of: node)).nodes.compactMap { $0.number("commit-index") }.max() ?? applied
         return max(0, committed - applied)
     }
 }

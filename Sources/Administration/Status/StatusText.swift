@@ -1,9 +1,10 @@
 import Client
+import Database
 import RESP
 
 /// A cluster's status as a table and as JSON.
 package enum StatusText {
-    /// A table with one row per node.
+    /// A table with one row per node, followed by one with a row per shard if there are shards.
     package static func table(_ status: ClusterStatus) -> String {
         let header = [
             "NODE", "CLIENT ADDRESS", "PID", "STATE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "CLIENTS",
@@ -26,7 +27,37 @@ package enum StatusText {
                 text += Colour.yellow.paint("      \(printable(warning))") + "\n"
             }
         }
-        return text
+        return text + (status.slots.map { "\n" + shardTable(status, $0) } ?? "")
+    }
+
+    private static func shardTable(_ status: ClusterStatus, _ slots: SlotMap) -> String {
+        let groups: [ClusterStatus] = slots.shards.map(status.group)
+        func running(_ part: ClusterStatus) -> String { "\(part.nodes.count { $0.state == .running }) of \(part.nodes.count)" }
+        var rows: [[String]] = zip(slots.shards, groups).map { shard, group in
+            let range: Range<Int> = slots.slots(of: shard)
+            return [
+                "\(shard)", "\(range.lowerBound)-\(range.upperBound - 1)", group.leader.map { "\($0.id)" } ?? "none",
+                running(group), group.keys.map { "\($0)" } ?? "-",
+            ]
+        }
+        let counts: [Int64] = groups.compactMap(\.keys)
+        rows.append(["all", "", "", running(status), counts.count == groups.count ? "\(counts.reduce(0, +))" : "-"])
+        let table: TextTable = TextTable(["SHARD", "SLOTS", "LEADER", "RUNNING", "KEYS"], rows)
+        return table.line(0) { Colour.faint.paint($0) }
+            + (1...rows.count).map { table.line($0) { $0.hasPrefix("none") ? Colour.red.paint($0) : $0 } }.joined()
+    }
+
+    /// The JSON field that lists the shards; none for an unsharded cluster.
+    static func shardFields(_ status: ClusterStatus) -> [(String, String)] {
+        guard let slots = status.slots else { return [] }
+        let list: [String] = slots.shards.map { shard in
+            let (group, range): (ClusterStatus, Range<Int>) = (status.group(shard), slots.slots(of: shard))
+            return JSON.object([
+                ("shard", "\(shard)"), ("firstSlot", "\(range.lowerBound)"), ("lastSlot", "\(range.upperBound - 1)"),
+                ("leader", group.leader.map { "\($0.id)" } ?? "null"), ("keys", group.keys.map { "\($0)" } ?? "null"),
+            ])
+        }
+        return [("shards", JSON.list(list))]
     }
 
     private static func row(_ node: NodeStatus, lag: Int64?) -> [String] {
@@ -65,12 +96,13 @@ package enum StatusText {
                     fields.append((JSON.camelCase(name), JSON.value(value)))
                 }
             }
+            if status.slots != nil && node.text("shard") == nil { fields.append(("shard", "\(status.shard(of: node))")) }
             for (name, value) in node.fields where name != "id" && !named.contains(name) {
                 fields.append((JSON.camelCase(name), JSON.value(value)))
             }
             if !node.reason.isEmpty { fields.append(("reason", JSON.string(node.reason))) }
             return JSON.object(fields)
         }
-        return JSON.object([("nodes", "[" + nodes.joined(separator: ",") + "]")]) + "\n"
+        return JSON.object([("nodes", "[" + nodes.joined(separator: ",") + "]")] + shardFields(status)) + "\n"
     }
 }

@@ -1,0 +1,64 @@
+import Base
+import Client
+import Database
+import RESP
+
+/// One shard, as a node reports it in KV.SHARDS.
+package struct ShardListing: Equatable, Sendable {
+    package struct Member: Equatable, Sendable {
+        package let id: Int
+        /// The peer address; empty if unknown.
+        package let peer: String
+        /// Nil if the queried node does not know it.
+        package let client: Address?
+        /// Whether the queried node is connected to this member.
+        package let isLinked: Bool
+    }
+
+    package let shard: ShardID
+    package let leader: Int?
+    package let members: [Member]
+
+    /// The shards that a node knows, in order.
+    ///
+    /// - Throws: also if the node lacks the command, or the user may not run it.
+    static func all(at address: Address) throws(Failure) -> [ShardListing] {
+        let timeout: Nanoseconds = .milliseconds(1000)
+        let reply: Reply = try Connection(to: address, timeout: timeout).ask(["KV.SHARDS"], deadline: monotonicNow() + timeout)
+        if reply.isError { throw Failure("\(address): \(reply.text ?? "error")") }
+        return try all(in: reply)
+    }
+
+    package static func all(in reply: Reply) throws(Failure) -> [ShardListing] {
+        let unexpected: Failure = Failure("unexpected reply to KV.SHARDS; the server may run another kvd version")
+        guard let elements = reply.elements, (1...ShardID.countMax).contains(elements.count) else { throw unexpected }
+        var shards: [ShardListing] = []
+        for element in elements {
+            guard element.number(named: "shard") == shards.count, let leader = element.number(named: "leader"),
+                let nodes = element.value(named: "nodes")?.elements
+            else { throw unexpected }
+            var members: [Member] = []
+            for node in nodes {
+                guard let id = node.number(named: "id"), id > 0, let peer = node.value(named: "address")?.text else {
+                    throw unexpected
+                }
+                let client: Address? = node.value(named: "client")?.text.flatMap { Address(argument: $0) }
+                members.append(Member(id: id, peer: peer, client: client, isLinked: node.number(named: "linked") == 1))
+            }
+            shards.append(ShardListing(shard: ShardID(shards.count), leader: leader > 0 ? leader : nil, members: members))
+        }
+        return shards
+    }
+}
+
+/// A reply that is a list of names and values.
+extension Reply {
+    func value(named name: String) -> Reply? {
+        let all: [Reply] = elements ?? []
+        return stride(from: 0, to: all.count - 1, by: 2).first { all[$0].text == name }.map { all[$0 + 1] }
+    }
+
+    func number(named name: String) -> Int? {
+        if case .integer(let number)? = value(named: name) { Int(number) } else { nil }
+    }
+}
