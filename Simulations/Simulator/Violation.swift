@@ -72,6 +72,16 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case drill
         /// INFO, the metrics and the node-local commands describe the node as it is.
         case inspection
+        /// The commands on all shards' keys have one order that agrees with real time and with each connection's order.
+        case serializability
+        /// A popped element reaches a client or is requeued, and is duplicated only as documented.
+        case delivery
+        /// Every key is in the shard that owns its slot, and redirections name that shard.
+        case placement
+        /// An acknowledged change of a setting is in effect in every shard.
+        case settings
+        /// Clients notice neither a failover, nor the outage of a shard that they don't use.
+        case availability
         /// A node follows the driver contract.
         case driverContract
     }

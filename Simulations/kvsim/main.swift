@@ -3,6 +3,7 @@
 //     kvsim 1 --count 1000 --jobs 2
 //     kvsim 17 --trace
 //     kvsim 1 --count 100 --from backup
+//     kvsim 1 --count 100 --sharded
 //
 // A seed determines everything: the cluster, its options, the faults and the clients' commands. Each seed prints one line. A
 // failed seed names the failed check and can be replayed by its number. Seeds run in worker processes (`Workers`), so a failed
@@ -34,6 +35,8 @@ struct Request {
     var statefulClients: Bool
     /// Whether the runs have no faults and very little traffic.
     var isQuiet: Bool
+    /// Whether the runs have several shards.
+    var isSharded: Bool
     /// The directory of the snapshot that each run starts from, and its contents.
     var directory: String?
     var cut: CutFiles?
@@ -61,6 +64,7 @@ struct Request {
         if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
         if statefulClients { text += " --stateful-clients" }
         if isQuiet { text += " --quiet-cluster" }
+        if isSharded { text += " --sharded" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -71,6 +75,7 @@ struct Request {
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted,
             statefulClients: statefulClients)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
+        if isSharded { options = .sharded(seed: seed, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
@@ -172,6 +177,13 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
     }
+    if request.isSharded
+        && (request.isQuiet || request.statefulClients || request.directory != nil || request.fault?.switched != nil)
+    {
+        return fail(
+            "--sharded can't be combined with --quiet-cluster, --stateful-clients, --from or a --fault that is no mutant",
+            usageExitCode)
+    }
     do {
         if let directory = request.directory {
             request.cut = try CutFiles(directory)
@@ -246,6 +258,7 @@ func main() -> Int32 {
     )
     let crowd = Flag("crowd", help: "Older name of --stateful-clients.")
     let quiet = Flag("quiet-cluster", help: "Inject no faults, and send about one command per second.")
+    let sharded = Flag("sharded", help: "Simulate 2 to 4 shards. --nodes is then the size of each.")
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
@@ -280,7 +293,7 @@ func main() -> Int32 {
             "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot, 73 can't write the history. With --trace or --history, a failed assertion stops kvsim itself.",
         version: Version.line(program: "kvsim"),
         declares: [
-            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, from, jobs, trace,
+            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, sharded, from, jobs, trace,
             catalogue, within,
             shrink,
             without, history, historyForm, json,
@@ -297,7 +310,8 @@ func main() -> Int32 {
             first: values[seed], count: values[count], variant: values[variant], fork: values[fork],
             faultsMax: values[ifGiven: faults], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
-            statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from],
+            statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet], isSharded: values[sharded],
+            directory: values[ifGiven: from],
             isJSON: values[json],
             jobs: values[jobs],
             without: values[ifGiven: without]?.split(separator: ",").compactMap { Omission.named(String($0))?.name } ?? [],

@@ -14,15 +14,15 @@ struct BudgetState {
 }
 
 /// Budget checks find bugs that violate no safety guarantee but waste round trips, writes, time, memory or disk space.
-final class BudgetChecker: Component {
+final class BudgetChecker: GroupComponent {
     private let generated: GeneratedWorkload
     private let raftChecker: RaftChecker
     private var commitTimes = CommitTimes()
 
-    init(_ world: World, generated: GeneratedWorkload, raftChecker: RaftChecker) {
+    init(_ world: World, shard: ShardID, generated: GeneratedWorkload, raftChecker: RaftChecker) {
         self.generated = generated
         self.raftChecker = raftChecker
-        super.init(world)
+        super.init(world, shard: shard)
     }
 
     /// Runs the budget checks after each turn.
@@ -119,7 +119,7 @@ final class BudgetChecker: Component {
 
     /// Whether every node has released all memory and files that it no longer needs.
     var hasNoLeaks: Bool {
-        for machine in machines {
+        for machine in group {
             guard let node = machine.node else { continue }
             let known = node.fileNames + [NodeIdentity.fileName]
             let strays = machine.disk.files.keys.filter { !known.contains($0) }.map(\.text).sorted()

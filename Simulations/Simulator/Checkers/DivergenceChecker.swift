@@ -6,7 +6,7 @@ import Node
 
 /// Corrupts a replica by inserting a key without a log entry. The key is in a database that no client uses, so only digests can
 /// reveal it. A run ends only when all states are equal again (`isSettled`).
-final class DivergenceChecker: Component {
+final class DivergenceChecker: GroupComponent {
     /// The machines that have had a corrupted state. A state file can spread it before the first digest check.
     private var affected: [NodeID] = []
     /// The derived state of the first node that reached each applied index.
@@ -23,9 +23,9 @@ final class DivergenceChecker: Component {
     /// Corrupts one replica, when all are up and correct.
     func corruptReplica() {
         guard options.digestCheckInterval != nil,
-            machines.allSatisfy({ machine in machine.node.map { !isCorrupted($0) && !$0.isResyncing } ?? false })
+            group.allSatisfy({ machine in machine.node.map { !isCorrupted($0) && !$0.isResyncing } ?? false })
         else { return }
-        let machine = world.faultRandom.choice(of: machines)
+        let machine = world.faultRandom.choice(of: group)
         guard machine.node?.machine.corrupt(key: ByteView(Self.strayKey), database: Self.strayDatabase) == true
         else { return }
         note("the state of node \(machine.id) is corrupted")
@@ -45,14 +45,14 @@ final class DivergenceChecker: Component {
             throw Violation(.stateDigest, "node \(machine.id) reports different digests, but no replica was corrupted")
         }
         if isCorrupted(node) { noteAffected(machine) }
-        if node.isDiverged, !affected.contains(machine.id), affected.count * 2 < machines.count {
+        if node.isDiverged, !affected.contains(machine.id), affected.count * 2 < group.count {
             throw Violation(.stateDigest, "node \(machine.id) considers itself diverged, but only other nodes were corrupted")
         }
     }
 
     /// Whether no node waits for a state file, and all or none have the stray key.
     var replicasAreRepaired: Bool {
-        let nodes = machines.compactMap(\.node)
+        let nodes = group.compactMap(\.node)
         guard let odd = nodes.first(where: { $0.isResyncing || isCorrupted($0) != isCorrupted(nodes[0]) }) else { return true }
         world.unsettledReason = odd.isResyncing ? "node \(odd.id) is still resyncing" : "a corrupted replica was not detected"
         return false

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Node
 
 /// The cluster's membership, according to the newest change that any node considered committed.
@@ -13,18 +14,18 @@ struct Membership {
 }
 
 /// Follows the committed membership, checks it, and starts and stops machines accordingly.
-final class MembershipTracker: Component {
+final class MembershipTracker: GroupComponent {
     private let network: SimulatedNetwork
     private let factory: MachineFactory
     private let crashes: CrashInjector
     private(set) var membership: Membership
 
-    init(_ world: World, network: SimulatedNetwork, factory: MachineFactory, crashes: CrashInjector) {
+    init(_ world: World, shard: ShardID, network: SimulatedNetwork, factory: MachineFactory, crashes: CrashInjector) {
         self.network = network
         self.factory = factory
         self.crashes = crashes
-        membership = Membership(configuration: Configuration(voters: (1...world.options.nodeCount).map { NodeID(UInt32($0)) }))
-        super.init(world)
+        membership = Membership(configuration: Configuration(voters: (1...world.options.nodeCount).map { shard.node($0) }))
+        super.init(world, shard: shard)
     }
 
     /// Records a change that a node considers committed, and starts any new members.
@@ -33,15 +34,15 @@ final class MembershipTracker: Component {
         let certain = raft.configuration(at: raft.commitIndex)
         membership.index = raft.commitIndex
         if certain == membership.configuration { return }
-        if let back = certain.members.first(where: { id in machines.contains { $0.id == id && wasRemoved($0) } }) {
+        if let back = certain.members.first(where: { id in group.contains { $0.id == id && wasRemoved($0) } }) {
             throw Violation(.vote, "node \(back) was removed, but its id is a member again")
         }
         membership.configuration = certain
         membership.term = raft.term
         world.statistics.memberChanges += 1
         note("members are voters \(certain.voters) and learners \(certain.learners)")
-        while let newest = certain.members.last, Int(newest.rawValue) > machines.count {
-            let joined = factory.buildMachine(machines.count, identity: nil)
+        while let newest = certain.members.last, Machine.number(of: newest) > group.count {
+            let joined = factory.buildJoiningMachine(in: shard)
             joined.firstMembers = certain.members.filter { $0.rawValue <= joined.id.rawValue }
             if !joined.firstMembers.contains(joined.id) { joined.isGone = true }
             network.partition.addMachine()
@@ -65,11 +66,11 @@ final class MembershipTracker: Component {
     /// Stops removed nodes that cannot learn of their removal, as an operator would. A node learns of it only from members in its
     /// log or its startup options, and all of those may be gone.
     func stopOrphanedNodes() throws(Violation) {
-        for machine in machines where wasRemoved(machine) {
+        for machine in group where wasRemoved(machine) {
             guard let raft = machine.node?.raft else { continue }
             let known =
                 raft.peerIDs
-                + (machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers)
+                + (machine.firstMembers.isEmpty ? group.prefix(options.nodeCount).map(\.id) : machine.firstMembers)
             if known.contains(where: { membership.configuration.members.contains($0) }) { continue }
             note("node \(machine.id) was removed and knows no current member, so it is stopped")
             machine.isGone = true
@@ -79,7 +80,7 @@ final class MembershipTracker: Component {
 
     /// Whether all members are running and all removed nodes have stopped.
     var allMembersAreRunning: Bool {
-        machines.allSatisfy { machine in
+        group.allSatisfy { machine in
             if machine.isGone { return true }
             return !wasRemoved(machine) && (machine.isUp && !machine.isStopping || machine.refusal != nil)
         }

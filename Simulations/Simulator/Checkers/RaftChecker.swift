@@ -1,14 +1,15 @@
 import Base
 import Consensus
+import Database
 import Node
 
 /// Checks Raft's safety properties across nodes: one leader per term, matching logs, and committed entries that never change.
-final class RaftChecker: Component {
+final class RaftChecker: GroupComponent {
     private(set) var committed = CommittedLog()
     private var elections = ElectionSafety()
     private var contents = CommittedContents()
 
-    override init(_ world: World) {
+    override init(_ world: World, shard: ShardID) {
         if let startingPoint = world.startingPoint {
             committed = CommittedLog(
                 first: startingPoint.committedFrom, terms: startingPoint.committedTerms, knownBy: startingPoint.knownBy,
@@ -16,7 +17,7 @@ final class RaftChecker: Component {
             )
             for (node, term) in startingPoint.leaders { _ = try? elections.leads(node, in: term) }
         }
-        super.init(world)
+        super.init(world, shard: shard)
     }
 
     /// Checks a node that has just become leader.
@@ -85,7 +86,7 @@ final class RaftChecker: Component {
 
     /// Compares a node's uncommitted log with those of all other nodes. `committed` checks the committed part.
     func compareLogs(_ machine: Machine, _ raft: Raft) throws(Violation) {
-        for other in machines where other !== machine {
+        for other in group where other !== machine {
             guard let otherRaft = other.node?.raft else { continue }
             let known = min(machine.seen.commitIndex, other.seen.commitIndex)
             try require { () throws(InvariantViolation) in
@@ -96,6 +97,6 @@ final class RaftChecker: Component {
 
     /// Compares all logs.
     func compareAllLogs() throws(Violation) {
-        for machine in machines { if let node = machine.node { try compareLogs(machine, node.raft) } }
+        for machine in group { if let node = machine.node { try compareLogs(machine, node.raft) } }
     }
 }

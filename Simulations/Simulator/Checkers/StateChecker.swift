@@ -7,7 +7,7 @@ import Storage
 
 /// Checks that the same log gives the same state, in memory and in state files. A value encoding counts as covered once a file
 /// with such a value has been read back.
-final class StateChecker: Component {
+final class StateChecker: GroupComponent {
     private let raftChecker: RaftChecker
     private let divergence: DivergenceChecker
     private let membershipTracker: MembershipTracker
@@ -16,7 +16,10 @@ final class StateChecker: Component {
     /// Set once, when the run is assembled.
     var modelAudit: ModelAudit?
 
-    init(_ world: World, raftChecker: RaftChecker, divergence: DivergenceChecker, membershipTracker: MembershipTracker) {
+    init(
+        _ world: World, shard: ShardID, raftChecker: RaftChecker, divergence: DivergenceChecker,
+        membershipTracker: MembershipTracker
+    ) {
         self.raftChecker = raftChecker
         self.divergence = divergence
         self.membershipTracker = membershipTracker
@@ -25,7 +28,7 @@ final class StateChecker: Component {
         for state in world.startingPoint?.states ?? [] {
             try? digests.applied(state.node, through: state.appliedIndex, digest: state.digest)
         }
-        super.init(world)
+        super.init(world, shard: shard)
     }
 
     func observeState(_ machine: Machine, _ node: Node) throws(Violation) {
@@ -36,7 +39,7 @@ final class StateChecker: Component {
             throw Violation(.stateDigest, "a key of node \(machine.id) has changed, but its version has not")
         }
         // Audit only one node, so that the others keep using the code paths for keys without observers.
-        if machine.index == min(1, options.nodeCount - 1),
+        if machine.number == min(2, options.nodeCount),
             let untold = ChangeAudit.unreported(node.machine, in: CommandGenerator.databases)
         {
             throw Violation(
@@ -87,7 +90,7 @@ final class StateChecker: Component {
     }
 
     func compareFinalStates() throws(Violation) {
-        for machine in machines {
+        for machine in group {
             guard let node = machine.node else { continue }
             node.machine.checkAccounting()
             try modelAudit?.compare(node.machine, named: "node \(machine.id)")

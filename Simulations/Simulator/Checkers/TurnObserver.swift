@@ -37,45 +37,45 @@ final class TurnObserver: Component {
                 "node \(machine.id) is \(raft.role) in term \(raft.term): log through \(raft.lastIndex) of term \(raft.lastTerm), committed \(raft.commitIndex)"
             )
         }
-        if world.tracer != nil { checkers.raft.traceExchanges(machine, node, raft) }
-        try checkers.raft.observeProgress(machine, raft)
+        if world.tracer != nil { checkers[machine].raft.traceExchanges(machine, node, raft) }
+        try checkers[machine].raft.observeProgress(machine, raft)
         // The white-box checks are off with a planted bug, which is meant to test one of the other checkers.
-        if options.planted == nil { try checkers.whiteBox.checkTurn(machine, node, raft) }
+        if options.planted == nil { try checkers[machine].whiteBox.checkTurn(machine, node, raft) }
         var leads = raft.role == .leader
         if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, world.triggersPlantedBug() {
             leads = true
         }
         if leads && machine.seen.ledTerm != raft.term {
             machine.seen.ledTerm = raft.term
-            try checkers.raft.checkElection(machine, raft)
-            try checkers.members.checkRemoved(machine, raft)
+            try checkers[machine].raft.checkElection(machine, raft)
+            try checkers[machine].members.checkRemoved(machine, raft)
             note("node \(machine.id) leads term \(raft.term) with log through \(raft.lastIndex)")
-            try checkers.raft.compareLogs(machine, raft)
+            try checkers[machine].raft.compareLogs(machine, raft)
             triggers.noticeLeader(machine)
         } else if raft.lastTerm != machine.seen.lastTerm {
             // Logs can diverge only where a term begins, so compare them only when the last term changes.
-            try checkers.raft.compareLogs(machine, raft)
+            try checkers[machine].raft.compareLogs(machine, raft)
         }
         (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
         machine.seen.isInScript = node.machine.isSuspended
         if raft.commitIndex > machine.seen.commitIndex {
-            try checkers.raft.checkCommit(machine, raft)
+            try checkers[machine].raft.checkCommit(machine, raft)
             machine.seen.commitIndex = raft.commitIndex
-            checkers.budgets.noteCommit()
-            try checkers.members.observeMembers(machine, raft)
+            checkers[machine].budgets.noteCommit()
+            try checkers[machine].members.observeMembers(machine, raft)
         }
-        try workloads.composed.observe(node, raft, on: machine, committed: checkers.raft.committed)
-        if options.planted == nil { try checkers.divergence.checkAlarms(machine, node) }
+        try workloads.composed.observe(node, raft, on: machine, committed: checkers[machine].raft.committed)
+        if options.planted == nil { try checkers[machine].divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
             machine.seen.appliedIndex = node.machine.appliedIndex
-            try checkers.state.observeState(machine, node)
-            if options.planted == nil { try checkers.divergence.compareDerivedState(machine, node) }
-            checkers.members.noteApplied(raft)
+            try checkers[machine].state.observeState(machine, node)
+            if options.planted == nil { try checkers[machine].divergence.compareDerivedState(machine, node) }
+            checkers[machine].members.noteApplied(raft)
             try workloads.expiry.observeTime(machine, node)
             if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }
         }
         noteResyncProgress(machine, node, isResyncing: raft.isResyncing)
-        try checkers.state.noticeStateFile(machine, node)
+        try checkers[machine].state.noticeStateFile(machine, node)
         triggers.noticeRoles(machine, node, raft)
         try scriptedFaults.advanceScenario(machine)
     }

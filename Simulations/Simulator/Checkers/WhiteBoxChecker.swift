@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Node
 
 /// What the white-box checks remember about a node.
@@ -34,17 +35,17 @@ struct WhiteBoxState {
 
 /// White-box checks that compare a node's beliefs with the real state of disks and peers. They find a wrong belief at once.
 /// Clients would notice it only if a crash or an election followed within microseconds.
-final class WhiteBoxChecker: Component {
+final class WhiteBoxChecker: GroupComponent {
     private let raftChecker: RaftChecker
     private let budgets: BudgetChecker
     private let membershipTracker: MembershipTracker
     private var newestLedTerm: Term = .zero
 
-    init(_ world: World, raftChecker: RaftChecker, budgets: BudgetChecker, membershipTracker: MembershipTracker) {
+    init(_ world: World, shard: ShardID, raftChecker: RaftChecker, budgets: BudgetChecker, membershipTracker: MembershipTracker) {
         self.raftChecker = raftChecker
         self.budgets = budgets
         self.membershipTracker = membershipTracker
-        super.init(world)
+        super.init(world, shard: shard)
     }
 
     /// Runs after a turn, before its commits and elections are recorded.
@@ -106,9 +107,12 @@ final class WhiteBoxChecker: Component {
         }
         machine.whiteBox.leadsSince = min(machine.whiteBox.leadsSince, now)
         let bound = Nanoseconds(options.raft.electionTimeoutMax.rawValue + 2 * options.raft.heartbeatInterval.rawValue)
+        func heardAt(from id: NodeID) -> Instant {
+            world.machine(id).map { machine.whiteBox.heardAt[$0.index] } ?? Instant(nanoseconds: 0)
+        }
         guard now - machine.whiteBox.leadsSince > bound,
             !world.isMajority(
-                of: raft.configuration, { $0 == machine.id || now - machine.whiteBox.heardAt[Int($0.rawValue) - 1] <= bound })
+                of: raft.configuration, { $0 == machine.id || now - heardAt(from: $0) <= bound })
         else { return }
         throw Violation(
             .liveness, "node \(machine.id) is still leader without hearing from a quorum for \(bound.rawValue / 1_000_000) ms")
@@ -173,7 +177,7 @@ final class WhiteBoxChecker: Component {
     private func checkLeases(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let isNew: Bool = raft.term > newestLedTerm
         newestLedTerm = max(newestLedTerm, raft.term)
-        for holder in isNew ? machines : [machine] {
+        for holder in isNew ? group : [machine] {
             guard let other = holder.node?.raft, other.term < newestLedTerm,
                 other.holdsLease(at: holder.clock.now(at: time).instant)
             else { continue }

@@ -1,4 +1,5 @@
 import Base
+import Node
 
 /// A simulated application client. It has one connection to one node and sends a few commands at a time. When the connection
 /// breaks, it reconnects to any node.
@@ -69,6 +70,8 @@ final class Client {
         case readModes
         /// Combines all features, and is compared with the reference model.
         case composed
+        /// Belongs to the `Application` with this number, in a sharded run.
+        case application(Int)
         /// Requests leadership transfers and membership changes.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.
@@ -117,6 +120,11 @@ final class Client {
     /// A scenario's unsent commands, and the replies not shown yet.
     var script: [[[UInt8]]] = []
     var unshownReplies: [Reply] = []
+    var listener: ClientListener = .ordinary
+    /// Whether it disconnects while the batch that it is sending is in progress.
+    var leavesEarly: Bool = false
+    /// The machine that it connects to next; nil for any.
+    var nextMachine: Int?
     /// Whether it has stopped sending.
     var isRetired = false
     /// Whether a node has refused one of its commands on the modelled keys. An auditor resets this for each audit.

@@ -21,8 +21,11 @@ final class ClientConnections: Component {
     }
 
     func connect(_ client: Client, to machine: Int? = nil) {
+        let machine: Int? = machine ?? client.nextMachine.take()
         var target = machine ?? client.random.index(below: machines.count)
-        if machine == nil, options.prefersLeader, client.random.chance(7, in: 8), let leader = world.leader() {
+        if machine == nil, options.prefersLeader, client.random.chance(7, in: 8),
+            let leader = world.leader(of: machines[target].shard)
+        {
             target = leader.index
         }
         if case .auditor(let only) = client.role { target = only }

@@ -37,6 +37,7 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.streaming.addClients()
         workloads.composed.addClients()
         workloads.readModes.addClients()
+        workloads.sharded.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
@@ -70,6 +71,7 @@ final class ClientDriver: Component, ClientEndpoint {
         ])
         connectionCount += 1
         client.link = link
+        link.listener = client.listener
         client.connection = connectionCount
         client.reader = ReplyReader()
         client.heldReply = nil
@@ -100,6 +102,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
         case .readModes: workloads.readModes.sendBatch(client, link, to: buffer)
         case .composed: workloads.composed.sendBatch(client, link, to: buffer)
+        case .application(let number): workloads.sharded[number].sendBatch(client, link, to: buffer)
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
             client.wasRefused = false
@@ -116,8 +119,9 @@ final class ClientDriver: Component, ClientEndpoint {
         if link.halfClose != nil { network.endStream(link, from: 0, loses: false) }
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
-        if case .composed = client.role, phase == .safety, client.random.chance(1, in: 12) {
-            // Disconnect while the commands are in progress.
+        if case .composed = client.role { client.leavesEarly = phase == .safety && client.random.chance(1, in: 12) }
+        if client.leavesEarly {
+            client.leavesEarly = false
             connections.schedule(
                 client,
                 after: client.random.exponential(mean: Nanoseconds(link.delay.rawValue + options.disk.write.upperBound.rawValue)))
@@ -174,6 +178,7 @@ final class ClientDriver: Component, ClientEndpoint {
         {
             return
         }
+        if options.isSharded, try workloads.sharded.take(reply, client) { return }
         if case .composed = client.role {
             let wasWaiting: Bool = !client.waiting.isEmpty
             try workloads.composed.take(TypedReply(reply: reply, types: client.reader.types.view.array), client)
@@ -186,7 +191,7 @@ final class ClientDriver: Component, ClientEndpoint {
             try match(held, client)
         }
         if client.waiting.isEmpty && client.link != nil {
-            try checkers.budgets.checkReplyLatency(of: client)
+            try checkers.groups[0].budgets.checkReplyLatency(of: client)
             answered(client)
         }
     }
@@ -227,7 +232,7 @@ final class ClientDriver: Component, ClientEndpoint {
             // The node has detected a corruption that the simulator injected.
             if reply.isError("ERR Error trying to load the log: the state it gives differs"),
                 let machine = client.link?.machines[1],
-                checkers.divergence.wasAffected(machines[machine].id)
+                checkers[machines[machine]].divergence.wasAffected(machines[machine].id)
             {
                 return
             }
@@ -240,7 +245,9 @@ final class ClientDriver: Component, ClientEndpoint {
                 guard case .error = reply else { throw Violation(.reply, "DEBUG RELOAD is answered with \(reply)") }
                 throw Violation(.stateDigest, "replaying a node's log gives a different state: \(reply)")
             }
-            if reply == .ok, let machine = client.link?.machines[1] { try checkers.state.readStateFile(of: machines[machine]) }
+            if reply == .ok, let machine = client.link?.machines[1] {
+                try checkers[machines[machine]].state.readStateFile(of: machines[machine])
+            }
         case .scanAdded, .scanRemoved, .scanPage:
             if !world.isRefusal(reply) { try workloads.scanning.takeScan(expectation, reply) }
         case .queued:
@@ -290,6 +297,8 @@ final class ClientDriver: Component, ClientEndpoint {
         case .composed:
             connections.schedule(
                 client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(client.onlyReads ? 80 : 15))))
+        case .application(let number):
+            connections.schedule(client, after: client.random.exponential(mean: workloads.sharded[number].pause(of: client)))
         case .operator: connections.disconnect(client)
         case .snapshots:
             // Usually reconnect, so that another node takes the next snapshot.

@@ -16,6 +16,11 @@ package struct Omission: Sendable {
                 name: name, isIn: { $0.composedClientCount > 0 && !$0.omittedFeatures.contains(name) },
                 apply: { $0.omittedFeatures.append(name) })
         }
+        + ShardedWorkload.applicationTypes.map { $0.name }.map { name in
+            Omission(
+                name: name, isIn: { $0.isSharded && !$0.omittedFeatures.contains(name) },
+                apply: { $0.omittedFeatures.append(name) })
+        }
         + FaultKind.allCases.map { kind in
             Omission(
                 name: kind.rawValue, isIn: { $0.faultWeights.contains { $0.kind == kind } },

@@ -256,7 +256,7 @@ extension Drill {
         try require(added == .integer(Int64(count + 1)), "KV.MEMBER ADD is answered with \(added)")
         try expect("the start of the new node", within: .milliseconds(2_000)) { machines.count > count && machines[count].isUp }
         try expect("its promotion", within: nodeOptions.dialRetryMax + raft.heartbeatInterval * 3) {
-            simulation.checkers.members.membership.configuration.voters.count > count
+            simulation.checkers.groups[0].members.membership.configuration.voters.count > count
         }
         try settle()
         for command in ["ADD machine\(count + 1):7100", "ADD machine", "ADD 0.0.0.0:1", "ADD x:0", "REMOVE 0", "REMOVE 99"] {

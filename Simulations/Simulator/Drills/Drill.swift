@@ -96,9 +96,9 @@ final class Drill {
             for (key, value) in data.sorted(by: <).prefix(2) { try ask(machine, "GET \(key)", gives: .text(value)) }
         }
         try settle()
-        try simulation.checkers.state.compareFinalStates()
-        _ = try simulation.advance(by: keepaliveInterval) { simulation.checkers.budgets.hasNoLeaks }
-        try require(simulation.checkers.budgets.hasNoLeaks, world.unsettledReason)
+        try simulation.checkers.groups[0].state.compareFinalStates()
+        _ = try simulation.advance(by: keepaliveInterval) { simulation.checkers.groups[0].budgets.hasNoLeaks }
+        try require(simulation.checkers.groups[0].budgets.hasNoLeaks, world.unsettledReason)
     }
 
     // MARK: the cluster

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 
 /// A period in which every new leader fails soon after its election (`FaultKind.failEachLeader`).
 struct LeaderChurn {
@@ -25,7 +26,9 @@ final class ActiveFaults: Component {
     /// newer members, or for three seconds.
     var deposedLeader: (machine: Machine, known: [NodeID])?
     var livenessPhase: LivenessPhase?
-    /// The end of `FaultKind.fallBehind`.
+    /// By shard: the end of its last `FaultKind.crashShard` or `isolateShard`.
+    var outageEnds: [ShardID: Instant] = [:]
+    /// The end of a fault that no other one may disturb.
     var quietUntil: Instant = Instant(nanoseconds: 0)
 
     /// Whether a fault may strike now. Scripted scenarios and liveness phases must not be disturbed.

@@ -30,7 +30,7 @@ final class CrashInjector: Component {
     /// Silently corrupts the disk of a machine that is down. Unrecoverable damage is limited to a minority.
     private func corruptDisk(_ machine: Machine) {
         // A new cluster starts only once all its members have met.
-        let hasBegun = machines.allSatisfy { $0.hasLog || $0.hasLostData }
+        let hasBegun = world.group(machine.shard).allSatisfy { $0.hasLog || $0.hasLostData }
         guard options.corruptsDisks, hasBegun, world.faultRandom.chance(1, in: 4) else { return }
         if world.faultRandom.chance(1, in: 2), !machine.hasCorruptStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
@@ -59,8 +59,9 @@ final class CrashInjector: Component {
 
     /// Whether the machines with data loss would still be a minority with this one.
     func isMinorityLoss(_ victim: Machine) -> Bool {
-        let others = machines.count { $0 !== victim && ($0.isDiskDamaged || $0.hasLostData || $0.lacksVote) }
-        return others < (machines.count - 1) / 2
+        let group: [Machine] = world.group(victim.shard)
+        let others = group.count { $0 !== victim && ($0.isDiskDamaged || $0.hasLostData || $0.lacksVote) }
+        return others < (group.count - 1) / 2
     }
 
     /// Crashes the process, or the whole machine if `losesPower` is set.

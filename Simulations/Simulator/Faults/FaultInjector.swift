@@ -12,8 +12,8 @@ final class FaultInjector: Component {
     private let scriptedFaults: ScriptedFaults
     private let clusterOperator: ClusterOperator
     private let connections: ClientConnections
-    private let divergence: DivergenceChecker
-    private let membershipTracker: MembershipTracker
+    private let groups: [GroupCheckers]
+    private let shardFaults: ShardFaults
     private let liveness: LivenessChecker
     /// The furthest ahead that any wall clock ever was, in microseconds.
     private var latestWallOffset: Int64 = 0
@@ -22,7 +22,7 @@ final class FaultInjector: Component {
     init(
         _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, nodeDriver: NodeDriver, crashes: CrashInjector,
         triggers: FaultTriggers, scriptedFaults: ScriptedFaults, clusterOperator: ClusterOperator, connections: ClientConnections,
-        divergence: DivergenceChecker, membershipTracker: MembershipTracker, liveness: LivenessChecker
+        groups: [GroupCheckers], liveness: LivenessChecker
     ) {
         self.network = network
         self.activeFaults = activeFaults
@@ -32,8 +32,9 @@ final class FaultInjector: Component {
         self.scriptedFaults = scriptedFaults
         self.clusterOperator = clusterOperator
         self.connections = connections
-        self.divergence = divergence
-        self.membershipTracker = membershipTracker
+        self.groups = groups
+        shardFaults = ShardFaults(
+            world, network: network, activeFaults: activeFaults, crashes: crashes, clusterOperator: clusterOperator)
         self.liveness = liveness
         super.init(world)
     }
@@ -102,7 +103,7 @@ final class FaultInjector: Component {
         activeFaults.aimed.removeAll { $0.target == target }
         let joiners: [UInt64] = Array(repeating: 0, count: 64 - machines.count)
         activeFaults.aimed.append((kind, target, target.stamps(in: world) + joiners))
-        if target == .candidate && kind == .divergeLeader { clusterOperator.askForTransfer() }
+        if target == .candidate && kind == .divergeLeader { clusterOperator.askForTransfer(in: .first) }
     }
 
     /// Injects a fault. Those that hit the whole cluster or the clients ignore `victim`.
@@ -132,17 +133,18 @@ final class FaultInjector: Component {
             victim.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
             world.queue.schedule(.diskRecovers(machine: victim.index), at: time + world.drawFaultDuration())
         case .fullDisk:
-            let full = machines.count { $0.disk.capacity != .max && $0 !== victim }
+            let group: [Machine] = world.group(victim.shard)
+            let full = group.count { $0.disk.capacity != .max && $0 !== victim }
             // Usually keep full disks a minority, because the cluster refuses writes while too many are full.
-            if full >= (machines.count - 1) / 2 && !world.faultRandom.chance(1, in: 3) { return }
+            if full >= (group.count - 1) / 2 && !world.faultRandom.chance(1, in: 3) { return }
             victim.disk.capacity = victim.disk.usedBytes
             world.queue.schedule(
                 .diskSpaceFreed(machine: victim.index), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
         case .slowNetwork:
             network.slowness = world.faultRandom.choice(of: [3, 20])
             world.queue.schedule(.networkRecovers, at: time + world.drawFaultDuration())
-        case .changeMembers: clusterOperator.changeMembers()
-        case .corruptReplica: divergence.corruptReplica()
+        case .changeMembers: clusterOperator.changeMembers(of: victim.shard)
+        case .corruptReplica: groups[victim.shard.rawValue].divergence.corruptReplica()
         case .stallDisk: stall([victim])
         case .stallAllDisks: stall(machines)
         case .slowLink, .cutLink: disturbLink(kind, from: victim.index)
@@ -153,8 +155,9 @@ final class FaultInjector: Component {
         case .bareQuorum:
             if world.faultRandom.chance(2, in: 3) { activeFaults.awaitsHalfDoneChange = true } else { try liveness.beginPhase() }
         case .tearWrite: victim.crashPoint = .longWrite
-        case .transferLeadership: clusterOperator.askForTransfer()
-        case .repeatTransfers: clusterOperator.repeatTransfers()
+        case .transferLeadership: clusterOperator.askForTransfer(in: victim.shard)
+        case .repeatTransfers: clusterOperator.repeatTransfers(in: victim.shard)
+        case .crashShard, .isolateShard, .splitShards, .resetShardLinks, .failover: try shardFaults.inject(kind, at: victim)
         case .slowReader:
             let client = world.faultRandom.choice(of: clients)
             // Skip named subscribers: messages that were sent but not read are not resent after a reconnect.
@@ -311,10 +314,10 @@ final class FaultInjector: Component {
     }
 
     private func deposeLeader() {
-        guard activeFaults.deposedLeader == nil, membershipTracker.membership.configuration.voters.count >= 3,
+        guard activeFaults.deposedLeader == nil, groups[0].members.membership.configuration.voters.count >= 3,
             let machine = world.leader(), !world.workers(at: machine).isEmpty
         else { return }
-        activeFaults.deposedLeader = (machine, membershipTracker.membership.configuration.members)
+        activeFaults.deposedLeader = (machine, groups[0].members.membership.configuration.members)
         triggers.isolateToDiverge(machine)
         world.queue.schedule(.crashDeposedLeader, at: time + options.raft.electionTimeoutMin)
     }

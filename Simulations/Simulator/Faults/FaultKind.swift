@@ -71,6 +71,14 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case bareQuorum
     /// An extra key is inserted into one replica's state (`DivergenceChecker`).
     case corruptReplica
+    /// All nodes of a shard crash, or are cut off from the other shards, often for longer than clients wait for a leader.
+    case crashShard, isolateShard
+    /// A node is cut off from one other shard or from all, but stays connected to its own.
+    case splitShards
+    /// The links between one shard and the others break.
+    case resetShardLinks
+    /// In a healthy cluster, one leader crashes, is stopped or hands over its leadership.
+    case failover
 
     /// The additional faults of stress runs (`RunOptions+Stress`).
     static let stress: [FaultKind] = [
@@ -78,6 +86,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
         .repeatTransfers, .tearWrite, .divergeLeader, .divergeLeader, .bareQuorum,
     ]
 
+    /// The faults that only sharded runs have (`ShardFaults`).
+    static let betweenShards: [FaultKind] = [.crashShard, .isolateShard, .splitShards, .resetShardLinks, .failover]
     /// The faults that lose durable data (`ScriptedFaults`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .lostCopy]
     /// The faults that skip time (`World.skippedTime`).
@@ -85,7 +95,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// The faults that any run may have. Those that matter most at a particular node count twice.
     static let usual: [FaultKind] =
         allCases.filter {
-            !(losses + timeJumps + stress + [.changeMembers, .deposeLeader, .corruptReplica, .fallBehind]).contains($0)
+            !(losses + timeJumps + stress + betweenShards + [.changeMembers, .deposeLeader, .corruptReplica, .fallBehind])
+                .contains($0)
         }
         + [.resetNode, .crashNode, .isolateNode, .pauseNode]
 }

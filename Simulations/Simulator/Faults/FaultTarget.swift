@@ -25,6 +25,10 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     case recorder
     /// It logs a message, as it does in most rare states.
     case logger
+    /// In a sharded cluster: a client waits for it, although it has no entries to apply.
+    case origin
+    /// The leader of a shard that has unconfirmed replies for guests, or unacknowledged messages for other shards.
+    case feedSender, outboxSender
 
     /// Its name for `--without`, such as "atLeader".
     var omissionName: String { "at" + rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
@@ -33,6 +37,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         switch self {
         case .learner, .changingLeader, .joined: options.changesMembers
         case .recorder: options.takesSnapshots
+        case .origin, .feedSender, .outboxSender: options.isSharded
         case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
         default: true
         }
@@ -52,7 +57,9 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .neededFollower:
             guard raft.role == .follower, let leader = raft.leader.flatMap(world.machine) else { return 0 }
             let commit: LogIndex = leader.seen.commitIndex
-            holds = raft.durableIndex >= commit && world.machines.contains { !$0.isGone && $0.whiteBox.durable.index < commit }
+            holds =
+                raft.durableIndex >= commit
+                && world.group(machine.shard).contains { !$0.isGone && $0.whiteBox.durable.index < commit }
         case .changingLeader: holds = raft.role == .leader && raft.configuration != raft.configuration(at: raft.commitIndex)
         case .logReader:
             holds = machine.disk.isBusy && raft.peers.contains { $0.recentActive && $0.nextIndex < raft.firstCachedIndex }
@@ -63,7 +70,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .blockedClient: holds = node.machine.hasWaiting(machine.id)
         case .pendingDelivery: holds = node.machine.hasPendingDeliveries(machine.id)
         case .suspendedScript: holds = node.machine.isSuspended
-        case .joined: holds = machine.index >= world.options.nodeCount && raft.configuration.voters.contains(machine.id)
+        case .joined: holds = machine.number > world.options.nodeCount && raft.configuration.voters.contains(machine.id)
         case .resyncing: holds = raft.isResyncing || node.isResyncing
         case .stopping: holds = machine.isStopping
         case .stateFileSender: holds = machine.disk.isBusy && raft.peers.contains { $0.state == .stateFile && $0.recentActive }
@@ -72,6 +79,12 @@ package enum FaultTarget: String, CaseIterable, Sendable {
             holds = leader.raft.peers.contains { $0.peer == machine.id && $0.state == .stateFile }
         case .fileWriter: holds = !machine.disk.growing.isEmpty
         case .recorder: holds = !node.openSnapshots.isEmpty
+        case .origin:
+            holds =
+                raft.lastIndex == raft.appliedIndex
+                && world.clients.contains { !$0.waiting.isEmpty && $0.link?.machines[1] == machine.index }
+        case .feedSender: return raft.role == .leader ? UInt64(node.machine.feeds?.byteCount ?? 0) : 0
+        case .outboxSender: return raft.role == .leader ? UInt64(node.machine.shard?.outboxes.messageCount ?? 0) : 0
         }
         return holds ? 1 : 0
     }
@@ -80,8 +93,4 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     func stamps(in world: World) -> [UInt64] {
         world.machines.map { machine in machine.node.map { stamp(of: machine, $0, $0.raft, in: world) } ?? 0 }
     }
-}
-
-extension World {
-    func machine(_ id: NodeID) -> Machine? { Int(id.rawValue) <= machines.count ? machines[Int(id.rawValue) - 1] : nil }
 }

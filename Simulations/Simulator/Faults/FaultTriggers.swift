@@ -66,7 +66,7 @@ final class FaultTriggers: Component {
     func noticeLeader(_ machine: Machine) {
         world.statistics.elections += 1
         clusterOperator.changeMembersAtElection(at: machine)
-        clusterOperator.continueTransfers()
+        clusterOperator.continueTransfers(in: machine.shard)
         guard phase == .safety, let leaderChurn = activeFaults.leaderChurn else { return }
         if leaderChurn.until < time {
             activeFaults.leaderChurn = nil
@@ -80,7 +80,7 @@ final class FaultTriggers: Component {
     func failAsScheduled(_ machine: Machine) throws(Violation) {
         if case .loss = activeFaults.scenario { return }
         guard phase == .safety, activeFaults.livenessPhase == nil else { return }
-        guard let leaderChurn = activeFaults.leaderChurn, leaderChurn.isolates, machine === world.leader() else {
+        guard let leaderChurn = activeFaults.leaderChurn, leaderChurn.isolates, machine === world.leader(of: machine.shard) else {
             return try crashes.crashAndRestart(machine)
         }
         network.isolate([machine.index])

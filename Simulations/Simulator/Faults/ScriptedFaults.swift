@@ -75,14 +75,13 @@ final class ScriptedFaults: Component {
     private let network: SimulatedNetwork
     private let activeFaults: ActiveFaults
     private let crashes: CrashInjector
-    private let raftChecker: RaftChecker
+    private let groups: [GroupCheckers]
 
-    init(_ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, crashes: CrashInjector, raftChecker: RaftChecker)
-    {
+    init(_ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, crashes: CrashInjector, groups: [GroupCheckers]) {
         self.network = network
         self.activeFaults = activeFaults
         self.crashes = crashes
-        self.raftChecker = raftChecker
+        self.groups = groups
         super.init(world)
     }
 
@@ -92,13 +91,13 @@ final class ScriptedFaults: Component {
     }
 
     /// Whether every node would dial a restarted peer before that peer stops waiting. A stopping node dials no more.
-    private var willAllNodesDial: Bool {
-        machines.allSatisfy { $0.isUp && !$0.isStopping && $0.pausedUntil <= time + options.raft.electionTimeoutMax }
+    private func willAllDial(_ group: [Machine]) -> Bool {
+        group.allSatisfy { $0.isUp && !$0.isStopping && $0.pausedUntil <= time + options.raft.electionTimeoutMax }
     }
 
     /// Starts a scripted scenario unless one is in progress.
     func beginScenario(_ kind: FaultKind, _ victim: Machine) throws(Violation) {
-        guard activeFaults.scenario == nil, machines.count >= 3 else { return }
+        guard activeFaults.scenario == nil, world.group(victim.shard).count >= 3 else { return }
         if kind == .olderDisk || kind == .lostTail { return try beginDataLoss(kind, victim) }
         if kind == .lostCopy { return beginLostCopy() }
         activeFaults.leaderChurn = nil
@@ -236,7 +235,8 @@ final class ScriptedFaults: Component {
 
     /// Whether this machine may lose data now.
     private func mayLoseDataNow(_ victim: Machine) -> Bool {
-        !victim.isDiskDamaged && crashes.isMinorityLoss(victim) && machines.allSatisfy { $0.hasLog || $0.hasLostData }
+        !victim.isDiskDamaged && crashes.isMinorityLoss(victim)
+            && world.group(victim.shard).allSatisfy { $0.hasLog || $0.hasLostData }
     }
 
     private func noteDataLoss(_ machine: Machine) {
@@ -245,7 +245,7 @@ final class ScriptedFaults: Component {
         machine.hasLostTail = false
         machine.hasLostFiles = true
         machine.whiteBox.isResyncing = false
-        machine.lostThrough = raftChecker.committed.lastIndex
+        machine.lostThrough = groups[machine.shard.rawValue].raft.committed.lastIndex
         machine.copy = nil
     }
 
@@ -301,13 +301,14 @@ final class ScriptedFaults: Component {
 
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
     private func beginDataLoss(_ kind: FaultKind, _ aimed: Machine) throws(Violation) {
-        guard willAllNodesDial, let leader = world.leader(), leader.node?.raft.canServe == true,
+        let group: [Machine] = world.group(aimed.shard)
+        guard willAllDial(group), let leader = world.leader(of: aimed.shard), leader.node?.raft.canServe == true,
             !network.partition.isActive, !isAnyNodeSlow
         else { return }
-        let victim = aimed !== leader ? aimed : world.faultRandom.choice(of: machines.filter { $0 !== leader })
+        let victim = aimed !== leader ? aimed : world.faultRandom.choice(of: group.filter { $0 !== leader })
         // All peers must know the victim's current incarnation, and the leader must know what it acknowledged.
         guard mayLoseDataNow(victim), victim.node?.raft.leader == leader.id,
-            machines.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
+            group.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
         else { return }
         activeFaults.leaderChurn = nil
         activeFaults.crashesAtReply = false

@@ -149,6 +149,11 @@ final class Machine {
     }
 
     var isUp: Bool { node != nil }
+    var shard: ShardID { id.shard }
+    /// Its number in its shard, from 1.
+    var number: Int { Machine.number(of: id) }
+
+    static func number(of id: NodeID) -> Int { Int(id.rawValue % ShardID.nodeStride) }
 }
 
 extension Machine.Input {

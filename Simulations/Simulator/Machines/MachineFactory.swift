@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Consensus
+import Database
 import Node
 import Storage
 
@@ -20,20 +21,25 @@ final class MachineFactory: Component {
 
     func buildMachines() {
         let clusterID = ClusterID(high: sharedRandom.next(), low: sharedRandom.next())
-        for index in 0..<options.nodeCount {
-            let drawn = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(index + 1)), salt: sharedRandom.next())
-            let machine = buildMachine(index, identity: startingPoint?.identities[index] ?? drawn)
+        for index in 0..<options.shardCount * options.nodeCount {
+            let id: NodeID = ShardID(index / options.nodeCount).node(index % options.nodeCount + 1)
+            let drawn = NodeIdentity(clusterID: clusterID, nodeID: id, salt: sharedRandom.next())
+            let machine = buildMachine(startingPoint?.identities[index] ?? drawn)
             machine.isGone = startingPoint?.gone.contains(machine.id) ?? false
         }
     }
 
-    /// - Parameter identity: nil for a node that joins the others.
-    @discardableResult
-    func buildMachine(_ index: Int, identity given: NodeIdentity?) -> Machine {
-        let identity =
-            given
-            ?? NodeIdentity(
-                clusterID: machines[0].identity.clusterID, nodeID: NodeID(UInt32(index + 1)), salt: sharedRandom.next())
+    /// Builds the machine of the next node that joins a shard.
+    func buildJoiningMachine(in shard: ShardID) -> Machine {
+        let id: NodeID = shard.node(world.group(shard).count + 1)
+        let machine: Machine = buildMachine(
+            NodeIdentity(clusterID: machines[0].identity.clusterID, nodeID: id, salt: sharedRandom.next()))
+        machine.clock.wallOffset = world.group(shard)[0].clock.wallOffset
+        return machine
+    }
+
+    private func buildMachine(_ identity: NodeIdentity) -> Machine {
+        let index: Int = machines.count
         let disk = SimulatedDisk(speed: options.disk, random: world.randomness.generator(for: .disk, of: index))
         activeFaults.setDiskFaults(disk)
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
@@ -48,17 +54,16 @@ final class MachineFactory: Component {
         var clock = SimulatedClock(
             origin: sharedRandom.next(below: 1 << 40), base: time, driftPartsPerMillion: drift, epoch: epoch)
         if options.wallOffsetMax > 0 { clock.wallOffset = Int64(sharedRandom.next(below: options.wallOffsetMax)) }
-        if given == nil { clock.wallOffset = machines[0].clock.wallOffset }
         let machine = Machine(
             index: index, identity: identity, disk: disk, clock: clock,
             random: world.randomness.generator(for: .machines, of: index + 1))
-        world.machines.append(machine)
+        world.add(machine)
         return machine
     }
 
     func nodeOptions(_ machine: Machine) -> NodeOptions {
-        let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
-        let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
+        let founders: [NodeID] = world.group(machine.shard).prefix(options.nodeCount).map(\.id)
+        let members: [NodeOptions.Member] = (machine.firstMembers.isEmpty ? founders : machine.firstMembers).map(Self.member)
         var result: NodeOptions = options.node
         (result.id, result.raft.id, result.clusterID) = (machine.id, machine.id, machine.identity.clusterID)
         result.members = members.ordered { $0.id < $1.id }
@@ -69,8 +74,15 @@ final class MachineFactory: Component {
         if options.seed % 8 == 1 { result.parameters.append(("tracking-table-max-keys", "\(2 + machine.index)")) }
         result.access.secret = [UInt8(machine.index)]
         if world.hasUsersFile { try? result.access.begin(withUsers: [], path: "users.acl", commands: .standard) }
+        if options.isSharded {
+            result.slots = SlotMap(shardCount: options.shardCount)
+            result.otherShards = machines.filter { $0.shard != machine.shard && !$0.isGone }.map(\.id).ordered().map(Self.member)
+            result.server.listeners.cluster = ClientAddress(text: "machine\(machine.id):7400")
+        }
         return result
     }
+
+    private static func member(_ id: NodeID) -> NodeOptions.Member { NodeOptions.Member(id: id, address: "machine\(id):7100") }
 
     /// The name is fixed, so that a new release number does not change the trace hash of every seed.
     private static let release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)

@@ -70,7 +70,7 @@ final class NodeDriver: Component {
             return
         }
         note("node \(machine.id) starts")
-        if options.planted == nil { try checkers.whiteBox.checkStart(machine) }
+        if options.planted == nil { try checkers[machine].whiteBox.checkStart(machine) }
         triggers.noticeStart(machine)
         try executeEffects(machine)
         guard machine.isUp else { return }
@@ -110,7 +110,7 @@ final class NodeDriver: Component {
         if inputs.count > 2, options.coincidesOneIn > 0, machine.random.chance(1, in: 3) { interleave(&inputs, machine) }
         try checkBusyLoop(machine, hasInput: !inputs.isEmpty)
         // Sometimes a turn ends before it has handled all available input.
-        machine.whiteBox.noteTurn(at: now.instant, committed: checkers.raft.committed.lastIndex)
+        machine.whiteBox.noteTurn(at: now.instant, committed: checkers[machine].raft.committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
         try checkers.inspector.beginTurn(machine, node, now)
         wakeSpuriously(machine)
@@ -132,7 +132,7 @@ final class NodeDriver: Component {
         workloads.composed.observe(node, on: machine, at: now.instant)
         try checkers.inspector.endTurn(machine, node, now)
         try checkers.snapshots.observeChannels(machine)
-        if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node, workloads.composed) }
+        if !isAsked { try checkers[machine].budgets.checkPushLatency(at: machine, node, workloads.composed) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
         try executeEffects(machine)
         guard machine.isUp else { return false }
@@ -179,9 +179,9 @@ final class NodeDriver: Component {
             link.lastRequestAt = now.instant
             let address = "client:\(link.number)"
             let local: String = Addressing(machine.id, seed: options.seed).localHost + ":7000"
-            handle(.clientOpened(id, address: address, local: local), machine, node, now)
+            handle(.clientOpened(id, address: address, local: local, listener: link.listener), machine, node, now)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
-            if options.planted != nil || options.faultWeights.isEmpty && !workloads.composed.owns(link) {
+            if options.planted != nil || options.faultWeights.isEmpty && !options.isSharded && !workloads.composed.owns(link) {
                 node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):
@@ -366,7 +366,7 @@ final class NodeDriver: Component {
         if code != 0 && !machine.isDiskDamaged && !isRenumbered && !isDiskFull {
             throw Violation(.recovery, "node \(machine.id) exits with an error although its disk is intact")
         }
-        if code == 0 && checkers.members.wasRemoved(machine) {
+        if code == 0 && checkers[machine].members.wasRemoved(machine) {
             machine.isGone = true
             return try crashes.crash(machine, mode: .any, losesPower: false)
         }
@@ -459,6 +459,7 @@ final class NodeDriver: Component {
         checkers.inspector.noteSent(bytes, from: link.ends[side], of: machine)
         checkers.snapshots.noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { workloads.composed.blocking.noteSent(bytes, on: link) }
+        if link.awaitsPushes && side == 1 { workloads.sharded.noteSent(bytes, on: link) }
         network.transmit(bytes, on: link, from: side)
         // Data for a client that has disconnected takes no buffer space.
         let isDropped = link.machines[0] == nil && link.ends[0].isGone
@@ -483,8 +484,9 @@ final class NodeDriver: Component {
     /// Closes a client connection at the node's request, and checks that the node had a reason.
     private func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
+        try workloads.sharded.checkClose(of: link, by: machine)
         let isExplained: Bool =
-            machine.isStopping || checkers.members.wasRemoved(machine) || hasReasonToClose(link, machine)
+            machine.isStopping || checkers[machine].members.wasRemoved(machine) || hasReasonToClose(link, machine)
             || workloads.parameters.isIdleTooLong(link, at: machine)
         if link.hasQuit && afterOutput {
             link.owesAllReplies =
@@ -505,7 +507,7 @@ final class NodeDriver: Component {
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
     private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
-        if link.hasSentHTTP || workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
+        if link.hasSentHTTP || link.awaitsPushes || workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
         return link.use == .waits && (workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link))
     }
 

@@ -62,6 +62,10 @@ final class Link {
     /// The node wants this connection closed once its output has been sent.
     var closesAfterOutput = false
 
+    var listener: ClientListener = .ordinary
+    /// The client of an `Application` has blocked or subscribed, so its node closes it if it may have missed something.
+    var awaitsPushes: Bool = false
+
     /// The client has sent a subscription command; it has sent such a command or CLIENT TRACKING.
     var hasSubscribed = false
     var getsPushes = false

@@ -10,9 +10,11 @@ struct Partition {
     var isActive: Bool { blocked.contains { $0.contains(true) } }
 
     /// The blocked directions by node id, such as "1→2 2→1".
-    var text: String {
-        blocked.indices.flatMap { from in blocked.indices.filter { blocked[from][$0] }.map { "\(from + 1)→\($0 + 1)" } }
-            .joined(separator: " ")
+    func text(_ machines: [Machine]) -> String {
+        blocked.indices.flatMap { from in
+            blocked.indices.filter { blocked[from][$0] }.map { "\(machines[from].id)→\(machines[$0].id)" }
+        }
+        .joined(separator: " ")
     }
 
     func blocks(from: Int, to: Int) -> Bool { blocked[from][to] }

@@ -20,7 +20,7 @@ final class SimulatedNetwork: Component {
     private var random: RandomGenerator
 
     override init(_ world: World) {
-        partition = Partition(machines: world.options.nodeCount)
+        partition = Partition(machines: world.options.shardCount * world.options.nodeCount)
         random = world.randomness.generator(for: .network)
         super.init(world)
     }
@@ -262,7 +262,7 @@ final class SimulatedNetwork: Component {
 
     /// Schedules the delivery of data that a partition has held back and no longer blocks.
     func rescheduleArrivals() {
-        if partition.isActive { note("blocked: \(partition.text)") }
+        if partition.isActive { note("blocked: \(partition.text(machines))") }
         for case let link? in links {
             for side in 0...1 where !link.pipes[side].isScheduled && !isBlocked(link, side: side) {
                 let retry = link.pipes[side].nextDue.map { Self.nextRetry(after: $0, notBefore: time) } ?? time

@@ -17,6 +17,8 @@ extension NodeOptions {
         "id": "identity", "clusterID": "identity", "members": "identity", "raft.id": "identity", "snapshots.node": "identity",
         "snapshots.incarnation": "identity",
         "laterMembers": "it holds only addresses, and the simulated network dials by node id",
+        "slots": "MachineFactory sets it in sharded runs", "otherShards": "MachineFactory sets it in sharded runs",
+        "limits.feedBytesMax": "RunOptions.sharded draws it",
         "server": "it describes the process and its listeners",
         "release": "MachineFactory upgrades and rolls back each node",
         "commands": "there is one command table",

@@ -41,13 +41,14 @@ final class PhaseController: Component {
             }
             // A client without a timeout may be waiting at a removed node that cannot learn of its removal.
             if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
-                try checkers.members.stopOrphanedNodes()
+                for group in checkers.groups { try group.members.stopOrphanedNodes() }
             }
             workloads.composed.releaseBlockedClients()
+            workloads.sharded.releaseBlockedClients()
         case .silent:
-            try checkers.members.stopOrphanedNodes()
+            for group in checkers.groups { try group.members.stopOrphanedNodes() }
             // A node that was asked to stop just before the healing may still be stopping or restarting.
-            if workloads.expiry.haveAllExpired, checkers.members.allMembersAreRunning,
+            if workloads.expiry.haveAllExpired, checkers.groups.allSatisfy(\.members.allMembersAreRunning),
                 world.phases.hasLasted(Self.silenceMin, at: time)
             {
                 for machine in machines where machine.isUp {
@@ -82,7 +83,7 @@ final class PhaseController: Component {
     /// the main bound is on the time without any progress.
     private var isStuck: Bool {
         // On a slow connection, a reply can wait behind many messages.
-        let received: Int = workloads.keys.history.answered + world.statistics.messages
+        let received: Int = workloads.keys.history.answered + world.statistics.messages + world.statistics.applicationReplies
         let applied = machines.reduce(UInt64(received)) { $0 + $1.seen.appliedIndex.rawValue }
         // A long reply, such as that of ACL LOG, can itself take longer than the bound.
         let arriving: Int = clients.reduce(0) { $0 + $1.reader.unread }
@@ -97,29 +98,33 @@ final class PhaseController: Component {
     /// Whether all nodes have applied the same log and have nothing left to do.
     private func isSettled() throws(Violation) -> Bool {
         let nodes = machines.compactMap(\.node)
-        guard let first = nodes.first else { return true }
-        let raft = first.raft
+        if nodes.isEmpty { return true }
         world.unsettledReason = ""
         for node in nodes {
-            let other = node.raft
-            if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
+            let first: Node? = nodes.first { $0.id.shard == node.id.shard }
+            if node.raft.appliedIndex != node.lastIndex || node.lastIndex != first?.lastIndex { return false }
             // A command with an unknown outcome may have set a TTL late, but the key must still expire.
             if !workloads.keys.initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
                 world.unsettledReason = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a TTL"
                 return false
             }
         }
-        if !checkers.divergence.replicasAreRepaired || !workloads.parameters.idleClientsAreClosed { return false }
+        if !checkers.groups.allSatisfy(\.divergence.replicasAreRepaired) || !workloads.parameters.idleClientsAreClosed {
+            return false
+        }
         if try !checkers.snapshots.snapshotsAreOver() {
             world.unsettledReason = "a snapshot is still open"
             return false
         }
         if try !workloads.composed.isSettled() { return false }
-        if !checkers.budgets.hasNoLeaks { return false }
+        if !checkers.groups.allSatisfy(\.budgets.hasNoLeaks) || !workloads.sharded.isSettled() { return false }
         if !checkers.inspector.hasMadeFinalVisits() { return false }
         try checkers.snapshots.checkParts()
-        try checkers.state.compareFinalStates()
-        try checkers.raft.compareAllLogs()
+        for group in checkers.groups {
+            try group.state.compareFinalStates()
+            try group.raft.compareAllLogs()
+        }
+        try workloads.sharded.checkFinalState()
         return true
     }
 
@@ -141,12 +146,12 @@ final class PhaseController: Component {
 
     func finalStatistics() -> RunStatistics {
         var result = world.statistics
-        result.committed = checkers.raft.committed.lastIndex.rawValue
+        result.committed = checkers.groups.reduce(0) { $0 + $1.raft.committed.lastIndex.rawValue }
         for node in machines.compactMap(\.node) {
             result.stateFiles += node.stateFilesWritten
             result.installs += node.stateFilesInstalled
         }
-        result.digestComparisons = checkers.state.digests.comparisons
+        result.digestComparisons = checkers.groups.reduce(0) { $0 + $1.state.digests.comparisons }
         result.operations = workloads.keys.history.operations.count
         result.completeSnapshots = checkers.snapshots.cuts.outcomes.values.count { $0 == .complete }
         result.strictSnapshots = checkers.snapshots.cuts.strictCount

@@ -14,7 +14,12 @@ package struct RunOptions: Sendable {
     package var variant: UInt64 = 0
     /// The number of steps that follow the default sequence before `variant` takes over; 0 for none.
     package var fork: UInt64 = 0
+    /// The initial number of nodes in each shard.
     package var nodeCount: Int
+    /// 1 for an unsharded cluster.
+    package var shardCount: Int = 1
+    /// For a sharded run that has only one kind of fault, and checks that clients don't notice it.
+    var availabilityCheck: AvailabilityCheck?
     /// How long faults are injected, in simulated time.
     package var duration: Nanoseconds
     /// After healing, the longest time allowed without a reply or an applied entry.
@@ -70,7 +75,7 @@ package struct RunOptions: Sendable {
     var omittedFeatures: [String] = []
     /// The features that they use most.
     var favouredFeatures: [String] = []
-    var hasScripts: Bool { wrapsGenerated || composedClientCount > 0 }
+    var hasScripts: Bool { wrapsGenerated || composedClientCount > 0 || isSharded }
     var killsScripts: Bool { composedClientCount > 0 && seed % 5 < 2 && latencyBound == nil }
     /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
@@ -128,7 +133,7 @@ package struct RunOptions: Sendable {
     /// Whether nodes are upgraded one by one to a release with a newer cluster version, and sometimes rolled back.
     package var mixesReleases = false
     /// The maximum number of machines over the whole run.
-    var machinesMax: Int { nodeCount + (changesMembers ? 5 : 0) }
+    var machinesMax: Int { shardCount * (nodeCount + (changesMembers ? 5 : 0)) }
     /// Whether the driver also reports the closing of peer links that the node closed itself.
     package var reportsOwnCloses: Bool
 

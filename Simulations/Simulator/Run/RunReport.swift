@@ -20,6 +20,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var drawnErrors = 0
     /// Replies that were compared with the reference model.
     package var compared: Int = 0
+    /// Replies that the applications of a sharded run have checked.
+    package var applicationReplies: Int = 0
     /// Scans that completed while their collection was changing.
     package var scans = 0
     /// Replies with popped elements that were sent, and those whose elements were requeued too because the node failed.
@@ -71,7 +73,9 @@ package struct RunReport: Sendable {
     /// `RunOptions.variant` and `fork`.
     package var variant: UInt64 = 0
     package var fork: UInt64 = 0
+    /// The initial number of nodes in each shard.
     package var nodeCount: Int
+    package var shardCount: Int = 1
     /// The same for the same seed and the same code.
     package var hash: TraceHash
     /// The first check that failed; nil if all passed.
@@ -83,7 +87,8 @@ package struct RunReport: Sendable {
     /// A one-line summary.
     package var summary: String {
         let s = statistics
-        var text = "seed \(seed): \(violation == nil ? "ok" : "FAILED") \(hash) \(nodeCount) nodes, \(seconds(endedAt)), "
+        var text = "seed \(seed): \(violation == nil ? "ok" : "FAILED") \(hash) "
+        text += (shardCount > 1 ? "\(shardCount) shards of " : "") + "\(nodeCount) nodes, \(seconds(endedAt)), "
         text +=
             "\(s.events) events, \(s.operations) operations (\(s.acknowledged) answered, \(s.unknown) unknown, \(s.refused) refused), "
         text += "\(s.drawn) generated, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
@@ -96,6 +101,7 @@ package struct RunReport: Sendable {
             text += "\(s.framesInFlight) frames in flight, \(s.restored) restored, \(s.resumed) resumed)"
         }
         if s.compared > 0 { text += ", \(s.compared) compared with the model" }
+        if s.applicationReplies > 0 { text += ", \(s.applicationReplies) replies to applications" }
         if s.scans > 0 { text += ", \(s.scans) scans" }
         if s.given > 0 { text += ", \(s.given) elements delivered (\(s.redelivered) redelivered)" }
         if s.transactions > 0 {
@@ -115,7 +121,7 @@ package struct RunReport: Sendable {
     package var json: String {
         let s = statistics
         let numbers: [(String, UInt64)] = [
-            ("seed", seed), ("variant", variant), ("fork", fork), ("nodes", UInt64(nodeCount)),
+            ("seed", seed), ("variant", variant), ("fork", fork), ("nodes", UInt64(nodeCount)), ("shards", UInt64(shardCount)),
             ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
             ("simulatedMicroseconds", s.simulatedMicroseconds), ("drillMicroseconds", s.drillMicroseconds),
             ("events", s.events),
@@ -133,6 +139,7 @@ package struct RunReport: Sendable {
             ("framesInFlight", UInt64(s.framesInFlight)), ("restored", UInt64(s.restored)), ("ranOn", UInt64(s.resumed)),
             ("memberChanges", UInt64(s.memberChanges)),
             ("stateFiles", s.stateFiles), ("installs", s.installs), ("compared", UInt64(s.compared)),
+            ("applicationReplies", UInt64(s.applicationReplies)),
         ]
         var text = "{\"ok\":\(violation == nil),\"hash\":\"\(hash)\""
         for (name, value) in numbers { text += ",\"\(name)\":\(value)" }

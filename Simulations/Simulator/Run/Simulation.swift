@@ -52,28 +52,22 @@ package final class Simulation {
             keys: keyWorkload, expiry: expiry,
             parameters: ParameterWorkload(world, connections: connections), memory: MemoryWorkload(world),
             generated: generated, scanning: scanning, streaming: streaming, readModes: ReadModeWorkload(world),
-            composed: ComposedWorkload(world, connections: connections))
-        let raftChecker = RaftChecker(world)
-        let divergence = DivergenceChecker(world)
+            composed: ComposedWorkload(world, connections: connections),
+            sharded: ShardedWorkload(world, connections: connections, activeFaults: activeFaults))
         crashes = CrashInjector(world, network: network)
-        let membershipTracker = MembershipTracker(world, network: network, factory: factory, crashes: crashes)
-        let stateChecker = StateChecker(
-            world, raftChecker: raftChecker, divergence: divergence, membershipTracker: membershipTracker)
-        stateChecker.modelAudit = ModelAudit(workloads.composed.timeline)
-        let budgets = BudgetChecker(world, generated: generated, raftChecker: raftChecker)
-        let whiteBox = WhiteBoxChecker(world, raftChecker: raftChecker, budgets: budgets, membershipTracker: membershipTracker)
+        let groups: [GroupCheckers] = options.shards.map { [world, network, crashes, workloads] in
+            GroupCheckers(world, shard: $0, network: network, factory: factory, crashes: crashes, workloads: workloads)
+        }
         let continuations = ContinuationRunner(world, keyWorkload: keyWorkload)
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
-        checkers = Checkers(
-            raft: raftChecker, state: stateChecker, divergence: divergence, budgets: budgets, whiteBox: whiteBox,
-            members: membershipTracker, snapshots: snapshots, continuations: continuations, inspector: Inspector(world))
+        checkers = Checkers(groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world))
         let clusterOperator = ClusterOperator(
-            world, activeFaults: activeFaults, connections: connections, membershipTracker: membershipTracker)
+            world, activeFaults: activeFaults, connections: connections, groups: groups)
         triggers = FaultTriggers(
             world, network: network, activeFaults: activeFaults, crashes: crashes, clusterOperator: clusterOperator,
             connections: connections)
         let scriptedFaults = ScriptedFaults(
-            world, network: network, activeFaults: activeFaults, crashes: crashes, raftChecker: raftChecker)
+            world, network: network, activeFaults: activeFaults, crashes: crashes, groups: groups)
         let observer = TurnObserver(
             world, triggers: triggers, scriptedFaults: scriptedFaults, workloads: workloads, checkers: checkers)
         nodeDriver = NodeDriver(
@@ -81,11 +75,11 @@ package final class Simulation {
             observer: observer, workloads: workloads, checkers: checkers)
         liveness = LivenessChecker(
             world, network: network, activeFaults: activeFaults, nodeDriver: nodeDriver, crashes: crashes,
-            membershipTracker: membershipTracker)
+            membershipTracker: groups[0].members)
         injector = FaultInjector(
             world, network: network, activeFaults: activeFaults, nodeDriver: nodeDriver, crashes: crashes, triggers: triggers,
-            scriptedFaults: scriptedFaults, clusterOperator: clusterOperator, connections: connections, divergence: divergence,
-            membershipTracker: membershipTracker, liveness: liveness)
+            scriptedFaults: scriptedFaults, clusterOperator: clusterOperator, connections: connections, groups: groups,
+            liveness: liveness)
         clientDriver = ClientDriver(
             world, network: network, triggers: triggers, clusterOperator: clusterOperator, connections: connections,
             workloads: workloads, checkers: checkers)
@@ -104,7 +98,7 @@ package final class Simulation {
             try begin()
             while world.phases.current != .over { try step() }
             try workloads.keys.checkHistory()
-            for machine in world.machines { try checkers.state.readStateFile(of: machine) }
+            for machine in world.machines { try checkers[machine].state.readStateFile(of: machine) }
             if options.runsDrills, options.planted == nil, world.startingPoint == nil { try Drill.run(after: world) }
         } catch {
             violation = error
@@ -116,7 +110,8 @@ package final class Simulation {
         let isVaried = steps >= options.fork
         return RunReport(
             seed: options.seed, variant: isVaried ? options.variant : 0, fork: isVaried ? options.fork : 0,
-            nodeCount: options.nodeCount, hash: world.trace, violation: violation, endedAt: world.time,
+            nodeCount: options.nodeCount, shardCount: options.shardCount, hash: world.trace, violation: violation,
+            endedAt: world.time,
             statistics: phaseController.finalStatistics())
     }
 

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Node
 
 /// The state that all components of a run share: the clock, the event queue, the machines and clients, the trace and the
@@ -26,7 +27,9 @@ final class World {
     var unsettledReason = ""
     /// Whether a node has had a turn while its disk was full.
     var hasHadFullDisk: Bool = false
-    var machines: [Machine] = []
+    private(set) var machines: [Machine] = []
+    /// The machines of each shard, in order of id.
+    private var groups: [[Machine]]
     private(set) var clients: [Client] = []
     private var plantedBugChances = 0
 
@@ -35,6 +38,7 @@ final class World {
         self.startingPoint = startingPoint
         randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
         faultRandom = randomness.generator(for: .faults)
+        groups = Array(repeating: [], count: options.shardCount)
         trace = TraceHash(seed: options.seed)
         phases = PhaseTracker(endOfSafety: time + options.duration)
     }
@@ -53,6 +57,18 @@ final class World {
             machine.disk.random = randomness.generator(for: .disk, of: machine.index)
         }
         for client in clients { client.random = randomness.generator(for: .clients, of: client.index) }
+    }
+
+    func add(_ machine: Machine) {
+        machines.append(machine)
+        groups[machine.shard.rawValue].append(machine)
+    }
+
+    func group(_ shard: ShardID) -> [Machine] { groups[shard.rawValue] }
+
+    func machine(_ id: NodeID) -> Machine? {
+        let number: Int = Machine.number(of: id)
+        return number <= groups[id.shard.rawValue].count ? groups[id.shard.rawValue][number - 1] : nil
     }
 
     @discardableResult
@@ -107,9 +123,9 @@ final class World {
         return up.isEmpty ? nil : faultRandom.choice(of: up)
     }
 
-    /// The leader of the newest term.
-    func leader() -> Machine? {
-        machines.lazy.filter { $0.node?.raftRole == .leader }.max { $0.seen.term < $1.seen.term }
+    /// The leader of a shard's newest term.
+    func leader(of shard: ShardID = .first) -> Machine? {
+        group(shard).lazy.filter { $0.node?.raftRole == .leader }.max { $0.seen.term < $1.seen.term }
     }
 
     func scheduleRestart(_ machine: Machine, after span: Nanoseconds) {

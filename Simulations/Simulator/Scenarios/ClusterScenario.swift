@@ -193,7 +193,7 @@ package final class ClusterScenario {
         }
         show(simulation)
         let nodes = simulation.world.machines.compactMap(\.node)
-        try simulation.checkers.raft.compareAllLogs()
+        try simulation.checkers.groups[0].raft.compareAllLogs()
         let digests = nodes.map { node in
             let digest = node.machine.digest()
             return [digest.high, digest.low]

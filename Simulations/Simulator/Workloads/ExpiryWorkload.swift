@@ -66,8 +66,9 @@ final class ExpiryWorkload: Component {
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
         // The bound below assumes a drift that this fault exceeds.
         if options.planted == .driftBeyondBound { return }
-        guard phase == .safety, node.hasFirstMembers, machines.count(where: \.clock.wasSet) * 2 < options.nodeCount,
-            let latest = machines.lazy.filter({ !$0.clock.wasSet }).map({ $0.clock.now(at: self.time).wall }).max()
+        let group: [Machine] = world.group(machine.shard)
+        guard phase == .safety, node.hasFirstMembers, group.count(where: \.clock.wasSet) * 2 < options.nodeCount,
+            let latest = group.lazy.filter({ !$0.clock.wasSet }).map({ $0.clock.now(at: self.time).wall }).max()
         else { return }
         // Jumps of up to a second may hide in a slow round trip, and monotonic clocks drift by up to 5%.
         let bound = 2_000_000 + Int64(time.nanoseconds / 20_000)

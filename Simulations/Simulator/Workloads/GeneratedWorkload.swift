@@ -30,8 +30,10 @@ final class GeneratedWorkload: Component {
         let count = 1 + client.random.index(below: options.pipelineMax)
         for _ in 0..<count {
             var words = client.generator.draw()
-            // `ParameterWorkload` must know every value that was set.
-            if options.changesParameters, String(decoding: words[0], as: UTF8.self).lowercased() == "kv.set-parameter" {
+            // `ParameterWorkload` and `SettingsApplication` must know every value that was set.
+            if options.changesParameters || options.isSharded,
+                String(decoding: words[0], as: UTF8.self).lowercased() == "kv.set-parameter"
+            {
                 words = [Array("DBSIZE".utf8)]
             }
             if options.wrapsGenerated, client.random.chance(1, in: 8) {

@@ -54,8 +54,11 @@ final class KeyWorkload: Component {
     private func sendTransaction(_ client: Client, _ buffer: ByteBuffer) {
         var numbers: [Int] = []
         client.send("MULTI", .queued, to: buffer)
+        var shard: ShardID?
         for _ in 0..<1 + client.random.index(below: 3) {
             let (key, command) = keys.draw(&client.random, token: client.nextToken())
+            shard = shard ?? world.owner(of: keys.name(key))
+            if world.owner(of: keys.name(key)) != shard { continue }
             numbers.append(history.invoke(connection: client.connection, key: key, command: command, at: time))
             client.send(command.words(key: keys.name(key)), .queued, to: buffer)
         }

@@ -13,8 +13,10 @@ final class ScanWorkload: Component {
         var random = RandomGenerator(seed: options.seed ^ Self.scanSeed)
         // This run may continue an earlier run with the same seed. The log's time keeps their key names distinct.
         let name = "scan\(options.seed)" + (startingPoint.map { "@\($0.wall.microseconds)" } ?? "")
-        scan = ScanChecker(
-            place: random.choice(of: ScanChecker.Place.allCases), name: name, sizeMax: random.choice(of: [8, 100, 400, 1000]))
+        // In a sharded cluster each key takes a command of its own.
+        let (places, sizes): ([ScanChecker.Place], [Int]) =
+            options.isSharded ? ([.keys], [8, 40, 100]) : (ScanChecker.Place.allCases, [8, 100, 400, 1000])
+        scan = ScanChecker(place: random.choice(of: places), name: name, sizeMax: random.choice(of: sizes))
         world.addClient(.scanner, waitsForever: random.chance(1, in: 2))
     }
 
@@ -33,12 +35,13 @@ final class ScanWorkload: Component {
             if turn == changes { break }
             let (adds, numbers) = checker.drawChange(&client.random)
             if numbers.isEmpty { continue }
+            let commands: [[Int]] = options.isSharded ? numbers.map { [$0] } : [numbers]
             if adds {
                 checker.adding(numbers)
-                send(checker.words(adding: numbers), .scanAdded(numbers))
+                for part in commands { send(checker.words(adding: part), .scanAdded(part)) }
             } else {
                 checker.removing(numbers, at: time)
-                send(checker.words(removing: numbers), .scanRemoved(numbers))
+                for part in commands { send(checker.words(removing: part), .scanRemoved(part)) }
             }
         }
         scan = checker

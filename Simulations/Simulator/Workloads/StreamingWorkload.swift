@@ -57,7 +57,9 @@ final class StreamingWorkload: Component {
             case .other(let index, _): "GET \(counter(index))"
             }
         }
-        note("client \(client.index) streams: \(command) → \(reply), at node \((client.link?.machines[1] ?? -1) + 1)")
+        note(
+            "client \(client.index) streams: \(command) → \(reply), at node \(client.link?.machines[1].map { machines[$0].id.rawValue } ?? 0)"
+        )
         if world.isRefusal(reply) { return }
         guard let value = reply == .null ? 0 : reply.wholeNumber else {
             throw Violation(.reply, "client \(client.index) reads a counter and gets \(reply)")

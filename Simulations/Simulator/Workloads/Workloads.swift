@@ -9,4 +9,5 @@ struct Workloads {
     let streaming: StreamingWorkload
     let readModes: ReadModeWorkload
     let composed: ComposedWorkload
+    let sharded: ShardedWorkload
 }

@@ -1,0 +1,115 @@
+import Base
+import Database
+
+/// A job queue in each shard, with consumers that block in BLPOP and BLMOVE (docs/internals/blocking.md). An acknowledged job is
+/// written to a consumer's socket or is still in a list. It is in two places only if a node failed before it confirmed a delivery.
+final class QueueApplication: Application {
+    override class var name: String { "queues" }
+
+    private struct Job {
+        let token: String
+        let shard: ShardID
+        var isAcknowledged: Bool = false
+        var isRefused: Bool = false
+        /// A node has written it to a socket.
+        var wasSent: Bool = false
+        /// The incarnations from which consumers have received it.
+        var senders: [(machine: Int, generation: UInt64)] = []
+    }
+
+    private var jobs: [Job] = []
+    private var numbers: [String: Int] = [:]
+    private var consumers: [Client] = []
+    /// By link: the incarnation of its node, and whether its last command has no timeout.
+    private var consumerLinks: [Int: (generation: UInt64, waitsForever: Bool)] = [:]
+
+    override func addClients() {
+        consumers = addClients(4)
+        addClients(2)
+    }
+
+    override func pause(of client: Client) -> Nanoseconds {
+        consumers.contains { $0 === client } ? Nanoseconds(options.thinkTime.rawValue / 2) : options.thinkTime
+    }
+
+    override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        let shard: ShardID = client.random.choice(of: options.shards)
+        if consumers.contains(where: { $0 === client }) { return consume(tags[shard.rawValue], client, link, to: buffer) }
+        let (number, token): (Int, String) = (jobs.count, client.nextToken())
+        jobs.append(Job(token: token, shard: shard))
+        numbers[token] = number
+        send(["RPUSH", "jobs" + tags[shard.rawValue], token], from: client, to: buffer) {
+            [unowned self] reply throws(Violation) in
+            if let reply, reply.wholeNumber == nil { throw unexpected(reply, to: "RPUSH") }
+            (jobs[number].isAcknowledged, jobs[number].isRefused) = (reply != nil, reply == nil)
+        }
+    }
+
+    private func consume(_ tag: String, _ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        guard case .server(let machine, let generation, _) = link.ends[1] else { return client.send("PING", .any, to: buffer) }
+        let timeout: String = client.random.choice(of: phase == .safety ? ["0.02", "0.2", "1", "0"] : ["0.02", "0.2"])
+        link.awaitsPushes = true
+        consumerLinks[link.number] = (generation, timeout == "0")
+        client.leavesEarly = phase == .safety && client.random.chance(1, in: 12)
+        if client.random.chance(1, in: 4) {
+            return send(["BLMOVE", "jobs" + tag, "done" + tag, "LEFT", "RIGHT", timeout], from: client, to: buffer) {
+                [unowned self] reply throws(Violation) in
+                if let reply, reply != .null, reply.text.flatMap({ numbers[$0] }) == nil { throw unexpected(reply, to: "BLMOVE") }
+            }
+        }
+        send(["BLPOP", "jobs" + tag, timeout], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            guard let reply, reply != .null || timeout == "0" else { return }
+            guard let number = job(in: reply), reply.texts?.first == "jobs" + tag else { throw unexpected(reply, to: "BLPOP") }
+            try checkNoEarlierDelivery(of: jobs[number])
+            world.statistics.given += 1
+            jobs[number].senders.append((machine, generation))
+        }
+    }
+
+    /// The job in a reply to BLPOP.
+    private func job(in reply: Reply) -> Int? { reply.texts.flatMap { $0.count == 2 ? numbers[$0[1]] : nil } }
+
+    /// Call when a job turns up. Every node that delivered it before must have failed, or been unreachable for the requeue timeout.
+    private func checkNoEarlierDelivery(of job: Job) throws(Violation) {
+        if job.senders.isEmpty { return }
+        world.statistics.redelivered += 1
+        let mayHaveTimedOut: Bool =
+            world.statistics.faults > 0 && world.monotonicTime.nanoseconds > options.deliveryRequeueTimeout.rawValue
+        guard !mayHaveTimedOut, let sender = job.senders.first(where: { machines[$0.machine].generation == $0.generation }) else {
+            return
+        }
+        throw Violation(
+            .delivery, "job \(job.token) is duplicated, although node \(machines[sender.machine].id) delivered it and still runs")
+    }
+
+    func noteSent(_ bytes: [UInt8], on link: Link) {
+        if consumerLinks[link.number] == nil { return }
+        bytes.withView { link.departed.append($0) }
+        while case .reply(let reply) = link.departed.next() { if let number = job(in: reply) { jobs[number].wasSent = true } }
+    }
+
+    /// A consumer without a timeout gives up, because no job may ever come.
+    func releaseBlockedClients() {
+        for client in consumers
+        where !client.waiting.isEmpty && client.link.flatMap({ consumerLinks[$0.number] })?.waitsForever == true {
+            connections.disconnect(client)
+        }
+    }
+
+    override func checkFinalState() throws(Violation) {
+        var stored: Set<String> = []
+        for token in tags.flatMap({ world.finalList("jobs" + $0) + world.finalList("done" + $0) }) {
+            guard let number = numbers[token], stored.insert(token).inserted else {
+                throw Violation(.delivery, "job \(token) is stored twice, or was never pushed")
+            }
+            try checkNoEarlierDelivery(of: jobs[number])
+        }
+        for job in jobs {
+            let exists: Bool = job.wasSent || stored.contains(job.token)
+            if exists && job.isRefused { throw Violation(.exactlyOnce, "job \(job.token) was refused, but pushed") }
+            // The deliveries of a node that stays down are requeued only after the timeout.
+            let mayBePending: Bool = machines.contains { !$0.isUp && world.finalState(of: job.shard).hasPendingDeliveries($0.id) }
+            if !exists && job.isAcknowledged && !mayBePending { throw Violation(.delivery, "job \(job.token) is lost") }
+        }
+    }
+}

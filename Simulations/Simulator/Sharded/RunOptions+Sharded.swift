@@ -1,0 +1,79 @@
+import Base
+import Database
+import Node
+
+/// What a sharded run with only one kind of fault requires.
+enum AvailabilityCheck {
+    /// One leader fails at a time. No other node may refuse a command or close a connection.
+    case failovers
+    /// One shard is away at a time. Commands that don't involve it must succeed.
+    case outages
+}
+
+extension RunOptions {
+    var isSharded: Bool { shardCount > 1 }
+    var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
+
+    /// Draws the options of a sharded run: those of the unsharded seed, without the features that assume a single log.
+    package static func sharded(seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil) -> RunOptions {
+        var random: RandomGenerator = Randomness(seed: seed).generator(for: .options, of: 2)
+        let drawnCount: Int = random.choice(of: [3, 3, 3, 1])
+        var options: RunOptions = RunOptions(seed: seed, nodeCount: nodeCount ?? drawnCount)
+        options.shardCount = random.choice(of: [2, 2, 3, 3, 4])
+        options.duration = Nanoseconds(options.duration.rawValue / 2)
+        options.omitUnshardedFeatures()
+        options.drawShardedClients(&random)
+        switch random.index(below: 8) {
+        case 0 where options.nodeCount >= 3: options.draw(.failovers, &random)
+        case 1: options.draw(.outages, &random)
+        default: options.drawShardFaults(&random)
+        }
+        options.duration = duration ?? options.duration
+        options.constrainNodeOptions()
+        return options
+    }
+
+    private mutating func omitUnshardedFeatures() {
+        (composedClientCount, readModeClientCount, favouredFeatures, evictionPolicies) = (0, 0, [], [])
+        (takesSnapshots, inspects, runsDrills, mixesReleases) = (false, false, false, false)
+        (changesParameters, node.parameters, latencyBound, hasSlowDisk) = (false, [], nil, false)
+        let ofOneGroup: [FaultKind] = [.figure8, .doubleVote, .lostCopy, .bareQuorum, .deposeLeader]
+        faultWeights.removeAll { ofOneGroup.contains($0.kind) }
+    }
+
+    /// There are fewer clients of each kind than in other runs, because the applications have their own.
+    private mutating func drawShardedClients(_ random: inout RandomGenerator) {
+        (clientCount, registerCount) = (random.choice(of: [2, 4]), random.choice(of: [3, 6]))
+        (generatorCount, expiryClientCount) = (random.choice(of: [0, 1]), random.choice(of: [0, 1]))
+        (streamerCount, streamPause) = (min(streamerCount, 2), max(streamPause, .milliseconds(20)))
+        thinkTime = random.choice(of: [.milliseconds(30), .milliseconds(80), max(thinkTime, .milliseconds(30))])
+        for type in ShardedWorkload.applicationTypes where type != ProbeApplication.self && random.chance(1, in: 3) {
+            omittedFeatures.append(type.name)
+        }
+    }
+
+    private mutating func drawShardFaults(_ random: inout RandomGenerator) {
+        node.limits.feedBytesMax = random.choice(of: [500, 5_000, 50_000, node.limits.feedBytesMax, node.limits.feedBytesMax])
+        if random.chance(1, in: 2) { node.noLeaderGrace = .milliseconds(random.choice(of: [200, 600])) }
+        if faultWeights.isEmpty && random.chance(1, in: 2) { return }
+        let weight: UInt64 = max(1, faultWeights.reduce(0) { $0 + $1.weight } / 6)
+        for kind in FaultKind.betweenShards where kind != .failover && random.chance(2, in: 3) {
+            faultWeights.append((kind, weight))
+        }
+    }
+
+    /// A healthy cluster with default options, in which faults come one at a time.
+    private mutating func draw(_ check: AvailabilityCheck, _ random: inout RandomGenerator) {
+        availabilityCheck = check
+        node = NodeOptions.template
+        node.log.segmentBytes = 256 * 4096
+        if check == .outages { node.noLeaderGrace = .milliseconds(random.choice(of: [600, 1_500])) }
+        let quick: ClosedRange<Nanoseconds> = .microseconds(50)...Nanoseconds.microseconds(500)
+        (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
+        (lateOneIn, capacity, corruptsDisks, filesLostOneIn) = (1 << 60, 1 << 20, false, 0)
+        (changesMembers, changesMembersAtElection, coincidesOneIn, aimedOneIn) = (false, false, 0, 0)
+        faultWeights = check == .failovers ? [(.failover, 1)] : [(.crashShard, 1), (.isolateShard, 1)]
+        (duration, faultInterval, faultDuration) = (.milliseconds(5_000), .milliseconds(100), .milliseconds(300))
+        thinkTime = max(thinkTime, .milliseconds(60))
+    }
+}

@@ -1,0 +1,151 @@
+import Base
+import Database
+import Node
+
+/// A small application that runs on a sharded cluster. It has its own clients and keys, and knows which replies are correct.
+class Application: Component {
+    /// Its name for `--without`.
+    class var name: String { unreachable("every application has a name") }
+
+    final let connections: ClientConnections
+    final let activeFaults: ActiveFaults
+    /// A hash tag of each shard.
+    final let tags: [String]
+    private let number: Int
+
+    required init(_ world: World, number: Int, connections: ClientConnections, activeFaults: ActiveFaults) {
+        (self.number, self.connections, self.activeFaults) = (number, connections, activeFaults)
+        tags = world.options.shards.map(world.tag)
+        super.init(world)
+    }
+
+    func addClients() {}
+    func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {}
+    /// The mean pause between a client's batches.
+    func pause(of client: Client) -> Nanoseconds { options.thinkTime }
+    /// Returns false if the reply is not a message, and so answers a command.
+    func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool { false }
+    /// What the clients still have to receive, when all nodes are idle; nil for nothing.
+    var missing: String? { nil }
+    /// Compares what the clients saw with the final state.
+    func checkFinalState() throws(Violation) {}
+
+    /// Adds clients. Every other one has no timeout.
+    @discardableResult
+    final func addClients(_ count: Int) -> [Client] {
+        (0..<count).map { world.addClient(.application(number), waitsForever: $0 % 2 == 0) }
+    }
+
+    /// Sends a command. `check` gets its reply, or nil if it was refused. It is not called if the connection ends first.
+    final func send(
+        _ words: [String], from client: Client, to buffer: ByteBuffer, _ check: @escaping (Reply?) throws(Violation) -> Void
+    ) {
+        let expectation: Client.Expectation = .checked { [unowned self, unowned client] reply throws(Violation) in
+            note("client \(client.index): \(words.map { abbreviated(Array($0.utf8)) }.joined(separator: " ")) → \(reply)")
+            world.statistics.applicationReplies += 1
+            try check(world.isRefusal(reply) ? nil : reply)
+        }
+        client.send(words, expectation, to: buffer)
+    }
+
+    /// Sends a transaction. `check` gets the reply to EXEC.
+    final func sendTransaction(
+        _ commands: [[String]], from client: Client, to buffer: ByteBuffer, _ check: @escaping (Reply?) throws(Violation) -> Void
+    ) {
+        for words in [["MULTI"]] + commands { client.send(words, .queued, to: buffer) }
+        send(["EXEC"], from: client, to: buffer, check)
+    }
+
+    final func unexpected(_ reply: Reply, to command: String) -> Violation {
+        Violation(.reply, "\(command) of the \(Self.name) application is answered with \(reply)")
+    }
+}
+
+/// The applications of a sharded run, and the checks that concern all its clients and shards.
+final class ShardedWorkload: Component {
+    static var applicationTypes: [Application.Type] {
+        [
+            ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
+            CensusApplication.self, ProbeApplication.self,
+        ]
+    }
+
+    private let connections: ClientConnections
+    private var applications: [Application] = []
+    private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
+
+    init(_ world: World, connections: ClientConnections, activeFaults: ActiveFaults) {
+        self.connections = connections
+        super.init(world)
+        for type in Self.applicationTypes where options.isSharded && !options.omittedFeatures.contains(type.name) {
+            applications.append(
+                type.init(world, number: applications.count, connections: connections, activeFaults: activeFaults))
+        }
+    }
+
+    subscript(number: Int) -> Application { applications[number] }
+
+    func addClients() { for application in applications { application.addClients() } }
+
+    /// Sees everything that any client receives. Returns true if it is a message, which answers no command.
+    func take(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
+        if options.availabilityCheck == .failovers, world.isRefusal(reply),
+            !reply.isError("EXECABORT Transaction discarded because of previous"),
+            case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
+            !machines[index].isStopping
+        {
+            throw Violation(
+                .availability, "only leaders fail, but node \(machines[index].id) answers client \(client.index) with \(reply)")
+        }
+        guard case .application(let number) = client.role else { return false }
+        return try applications[number].takePush(reply, client)
+    }
+
+    /// Call when a node closes a client's connection.
+    func checkClose(of link: Link, by machine: Machine) throws(Violation) {
+        guard options.availabilityCheck == .failovers, !machine.isStopping, !link.hasQuit else { return }
+        throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
+    }
+
+    /// Call when bytes leave a node for a client that blocks or subscribes.
+    func noteSent(_ bytes: [UInt8], on link: Link) { queues?.noteSent(bytes, on: link) }
+
+    /// Call after the healing.
+    func releaseBlockedClients() { queues?.releaseBlockedClients() }
+
+    /// Call when all nodes are idle. Once the clients have everything, they disconnect, and the shards must forget them.
+    func isSettled() -> Bool {
+        if !options.isSharded { return true }
+        if let missing = applications.lazy.compactMap(\.missing).first {
+            world.unsettledReason = missing
+            return false
+        }
+        for client in clients { connections.disconnect(client) }
+        for shard in options.shards {
+            let state: StateMachine = world.finalState(of: shard)
+            guard
+                let origin = machines.first(where: {
+                    $0.isUp && state.hasClients(of: $0.id, before: Incarnation(.max))
+                        || $0.isUp && state.hasPendingDeliveries($0.id)
+                })
+            else { continue }
+            world.unsettledReason =
+                "shard \(shard) has a waiter, delivery, watch or subscription of a closed client of node \(origin.id)"
+            return false
+        }
+        return true
+    }
+
+    func checkFinalState() throws(Violation) {
+        if !options.isSharded { return }
+        for shard in options.shards {
+            let reader: StateReader = StateReader(world.finalState(of: shard))
+            for database in 0...CensusApplication.database {
+                for case .bulk(let key) in reader.ask("KEYS *", in: database).elements ?? [] where world.owner(of: key) != shard {
+                    throw Violation(.placement, "shard \(shard) has the key \(abbreviated(key)) of shard \(world.owner(of: key))")
+                }
+            }
+        }
+        for application in applications { try application.checkFinalState() }
+    }
+}

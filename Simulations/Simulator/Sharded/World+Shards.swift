@@ -1,0 +1,54 @@
+import Base
+import Database
+import Node
+
+/// Where keys belong, computed from the Redis Cluster specification and independently of `SlotMap`.
+extension World {
+    /// CRC-16/XMODEM of the key's hash tag, or of the whole key.
+    static func slot(of key: [UInt8]) -> Int {
+        var hashed: ArraySlice<UInt8> = key[...]
+        if let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")),
+            close > open + 1
+        {
+            hashed = key[(open + 1)..<close]
+        }
+        var sum: UInt16 = 0
+        for byte in hashed {
+            sum ^= UInt16(byte) << 8
+            for _ in 0..<8 { sum = sum & 0x8000 == 0 ? sum << 1 : sum << 1 ^ 0x1021 }
+        }
+        return Int(sum) % 16_384
+    }
+
+    func owner(of key: [UInt8]) -> ShardID {
+        options.isSharded ? ShardID(World.slot(of: key) * options.shardCount / 16_384) : .first
+    }
+
+    func owner(of key: String) -> ShardID { owner(of: Array(key.utf8)) }
+
+    /// A hash tag, with its braces, that belongs to the shard.
+    func tag(in shard: ShardID) -> String {
+        var number: Int = 0
+        while owner(of: "\(number)") != shard { number += 1 }
+        return "{\(number)}"
+    }
+
+    /// A shard's state, once the run has settled.
+    func finalState(of shard: ShardID) -> StateMachine {
+        guard let node = group(shard).lazy.compactMap(\.node).first else { unreachable("a settled shard has a running node") }
+        return node.machine
+    }
+
+    /// The elements of a list in database 0, once the run has settled.
+    func finalList(_ key: String) -> [String] {
+        StateReader(finalState(of: owner(of: key))).ask("LRANGE \(key) 0 -1", in: 0).texts ?? []
+    }
+}
+
+extension Reply {
+    /// The content of a bulk string.
+    var text: String? { if case .bulk(let bytes) = self { String(decoding: bytes, as: UTF8.self) } else { nil } }
+    var elements: [Reply]? { if case .array(let elements) = self { elements } else { nil } }
+    /// The bulk strings in an array.
+    var texts: [String]? { elements?.compactMap(\.text) }
+}
