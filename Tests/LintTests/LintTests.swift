@@ -25,7 +25,10 @@ import Testing
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
         "Server": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Posix", "Storage", "Synchronization"],
-        "kvd": ["ArgumentParsing", "Base", "CLinux", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server", "Storage"],
+        "kvd": [
+            "ArgumentParsing", "Base", "CLinux", "Database", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server",
+            "Storage",
+        ],
         "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
         "Transfer": ["Base", "Client", "Database", "Glibc", "RESP"],
         "Simulator": [

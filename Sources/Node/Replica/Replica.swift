@@ -17,6 +17,8 @@ final class Replica: NodeComponent {
     private let disk: Disk
     private(set) var raft: Raft
     private(set) var machine: StateMachine
+    /// Counts the replacements of `machine`.
+    private(set) var generation: UInt64 = 0
     /// This node's settings for the state machine. Kept here so that they survive when a state file replaces the machine.
     private var localSettings: LocalSettings
     /// The commands of the cluster's current version.
@@ -103,6 +105,7 @@ final class Replica: NodeComponent {
     func replaceMachine(with new: StateMachine) {
         new.execution.origin.clock.continueReads(of: machine.execution.origin.clock)
         machine = new
+        generation += 1
         resync = nil
     }
 

@@ -9,8 +9,8 @@ final class ClusterWideCommands: NodeComponent {
     private struct OwnWrite {
         let number: UInt64
         let reply: ByteBuffer = ByteBuffer()
-        /// The state machine that has begun to execute it, and the entry.
-        var executed: (machine: ObjectIdentifier, entry: LogIndex)?
+        /// `Replica.generation` and the entry when its execution began.
+        var executed: (generation: UInt64, entry: LogIndex)?
         let completion: (ByteView?) -> Void
     }
 
@@ -156,7 +156,7 @@ final class ClusterWideCommands: NodeComponent {
     /// The writer for an item of this node, if it is one of `ownWrites`.
     func writer(for item: StateMachine.Item, on machine: StateMachine) -> ReplyWriter? {
         guard let position = ownWrites.firstIndex(where: { $0.number == item.number }) else { return nil }
-        ownWrites[position].executed = (ObjectIdentifier(machine), machine.appliedIndex.next)
+        ownWrites[position].executed = (replica.generation, machine.appliedIndex.next)
         return ReplyWriter(ownWrites[position].reply, version: item.version)
     }
 
@@ -218,7 +218,7 @@ final class ClusterWideCommands: NodeComponent {
         let machine: StateMachine = replica.machine
         while let write = ownWrites.first, write.number <= proposer.queue.appliedThrough {
             // Otherwise a state file has replaced the execution.
-            let isExecuted: Bool = write.executed?.machine == ObjectIdentifier(machine)
+            let isExecuted: Bool = write.executed?.generation == replica.generation
             if isExecuted, let entry = write.executed?.entry, machine.appliedIndex < entry { return }
             ownWrites.removeFirst()
             withExtendedLifetime(write) { write.completion(isExecuted ? write.reply.view : nil) }

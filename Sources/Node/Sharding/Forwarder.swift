@@ -20,7 +20,7 @@ final class Forwarder: NodeComponent {
     let sessions: [ShardSession]
     private var unflushed: [ShardSession] = []
     /// `ShardLinks.changes` and `ShardState.directoryChanges`, when the sessions last followed them.
-    private var followed: (links: UInt64, directory: UInt64) = (0, 0)
+    private var followed: (links: UInt64, directory: UInt64, generation: UInt64) = (0, 0, 0)
     private var timersDue: Instant = Instant(nanoseconds: 0)
     /// By shard: the start of the outage for which clients were disconnected.
     private var handledOutages: [Instant?]
@@ -189,8 +189,8 @@ final class Forwarder: NodeComponent {
 
     func afterProposing() {
         let state: ShardState? = replica.machine.shard
-        if followed != (links.changes, state?.directoryChanges ?? 0) {
-            followed = (links.changes, state?.directoryChanges ?? 0)
+        if followed != (links.changes, state?.directoryChanges ?? 0, replica.generation) {
+            followed = (links.changes, state?.directoryChanges ?? 0, replica.generation)
             for session in sessions { session.followLeader(identity: state?.members(of: session.shard)?.identity) }
             timersDue = context.now.instant
         }

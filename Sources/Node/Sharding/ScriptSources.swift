@@ -26,7 +26,7 @@ final class ScriptSources {
     private var byteCount: Int = 0
     private var uses: UInt64 = 0
     /// The state and its count of SCRIPT FLUSH when `scripts` was last emptied.
-    private var flushes: (state: ObjectIdentifier, count: UInt64)?
+    private var flushes: (generation: UInt64, count: UInt64)?
     /// The last proposal with a source for this node's own shard.
     private var lastOwnProposal: UInt64 = 0
 
@@ -83,8 +83,8 @@ final class ScriptSources {
 
     private func forgetIfFlushed() {
         guard let state = replica.machine.shard else { return }
-        if let flushes, flushes == (ObjectIdentifier(state), state.scriptFlushes) { return }
-        flushes = (ObjectIdentifier(state), state.scriptFlushes)
+        if let flushes, flushes == (replica.generation, state.scriptFlushes) { return }
+        flushes = (replica.generation, state.scriptFlushes)
         (scripts, byteCount) = ([:], 0)
     }
 }

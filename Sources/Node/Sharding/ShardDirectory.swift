@@ -20,7 +20,7 @@ final class ShardDirectory: NodeComponent {
     /// Counts the rounds of keepalives.
     private(set) var keepalives: UInt64 = 0
     /// `ShardLinks.changes` and the state of the stored directory, when they were last compared.
-    private var followed: (links: UInt64, directory: UInt64, machine: ObjectIdentifier)?
+    private var followed: (links: UInt64, directory: UInt64, generation: UInt64)?
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
     private var hasUnstoredMembers: Bool = false
@@ -41,9 +41,9 @@ final class ShardDirectory: NodeComponent {
 
     func beforeProposing() {
         let machine: StateMachine = replica.machine
-        if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges ?? 0, ObjectIdentifier(machine)) }) ?? true {
+        if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges ?? 0, replica.generation) }) ?? true {
             followDirectory()
-            followed = (links.changes, machine.shard?.directoryChanges ?? 0, ObjectIdentifier(machine))
+            followed = (links.changes, machine.shard?.directoryChanges ?? 0, replica.generation)
             hasUnstoredMembers = true
         }
         if hasUnstoredMembers && role.leads && proposer.queue.appliedThrough >= lastProposal { storeReportedMembers() }
