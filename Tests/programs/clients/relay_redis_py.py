@@ -1,0 +1,22 @@
+"""The relay program (see ../shards) for redis-py."""
+
+import sys
+
+import redis
+
+mode, *ports = sys.argv[1:]
+options = {"decode_responses": True, "socket_timeout": 60}
+if mode == "version":
+    print(redis.__version__)
+    sys.exit()
+if mode == "cluster":
+    client = redis.RedisCluster(startup_nodes=[redis.cluster.ClusterNode("127.0.0.1", int(port)) for port in ports], **options)
+else:
+    client = redis.Redis("127.0.0.1", int(ports[0]), **options)
+
+for line in sys.stdin:
+    try:
+        reply = client.execute_command(*line.split())
+        print(reply[-1] if isinstance(reply, (list, tuple)) else reply, flush=True)
+    except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
+        print("error", repr(error), flush=True)
