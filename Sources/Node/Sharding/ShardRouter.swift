@@ -120,6 +120,12 @@ final class ShardRouter {
         case .shard(let shard):
             if transaction.sharding.shard ?? shard != shard { return Destinations.crossShardError }
             transaction.sharding.shard = shard
+            // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
+            if command.growthFactor != 0, connection.proposalsInFlight == 0,
+                forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
+            {
+                return "OOM command not allowed when used memory > 'maxmemory'."
+            }
         case .anyShard:
             if command.scope == .local, ![.select, .ping, .echo].contains(command.kind) {
                 transaction.sharding.localCommand = command.fullName
