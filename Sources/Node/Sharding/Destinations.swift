@@ -55,7 +55,7 @@ final class Destinations {
             let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
             return target?.isForwarding == true ? .shard(target?.routing?.session?.shard ?? own) : .anyShard
         case .setting: return .cluster
-        case .allShards: return isClusterPort ? .shard(own) : .cluster
+        case .allShards: return isClusterPort ? ofOwnKeyspace(connection) : .cluster
         case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
         }
     }
@@ -95,6 +95,14 @@ final class Destinations {
         let owner: ShardID = slots.owner(ofSlot: slot)
         return owner == own || connection.listener != .cluster
             ? .shard(owner) : .refused(redirection(slot, to: owner, connection))
+    }
+
+    /// A Cluster client asks every master. It would miss a shard whose slots this node announces as its own (`ClusterMap`).
+    private func ofOwnKeyspace(_ connection: ClientConnection) -> Destination {
+        let book: AddressBook = addresses
+        guard let missing = slots.shards.first(where: { $0 != own && links[$0].clusterPorts(book, for: connection).isEmpty })
+        else { return .shard(own) }
+        return .refused("CLUSTERDOWN this node knows no cluster port of shard \(missing); the command was not executed")
     }
 
     private var addresses: AddressBook { AddressBook(context: context, transport: ReadOnly(links.transport)) }
