@@ -86,7 +86,7 @@ final class ReplicaWaits: NodeComponent {
     private func isOver(_ wait: Wait, _ connection: ClientConnection) -> Bool {
         // A client that has closed its sending side may be gone, and would hold its connection for the whole timeout.
         wait.until <= context.now.instant || connection.hasInputEnded || context.lifecycle.isStopping
-            || replicaCount(through: wait.index) >= wait.replicas
+            || replicaCount(through: wait.index) >= min(wait.replicas, connection.routing?.replicasMax ?? .max)
     }
 
     private func reply(_ wait: Wait, _ connection: ClientConnection) {
@@ -98,7 +98,7 @@ final class ReplicaWaits: NodeComponent {
             connection.writer.array(2)
             connection.writer.integer(1)
         }
-        connection.writer.integer(replicas)
+        connection.writer.integer(min(replicas, connection.routing?.replicasMax ?? .max))
     }
 
     @inline(__always)

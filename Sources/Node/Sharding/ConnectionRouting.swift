@@ -16,6 +16,15 @@ final class ConnectionRouting {
     var shardChannelOwner: ShardID?
     /// Its user's rules when it first subscribed in another shard.
     var subscriberRules: [UInt8] = []
+    /// The other shards whose logs have commands of the connection.
+    private var written: [ShardSession] = []
+
+    /// The most replicas that WAIT may report. This node can't probe another shard's logs, so only a quorum is certain there.
+    var replicasMax: Int { written.reduce(Int.max) { min($0, $1.quorumReplicas) } }
+
+    func noteWrite(in session: ShardSession) {
+        if !written.contains(where: { $0 === session }) { written.append(session) }
+    }
 
     var hasHosts: Bool { !hosts.isEmpty }
 

@@ -107,6 +107,7 @@ final class ShardDirectory: NodeComponent {
         guard let record, replica.raft.role == .leader, replica.canServe, replica.machine.appliedIndex >= replica.raft.termStart
         else { return current }
         (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
+        current.quorumReplicas = replica.raft.configuration.voters.count / 2
         let execution: Execution = replica.machine.execution
         current.isOutOfMemory = execution.budget.maxmemoryRemaining <= 0 && execution.memory.policy == .noEviction
         return current

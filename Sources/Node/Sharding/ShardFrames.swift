@@ -12,11 +12,13 @@ package struct ShardStatus: Equatable {
         var serves: Bool = false
         /// `ShardRecord.identity`; 0 while it is unknown.
         var identity: UInt64 = 0
-        /// Only a leader reports these three.
+        /// Only a leader reports these four.
         var settingsVersion: UInt64 = 0
         var refusedWrites: RefusedWrites = .nothing
         /// The data has reached `maxmemory`, and the policy is not to evict.
         var isOutOfMemory: Bool = false
+        /// The size of the shard's quorum, less one: a committed entry is on at least this many replicas.
+        var quorumReplicas: Int = 0
     }
 
     private static let refusals: [RefusedWrites] = [.nothing, .growing, .all]
@@ -46,7 +48,8 @@ package struct ShardStatus: Equatable {
         else { return nil }
         role = Role(
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
-            settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0)
+            settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
+            quorumReplicas: Int(head[0] >> 4))
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
@@ -58,7 +61,8 @@ package struct ShardStatus: Equatable {
 
     /// A later release may append fields.
     package func encode(into output: ByteBuffer) {
-        output.append(byte: (role.leads ? 1 : 0) | (role.serves ? 2 : 0) | (role.isOutOfMemory ? 4 : 0))
+        let flags: UInt8 = (role.leads ? 1 : 0) | (role.serves ? 2 : 0) | (role.isOutOfMemory ? 4 : 0)
+        output.append(byte: flags | UInt8(min(role.quorumReplicas, 15)) << 4)
         output.append(byte: UInt8(shardCount))
         output.append(byte: UInt8(ShardStatus.refusals.firstIndex(of: role.refusedWrites) ?? 0))
         for number in [role.term.rawValue, role.identity, role.settingsVersion, receiverIdentity, appliedIndex.rawValue] {

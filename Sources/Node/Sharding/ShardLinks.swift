@@ -51,6 +51,8 @@ final class ShardLinks: NodeComponent {
         /// The highest term in which a leader was seen.
         fileprivate(set) var term: Term = .zero
         fileprivate(set) var settingsVersion: UInt64 = 0
+        /// As its last known leader reported.
+        fileprivate(set) var quorumReplicas: Int = 0
         /// Why one of its nodes is ignored; nil if none is.
         fileprivate(set) var problem: String?
     }
@@ -217,6 +219,7 @@ final class ShardLinks: NodeComponent {
         if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }
         shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
         if hasChanged { findLeader(of: shard) }
+        if let role = self[shard].leader?.status?.role { shards[shard.rawValue].quorumReplicas = role.quorumReplicas }
     }
 
     private func problem(with status: ShardStatus, from node: RemoteNode) -> String? {

@@ -78,6 +78,8 @@ final class ShardSession: DeliveryHost {
     /// The bytes of the commands that are not answered.
     var bytes: Int { queue.bytes + readItems.count }
     var isIdle: Bool { queue.isEmpty && reads.isEmpty }
+    var quorumReplicas: Int { links[shard].quorumReplicas }
+
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
@@ -92,6 +94,7 @@ final class ShardSession: DeliveryHost {
 
     /// Adds a command or a transaction that goes through the shard's log.
     func addWrite(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection) {
+        connection.shardRouting.noteWrite(in: self)
         let limits: NodeLimits = context.options.limits
         if arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
             kind != .internalCommand
