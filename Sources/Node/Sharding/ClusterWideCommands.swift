@@ -20,6 +20,8 @@ final class ClusterWideCommands: NodeComponent {
         let version: UInt64
         let reply: [UInt8]
         let deadline: Instant
+        /// The code of a library that a Cluster client has tried to load, and whose name was taken.
+        var existingLibrary: [UInt8]?
     }
 
     private static let ownWriteMark: UInt64 = 1 << 62
@@ -165,16 +167,24 @@ final class ClusterWideCommands: NodeComponent {
     private func change(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection) {
         connection.waiting = .shards
         let id: ConnectionID = connection.id
+        // A Cluster client sends FUNCTION LOAD and DELETE to every master, but the first one has changed all shards.
+        let mayBeRepeated: Bool = connection.listener == .cluster
+        let library: [UInt8]? = mayBeRepeated && command.fullName == "function|load" ? words.last : nil
         scratch.replace(with: [[InternalCommand.changeSetting.rawValue]] + words)
         write(.internalCommand, command, scratch, in: .first, for: connection) { [unowned self] reply in
             guard let reply, let end = reply.firstIndex(of: 0x0A), end > 2, let version = parseInteger(reply.slice(1, end - 2))
             else { return giveUp(on: id) }
-            let result: [UInt8] = reply.dropFirst(end + 1).array
+            var result: [UInt8] = reply.dropFirst(end + 1).array
+            if mayBeRepeated && command.fullName == "function|delete" && result.starts(with: "-ERR Library not found".utf8) {
+                result = Array("+OK\r\n".utf8)
+            }
+            let existing: [UInt8]? = result.starts(with: "-ERR Library '".utf8) ? library : nil
             // A command that fails changes nothing, so it need not wait.
-            let awaited: UInt64 = result.first == UInt8(ascii: "-") ? 0 : UInt64(clamping: version)
+            let awaited: UInt64 = result.first == UInt8(ascii: "-") && existing == nil ? 0 : UInt64(clamping: version)
             changes.append(
                 Change(
-                    connection: id, version: awaited, reply: result, deadline: context.now.instant + context.options.noLeaderGrace
+                    connection: id, version: awaited, reply: result,
+                    deadline: context.now.instant + context.options.noLeaderGrace, existingLibrary: existing
                 ))
         }
     }
@@ -191,12 +201,24 @@ final class ClusterWideCommands: NodeComponent {
         let lacking: [ShardID] = shards(lacking: change.version)
         if !lacking.isEmpty && context.now.instant < change.deadline { return false }
         finish(change.connection) { writer in
-            if lacking.isEmpty { return change.reply.withView { writer.preformatted($0) } }
+            let name: [UInt8]? = change.existingLibrary?.withView(nameOfLoadedLibrary)
+            if lacking.isEmpty, let name { return name.withView { writer.bulk($0) } }
+            if lacking.isEmpty || change.existingLibrary != nil && name == nil {
+                return change.reply.withView { writer.preformatted($0) }
+            }
             writer.error(
                 text: "ERR the change is committed, but these shards have not confirmed it: "
                     + "\(lacking.map(\.description).joined(separator: ", ")); each applies it as soon as it is available")
         }
         return true
+    }
+
+    /// Nil unless this node has a library with exactly this code.
+    private func nameOfLoadedLibrary(_ source: ByteView) -> [UInt8]? {
+        var header: ScriptHeader = ScriptHeader()
+        guard ScriptHeader.readLibrary(source, into: &header) == nil else { return nil }
+        let key: [UInt8] = [UInt8(ascii: "f")] + header.name
+        return key.withView { replica.machine.execution.systemValue(.script, $0) }?.equals(source) == true ? header.name : nil
     }
 
     // MARK: finishing
