@@ -23,6 +23,9 @@ package struct ConnectionID: Hashable, Comparable, Sendable {
     /// Node ids that are equal modulo this number share their blocks.
     private static let nodeCount: UInt64 = 1000
 
+    /// In a sharded cluster: the number of the shard whose node assigned it.
+    var shardNumber: UInt64 { rawValue / ConnectionID.shardSpan }
+
     func wasAssigned(by node: NodeID) -> Bool {
         rawValue / ConnectionID.blockSize % ConnectionID.nodeCount == UInt64(node.rawValue) % ConnectionID.nodeCount
     }

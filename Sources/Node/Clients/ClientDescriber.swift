@@ -20,6 +20,11 @@ final class ClientDescriber {
     /// The error for a client id that another node assigned; nil for any other id. Nodes can't act on each other's connections.
     func errorForRemoteClient(_ id: UInt64) -> String? {
         let client = ConnectionID(id)
+        if let slots = context.options.slots, client.shardNumber != context.id.shard.rawValue {
+            guard client.shardNumber < slots.shardCount else { return nil }
+            return "ERR client \(id) is a connection of a node in shard \(client.shardNumber), and this is node \(context.id); "
+                + "send the command to that node"
+        }
         guard !client.wasAssigned(by: context.id), let owner = replica.raft.configuration.members.first(where: client.wasAssigned)
         else { return nil }
         return "ERR client \(id) is a connection of node \(owner), and this is node \(context.id); send the command to that node"

@@ -96,6 +96,7 @@ struct NodeStatistics {
         clientsClosedForOutputLimit = 0
         bytesIn = 0
         commandsDispatched = 0
+        commandsForwardedToShards = 0
         errors = []
         errorReplies = 0
         replaced = DatabaseStatistics()

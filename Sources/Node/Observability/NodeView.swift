@@ -84,6 +84,10 @@ final class NodeView {
     /// 40 hexadecimal digits that name this incarnation, like Redis's run id.
     var runID: String {
         let tail = String(context.incarnation.rawValue & 0xFFFF_FFFF, radix: 16)
+        if options.slots != nil {
+            return "\(options.clusterID)".prefix(24) + name(of: id).suffix(8) + String(repeating: "0", count: 8 - tail.count)
+                + tail
+        }
         return "\(options.clusterID)".prefix(28) + String(repeating: "0", count: 4 - min(4, "\(id)".count)) + "\(id)".prefix(4)
             + String(repeating: "0", count: 8 - tail.count) + tail
     }
