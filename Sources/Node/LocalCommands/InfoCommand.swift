@@ -12,7 +12,7 @@ struct InfoCommand: LocalCommandFamily {
     let recorder: CommandRecorder
 
     func info() {
-        let usual = InfoSection.all.filter { $0.shownBy == .all }.map(\.name)
+        let usual = InfoSection.all(of: node).filter { $0.shownBy == .all }.map(\.name)
         var wanted: [String] = []
         for index in 1..<arguments.count {
             let name = arguments[index].text.lowercased()
@@ -34,7 +34,7 @@ struct InfoCommand: LocalCommandFamily {
         recorder.sampleActivity()
         let source = MetricSource(node, for: connection)
         var text = ""
-        for section in InfoSection.all where wanted.contains(section.name) {
+        for section in InfoSection.all(of: node) where wanted.contains(section.name) {
             if !text.isEmpty { text += "\r\n" }
             text += "# \(section.title)\r\n"
             let isOfReplica: Bool = section.name == InfoSection.replication.name && source.master != nil

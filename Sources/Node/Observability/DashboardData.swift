@@ -15,16 +15,28 @@ struct DashboardData {
 
     var text: String {
         let raft = node.replica.raft
-        return DashboardData.object([
-            ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
-            ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.machine.clusterVersion.rawValue))),
-            ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
-            ("term", .number(Int64(clamping: raft.term.rawValue))),
-            ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
-            ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.connectedVoterCount))),
-            ("warning", .text(node.storageWarning)), ("nodes", .list(raft.configuration.members.ordered().map(member))),
-            ("snapshots", .list(node.archive.items.suffix(10).reversed().map(snapshot))),
-        ])
+        return DashboardData.object(
+            [
+                ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
+                ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.machine.clusterVersion.rawValue))),
+                ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
+                ("term", .number(Int64(clamping: raft.term.rawValue))),
+                ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
+                ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.connectedVoterCount))),
+                ("warning", .text(node.storageWarning)), ("nodes", .list(raft.configuration.members.ordered().map(member))),
+                ("snapshots", .list(node.archive.items.suffix(10).reversed().map(snapshot))),
+            ] + shardFields)
+    }
+
+    private var shardFields: [(String, Value)] {
+        if node.options.slots == nil { return [] }
+        let shards: [String] = node.shards.map {
+            DashboardData.object([
+                ("id", .number(Int64($0.shard.rawValue))), ("leader", .number(Int64($0.leader?.rawValue ?? 0))),
+                ("available", .number($0.isAvailable ? 1 : 0)),
+            ])
+        }
+        return [("shard", .number(Int64(node.ownShard.rawValue))), ("shards", .list(shards))]
     }
 
     private enum Value {

@@ -206,10 +206,12 @@ enum DashboardPage {
 
         function show(all) {
           const down = all.nodes.filter((node) => !node.linked).map((node) => ` Node ${node.id} is unreachable.`).join("");
-          const state = !all.leader || all.atHand * 2 <= all.voters ? "bad" : down ? "warn" : "good";
+          const lost = (all.shards ?? []).filter((shard) => !shard.available).map((shard) => ` Shard ${shard.id} is unavailable.`).join("");
+          const state = lost || !all.leader || all.atHand * 2 <= all.voters ? "bad" : down ? "warn" : "good";
           place("summary").className = state;
           place("summary").textContent = (all.leader ? `Node ${all.leader} is the leader.` : "No leader is known.")
-            + ` ${all.atHand} of ${all.voters} nodes are reachable.${down}`;
+            + ` ${all.atHand} of ${all.voters} nodes are reachable.${down}`
+            + (all.shards ? ` This page shows shard ${all.shard}.${lost || ` All ${all.shards.length} shards are available.`}` : "");
           document.title = `${state === "good" ? "" : "! "}Coracle, node ${all.node}`;
           notice(all.warning && `Node ${all.node}: ${all.warning}`);
           chart("commands", "commandsHistory", count, 10, all);

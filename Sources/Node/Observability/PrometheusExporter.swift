@@ -15,7 +15,7 @@ enum PrometheusExporter {
                 ("redis_version", Version.redis),
             ], "1")
         var seen: Set<String> = []
-        for metric in InfoSection.all.flatMap(\.metrics) + InfoSection.metricsOutsideInfo {
+        for metric in InfoSection.all(of: source.node).flatMap(\.metrics) + InfoSection.metricsOutsideInfo {
             // The same field can appear in two sections.
             if metric.kind != .constant && seen.insert(metric.name).inserted { write(metric, source, to: &writer) }
         }
@@ -228,6 +228,12 @@ struct PrometheusName {
             names: [
                 gauge("match", "peer_match_index", "Highest log index known to be on the peer (leader only)."),
                 gauge("active", "peer_active", "1 if the peer responded recently (leader only)."),
+            ]),
+        "shard": Columns(
+            label: "shard",
+            names: [
+                gauge("available", "shard_available", "1 if this node accepts commands for the shard's keys."),
+                gauge("leader", "shard_leader", "Node ID of the shard's leader; 0 if no leader is known."),
             ]),
         "link": Columns(
             label: "peer", names: [gauge("open", "peer_linked", "1 if this node is connected to the peer.")]),

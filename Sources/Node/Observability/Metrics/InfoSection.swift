@@ -21,6 +21,7 @@ struct InfoSection: Sendable {
     /// In the order in which INFO shows them.
     static let all: [InfoSection] = [
         server, clients, memory, persistence, stats, replication, cpu, modules, errorStatistics, cluster, keyspace, coracle,
+        sharding,
         commandStatistics, latencyStatistics, sentinel,
     ]
 

@@ -1,0 +1,41 @@
+import Base
+import Database
+
+extension InfoSection {
+    /// Only a sharded node reports it.
+    static let sharding = InfoSection(
+        name: "sharding",
+        metrics: [
+            .gauge("shard_id", "Number of this node's shard. Only a sharded node has this section.") {
+                $0.node.ownShard.rawValue
+            },
+            .gauge("shards", "Number of shards in the cluster.") { $0.node.options.slots?.shardCount ?? 1 },
+            .gauge("shards_available", "Shards for whose keys this node accepts commands.") {
+                $0.node.shards.count(where: \.isAvailable)
+            },
+            .counter("shard_commands_forwarded", "Commands on keys or channels that this node forwarded to another shard.") {
+                $0.statistics.commandsForwardedToShards
+            },
+            .gauge("shard_waiting_bytes", "Bytes of commands that this node holds for other shards.") {
+                $0.node.forwarder?.sessions.reduce(0) { $0 + $1.bytes } ?? 0
+            },
+            .gauge("shard_feed_bytes", "Bytes of replies and messages kept until the nodes of other shards confirm them.") {
+                $0.machine.feeds?.byteCount ?? 0
+            },
+            .gauge("shard_outbox_messages", "Messages from this shard that other shards have not acknowledged.") {
+                $0.machine.shard?.outboxes.messageCount ?? 0
+            },
+            .rows("shard", "Per shard: 1 if it is available, and the node ID of its leader (0 if none is known).") { source in
+                source.node.shards.map {
+                    Metric.Row(
+                        "\($0.shard)",
+                        [("available", .integer($0.isAvailable ? 1 : 0)), ("leader", .integer(Int64($0.leader?.rawValue ?? 0)))])
+                }
+            },
+        ])
+
+    /// The sections that a node has, in the order of `all`.
+    static func all(of node: NodeView) -> [InfoSection] {
+        node.options.slots == nil ? all.filter { $0.name != sharding.name } : all
+    }
+}
