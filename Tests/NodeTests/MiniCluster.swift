@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Consensus
+import Database
 import HTTP
 import Node
 import Storage
@@ -51,6 +52,8 @@ final class MiniCluster {
     var machines: [Machine] = []
     /// The initial number of nodes.
     private let first: UInt32
+    /// Nil in an unsharded cluster.
+    private let slots: SlotMap?
     var now = Now(instant: Instant(nanoseconds: 1_000_000_000), wall: WallTime(microseconds: 1_700_000_000_000_000))
     /// The other end of each link, by machine and link.
     private var wires: [String: (machine: Int, link: PeerLinkID)] = [:]
@@ -84,15 +87,18 @@ final class MiniCluster {
     /// Connections for which the node has paused reading.
     var unread: Set<UInt64> = []
 
-    /// - Parameter files: the initial contents of each disk.
+    /// - Parameters:
+    ///   - count: the number of nodes in each shard.
+    ///   - files: the initial contents of each disk.
     init(
-        _ count: UInt32, clusterID: ClusterID = ClusterID(high: 1, low: 2), files: [[FileName: [UInt8]]] = [],
+        _ count: UInt32, shards: Int = 1, clusterID: ClusterID = ClusterID(high: 1, low: 2), files: [[FileName: [UInt8]]] = [],
         configure: @escaping (inout NodeOptions) -> Void = { _ in }
     ) throws {
         self.configure = configure
         self.clusterID = clusterID
         first = count
-        for id in 1...count { machines.append(Machine(NodeID(id))) }
+        slots = shards > 1 ? SlotMap(shardCount: shards) : nil
+        for shard in 0..<shards { machines += (1...Int(count)).map { Machine(ShardID(shard).node($0)) } }
         for (machine, files) in zip(machines, files) { machine.disk.files = files }
         for machine in machines { try start(machine) }
     }
@@ -110,6 +116,12 @@ final class MiniCluster {
             members: machines.filter { $0.id.rawValue <= max(first, machine.id.rawValue) }.map {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
             }, commands: .standard)
+        if let slots {
+            let all = machines.map { NodeOptions.Member(id: $0.id, address: "10.0.\($0.id.shard).\($0.id.rawValue % 100):7000") }
+            options.slots = slots
+            options.members = all.filter { $0.id.shard == machine.id.shard }
+            options.otherShards = all.filter { $0.id.shard != machine.id.shard }
+        }
         options.log.segmentBytes = 1 << 18
         configure(&options)
         machine.node = try Node(
@@ -341,7 +353,7 @@ final class MiniCluster {
     }
 
     private func dial(_ index: Int, _ peer: NodeID) {
-        let target = Int(peer.rawValue) - 1
+        let target = machines.firstIndex { $0.id == peer } ?? Int(peer.rawValue) - 1
         let isSevered = severed.contains { $0 == (min(index, target), max(index, target)) }
         guard let other = machines[target].node, !isSevered, !silent.contains(index), !silent.contains(target) else {
             machines[index].node?.handle(

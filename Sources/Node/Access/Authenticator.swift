@@ -161,7 +161,14 @@ final class Authenticator: NodeComponent {
                 closing.append(connection)
             }
         }
-        for connection in closing.ordered(by: { $0.id < $1.id }) { clients.closeAfterReply(connection) }
+        for connection in closing.ordered(by: { $0.id < $1.id }) {
+            // The client may have made this change itself. It runs no other command while it waits, but it could get messages.
+            if connection.waiting == .shards && !connection.maySubscribe && !connection.isMonitor {
+                connection.shardRouting.closesAfterReply = true
+            } else {
+                clients.closeAfterReply(connection)
+            }
+        }
         users.usersChanged()
     }
 
@@ -169,7 +176,7 @@ final class Authenticator: NodeComponent {
         if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.areAllowed(for: user) }
         // This node doesn't know the names of the subscriptions in other shards, so any change of the rules ends them.
-        if let routing = connection.routing, !routing.subscriptions.isEmpty, routing.subscriberRules != user.line { return false }
+        if connection.maySubscribeInOtherShards && connection.routing?.subscriberRules != user.line { return false }
         return !subscribers.isSubscribed(connection)
             || replica.machine.allows(user, subscriptionsOf: context.reference(to: connection))
     }

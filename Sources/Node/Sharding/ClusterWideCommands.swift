@@ -77,6 +77,10 @@ final class ClusterWideCommands: NodeComponent {
         if arguments.byteCount > ClusterWideCommands.settingBytesMax {
             return "ERR a command for all shards has at most \(ClusterWideCommands.settingBytesMax) bytes; it was not executed"
         }
+        // `change` adds one argument.
+        if arguments.count >= CommandBatch.argumentsMax {
+            return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
+        }
         return shards.lazy.compactMap { [self] shard in
             guard let session = forwarder[shard] else {
                 return replica.isRefusingCommands ? replica.refusal : space.refusal(of: command, arguments)
@@ -253,6 +257,7 @@ final class ClusterWideCommands: NodeComponent {
         reply(connection.writer)
         clients.countIfError(connection, from: start)
         recorder.noteDeferredReply(connection, from: start)
+        if connection.routing?.closesAfterReply == true { clients.closeAfterReply(connection) }
         clients.endWait(connection)
     }
 

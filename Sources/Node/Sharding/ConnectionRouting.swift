@@ -14,8 +14,12 @@ final class ConnectionRouting {
     var watch: (shard: ShardID, session: ShardSession?) = (.first, nil)
     /// The owner of the shard channels that it has last subscribed to.
     var shardChannelOwner: ShardID?
-    /// Its user's rules when it first subscribed in another shard.
+    /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
+    /// What `ClientConnection.answeredCount` will be once its last forwarded change of subscriptions is answered.
+    var subscribesThrough: UInt64 = 0
+    /// It has lost its login while it waits for the reply to a command for all shards.
+    var closesAfterReply: Bool = false
     /// The other shards whose logs have commands of the connection.
     private var written: [ShardSession] = []
 
@@ -61,6 +65,11 @@ extension SubscriptionCounts {
 extension ClientConnection {
     /// Whether its unanswered commands are in another shard.
     var isForwarding: Bool { routing?.session != nil && proposalsInFlight > 0 }
+
+    /// Whether it has subscriptions in other shards, or may get some from a command in flight.
+    var maySubscribeInOtherShards: Bool {
+        routing.map { !$0.subscriptions.isEmpty || answeredCount < $0.subscribesThrough } ?? false
+    }
 
     /// `routing`, which is created on first use.
     var shardRouting: ConnectionRouting {

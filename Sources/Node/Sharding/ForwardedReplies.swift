@@ -113,6 +113,8 @@ final class ForwardedReplies {
     private func answer(_ request: ShardSession.Request, _ reply: ByteView, delivery: UInt64) {
         if let completion = request.completion { return completion(reply) }
         guard let connection = clients[request.connection] else { return }
+        // The delivery stays unconfirmed, so the shard puts the element back when the connection has closed.
+        if delivery != 0 && connection.isClosing { return }
         let command: Command = request.command.takeUnretainedValue()
         let start: Int = connection.output.count
         // The replies of SUBSCRIBE and its like are messages, which CLIENT REPLY does not turn off.

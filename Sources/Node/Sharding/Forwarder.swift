@@ -119,9 +119,9 @@ final class Forwarder: NodeComponent {
 
     func noteSubscriber(_ connection: ClientConnection, in session: ShardSession) {
         let routing: ConnectionRouting = connection.shardRouting
-        if routing.subscriptions.isEmpty {
-            routing.subscriberRules = replica.machine.users[id: connection.login.user]?.line ?? []
-        }
+        let rules: [UInt8] = replica.machine.users[id: connection.login.user]?.line ?? []
+        routing.subscriberRules = connection.maySubscribeInOtherShards && routing.subscriberRules != rules ? [] : rules
+        routing.subscribesThrough = connection.nextPosition + 1
         connection.maySubscribe = true
         routing.noteState(in: session)
     }
@@ -214,8 +214,8 @@ final class Forwarder: NodeComponent {
             } else {
                 timersDue = min(timersDue, since + context.options.noLeaderGrace)
             }
-            // Commands that wait for capacity are refused while the shard has no leader.
-            if isFull(session) { clients.capacityIsFree() }
+            // Commands that wait for capacity are refused while the shard has no leader. Giving up may have emptied the queue.
+            clients.capacityIsFree()
         }
         if clients.hasResumable { context.isTurnWanted = true }
     }

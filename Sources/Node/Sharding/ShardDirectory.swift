@@ -19,8 +19,9 @@ final class ShardDirectory: NodeComponent {
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
     /// Counts the rounds of keepalives.
     private(set) var keepalives: UInt64 = 0
-    /// `ShardLinks.changes` and the state of the stored directory, when they were last compared.
-    private var followed: (links: UInt64, directory: UInt64, generation: UInt64)?
+    /// `ShardLinks.changes` and the state of the stored directory, when they were last compared. `directory` is nil
+    /// until the shard has its record.
+    private var followed: (links: UInt64, directory: UInt64?, generation: UInt64)?
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
     private var hasUnstoredMembers: Bool = false
@@ -41,9 +42,10 @@ final class ShardDirectory: NodeComponent {
 
     func beforeProposing() {
         let machine: StateMachine = replica.machine
-        if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges ?? 0, replica.generation) }) ?? true {
+        if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges, replica.generation) }) ?? true {
+            links.checkStatusesAgain()
             followDirectory()
-            followed = (links.changes, machine.shard?.directoryChanges ?? 0, replica.generation)
+            followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
         }
         if hasUnstoredMembers && role.leads && proposer.queue.appliedThrough >= lastProposal { storeReportedMembers() }
@@ -104,7 +106,8 @@ final class ShardDirectory: NodeComponent {
         let record: ShardRecord? = replica.machine.shard?.record
         var current: ShardStatus.Role = ShardStatus.Role(term: replica.raft.term, identity: record?.identity ?? 0)
         current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
-        guard let record, replica.raft.role == .leader, replica.canServe, replica.machine.appliedIndex >= replica.raft.termStart
+        guard let record, replica.raft.role == .leader, replica.canServe, !replica.isRefusingCommands,
+            replica.machine.appliedIndex >= replica.raft.termStart
         else { return current }
         (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
         current.quorumReplicas = replica.raft.configuration.voters.count / 2

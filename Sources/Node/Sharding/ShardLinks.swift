@@ -18,6 +18,8 @@ final class RemoteNode {
     fileprivate(set) var link: PeerLink?
     /// Its last status on that link. Nil while there is none, or while the node is ignored.
     fileprivate(set) var status: ShardStatus?
+    /// Its last status on that link was rejected.
+    fileprivate var isIgnored: Bool = false
     fileprivate(set) var attachment: Attachment?
     /// When its last attachment ended.
     fileprivate(set) var detachedAt: Instant
@@ -201,7 +203,7 @@ final class ShardLinks: NodeComponent {
 
     func linkEnded(to id: NodeID) {
         guard let node = self[id] else { return }
-        (node.link, node.status) = (nil, nil)
+        (node.link, node.status, node.isIgnored) = (nil, nil, false)
         detach(node)
         findLeader(of: id.shard)
     }
@@ -213,6 +215,12 @@ final class ShardLinks: NodeComponent {
         let shard: ShardID = node.id.shard
         let problem: String? = problem(with: status, from: node)
         if let problem, problem != self[shard].problem { context.log(.error, problem) }
+        if problem == nil, node.isIgnored, let link = node.link {
+            // The node may believe that it is attached. It attaches again on a new link.
+            return transport.close(link, because: "its earlier requests were ignored")
+        }
+        node.isIgnored = problem != nil
+        if node.isIgnored { detach(node) }
         let accepted: ShardStatus? = problem == nil ? status : nil
         let hasChanged: Bool = accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
         node.status = accepted
@@ -220,6 +228,13 @@ final class ShardLinks: NodeComponent {
         shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
         if hasChanged { findLeader(of: shard) }
         if let role = self[shard].leader?.status?.role { shards[shard.rawValue].quorumReplicas = role.quorumReplicas }
+    }
+
+    /// Call when this shard's record or directory has changed, because a status is checked against them.
+    func checkStatusesAgain() {
+        for node in all {
+            if let status = node.status, problem(with: status, from: node) != nil { take(status, from: node) }
+        }
     }
 
     private func problem(with status: ShardStatus, from node: RemoteNode) -> String? {

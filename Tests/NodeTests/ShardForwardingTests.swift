@@ -1,0 +1,148 @@
+import Base
+import Commands
+import Testing
+
+@testable import Database
+@testable import Node
+
+/// Two shards. The key `b` belongs to shard 0, and the key `a` to shard 1.
+@Suite struct ShardForwardingTests {
+    private func start(nodes: UInt32 = 1, configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> MiniCluster {
+        let cluster = try MiniCluster(nodes, shards: 2, configure: configure)
+        for _ in 0..<100 where !cluster.machines.allSatisfy({ $0.node?.components.replica.machine.shard?.knowsAllShards == true })
+        {
+            cluster.run(milliseconds: 50)
+        }
+        try #require(cluster.ask("DBSIZE", cluster.machines[0], milliseconds: 100) == ":0\r\n")
+        return cluster
+    }
+
+    @Test func pipelineKeepsItsOrderAcrossShards() throws {
+        let cluster = try start()
+        for (machine, start) in zip(cluster.machines, [0, 2]) {
+            let replies = cluster.ask("INCR a\r\nINCR b\r\nGET a\r\nINCR a\r\nPING\r\nINCR b\r\nDBSIZE", machine)
+            let (first, second) = (start + 1, start + 2)
+            #expect(replies == ":\(first)\r\n:\(first)\r\n$1\r\n\(first)\r\n:\(second)\r\n+PONG\r\n:\(second)\r\n:2\r\n")
+        }
+    }
+
+    @Test func writesInFlightExecuteOnceAfterFailover() throws {
+        let cluster = try start(nodes: 3)
+        let origin = cluster.machines[0]
+        let leader = try #require((3..<6).first { cluster.machines[$0].node?.raft.role == .leader })
+        let client = cluster.connect(origin)
+        // The followers store the writes, but the leader does not get to reply.
+        cluster.send("INCR a\r\nINCR a\r\n", client, origin)
+        cluster.paused = Set((3..<6).filter { $0 != leader })
+        cluster.run(milliseconds: 5)
+        #expect(cluster.take(client, origin) == "")
+        cluster.crash(leader)
+        cluster.paused = []
+        cluster.send("GET a\r\n", client, origin)
+        cluster.run(milliseconds: 3_000)
+        #expect(cluster.take(client, origin) == ":1\r\n:2\r\n$1\r\n2\r\n")
+    }
+
+    @Test func outageRefusesReadsAndClosesWriters() throws {
+        let cluster = try start()
+        let origin = cluster.machines[0]
+        let (reader, writer) = (cluster.connect(origin), cluster.connect(origin))
+        cluster.crash(1)
+        cluster.send("GET a\r\n", reader, origin)
+        cluster.send("SET a 1\r\n", writer, origin)
+        cluster.run(milliseconds: 5_100)
+        #expect(cluster.take(reader, origin).hasPrefix("-CLUSTERDOWN shard 1 has no known leader"))
+        #expect(cluster.take(writer, origin) == "")
+        #expect(origin.closed == [writer.rawValue])
+        #expect(cluster.ask("SET a 1", origin).hasPrefix("-CLUSTERDOWN shard 1"))
+        #expect(cluster.ask("SET b 1", origin) == "+OK\r\n")
+    }
+
+    @Test func fullQueueRefusesCommandsWhileShardHasNoLeader() throws {
+        let cluster = try start { $0.limits.proposalBytesMax = 1_000 }
+        let origin = cluster.machines[0]
+        cluster.crash(1)
+        cluster.send("SET a \(String(repeating: "x", count: 2_000))\r\n", cluster.connect(origin), origin)
+        cluster.run(milliseconds: 5)
+        #expect(cluster.ask("SET a 1", origin).contains("waiting for a leader of shard 1, and the limit is 1000"))
+    }
+
+    @Test func nodeWithAnotherShardCountIsIgnored() throws {
+        let cluster = try MiniCluster(1, shards: 2) { if $0.id.shard != .first { $0.slots = SlotMap(shardCount: 3) } }
+        cluster.run(milliseconds: 1_500)
+        #expect(cluster.machines[0].lines.contains("a node of shard 1 has --shards 3, but node 1 has 2"))
+        #expect(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards == false)
+    }
+
+    @Test func shardThatReturnsEmptyServesNoClients() throws {
+        let cluster = try start(nodes: 3)
+        #expect(cluster.ask("SET a 1", cluster.machines[0]) == "+OK\r\n")
+        for index in 3..<6 { cluster.crash(index) }
+        for machine in cluster.machines[3...] {
+            machine.disk.files = [:]
+            try cluster.start(machine)
+        }
+        // The links to shard 0 open before the first election.
+        cluster.severed = [(3, 4), (3, 5), (4, 5)]
+        cluster.run(milliseconds: 1_200)
+        cluster.severed = []
+        cluster.run(milliseconds: 3_000)
+        let emptied = cluster.machines[3]
+        #expect(emptied.node?.components.replica.machine.shard?.knowsAllShards == false)
+        #expect(cluster.ask("GET a", emptied) != "$-1\r\n")
+        #expect(emptied.lines.contains { $0.hasPrefix("shard 1 has lost its data") })
+    }
+
+    @Test func settingWithMostArgumentsIsRefused() throws {
+        let cluster = try start()
+        let names = String(repeating: "$1\r\nu\r\n", count: CommandBatch.argumentsMax - 2)
+        let reply = cluster.ask("*\(CommandBatch.argumentsMax)\r\n$3\r\nACL\r\n$7\r\nDELUSER\r\n" + names, cluster.machines[0])
+        #expect(reply.hasPrefix("-ERR a command for all shards has at most"))
+    }
+
+    @Test(arguments: [0, 1]) func clientThatDeletesItsUserGetsTheReply(index: Int) throws {
+        let cluster = try start()
+        let origin = cluster.machines[index]
+        #expect(cluster.ask("ACL SETUSER u on >p ~* &* +@all", origin) == "+OK\r\n")
+        let client = cluster.connect(origin)
+        cluster.send("AUTH u p\r\nACL DELUSER u\r\nPING\r\n", client, origin)
+        cluster.run(milliseconds: 50)
+        #expect(cluster.take(client, origin) == "+OK\r\n:1\r\n")
+        #expect(origin.closed.contains(client.rawValue))
+    }
+
+    @Test func revokedChannelClosesClientWhoseSubscribeIsInFlight() throws {
+        let cluster = try start()
+        let origin = cluster.machines[0]
+        #expect(cluster.ask("ACL SETUSER u on >p &a +@all", origin) == "+OK\r\n")
+        let client = cluster.connect(origin)
+        cluster.send("AUTH u p\r\n", client, origin)
+        cluster.run(milliseconds: 20)
+        cluster.paused = [1]
+        cluster.send("SSUBSCRIBE a\r\n", client, origin)
+        cluster.run(milliseconds: 5)
+        cluster.send("ACL SETUSER u resetchannels\r\n", cluster.connect(origin), origin)
+        cluster.run(milliseconds: 5)
+        cluster.paused = []
+        cluster.run(milliseconds: 50)
+        #expect(origin.closed.contains(client.rawValue))
+    }
+
+    @Test func clientThatWaitsForCapacityContinuesAfterOutage() throws {
+        let cluster = try start { $0.limits.proposalBytesMax = 1_000 }
+        let origin = cluster.machines[0]
+        let (filler, waiter) = (cluster.connect(origin), cluster.connect(origin))
+        cluster.paused = [1]
+        cluster.send("GET {a}\(String(repeating: "x", count: 2_000))\r\n", filler, origin)
+        cluster.run(milliseconds: 5)
+        cluster.send("GET a\r\n", waiter, origin)
+        cluster.run(milliseconds: 5)
+        #expect(cluster.take(waiter, origin) == "")
+        // The origin's first turn without the shard comes after the grace period, and empties the queue.
+        cluster.crash(1)
+        cluster.now.instant = cluster.now.instant + .milliseconds(6_000)
+        cluster.run(milliseconds: 50)
+        #expect(cluster.take(filler, origin).hasPrefix("-CLUSTERDOWN"))
+        #expect(cluster.take(waiter, origin).hasPrefix("-CLUSTERDOWN"))
+    }
+}
