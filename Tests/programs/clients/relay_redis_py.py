@@ -19,4 +19,4 @@ for line in sys.stdin:
         reply = client.execute_command(*line.split())
         print(reply[-1] if isinstance(reply, (list, tuple)) else reply, flush=True)
     except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
-        print("error", repr(error), flush=True)
+        print("error", type(error).__name__, error, flush=True)
