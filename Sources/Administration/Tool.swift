@@ -124,6 +124,9 @@ package enum Tool {
     static let to = Option<Int>(
         "to", placeholder: "node", help: "ID of the new leader. (default: the most up-to-date node)")
 
+    static let shard: Option<Int> = Option(
+        "shard", help: "In a sharded cluster: the shard, counted from 0.", problem: between(0, ShardID.countMax - 1))
+
     // Options for the member commands.
     static let memberAddress = Argument<Address>("address", help: "Peer address of the new node, as host:port.")
     static let voterWait = Option<Int>(
@@ -287,7 +290,7 @@ package enum Tool {
                 subcommands: [
                     ToolCommand(
                         "list", on: .server, abstract: "Lists the members with their state and addresses.",
-                        action: .listMembers),
+                        declares: [shard], action: .listMembers),
                     ToolCommand(
                         "add", on: .server, abstract: "Adds a node and prints the command that starts it.",
                         discussion: """
@@ -296,7 +299,7 @@ package enum Tool {
 
                                 kvctl --server 10.0.0.1:7001 member add 10.0.0.4:7101
                             """,
-                        declares: [voterWait, memberAddress], action: .addMember),
+                        declares: [shard, voterWait, memberAddress], action: .addMember),
                     ToolCommand(
                         "remove", on: .server, abstract: "Permanently removes a node.",
                         discussion:
@@ -335,7 +338,7 @@ package enum Tool {
             RedisCheckCommand.command,
             ToolCommand(
                 "transfer-leader", on: .server,
-                abstract: "Transfers leadership to another node without waiting for an election timeout.", declares: [to],
+                abstract: "Transfers leadership to another node without waiting for an election timeout.", declares: [to, shard],
                 action: .transferLeader),
             ToolCommand(
                 "snapshot", abstract: "Takes, verifies and restores cluster-wide snapshots (backups).",

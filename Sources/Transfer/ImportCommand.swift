@@ -210,7 +210,16 @@ struct ImportRun {
     }
 
     /// Sends the functions and all keys.
+    ///
+    /// A node waits for the replies of one shard before it sends to the next, so a pipeline is fast only within a shard.
     mutating func send() throws(Failure) {
+        let count: Int = try connection.askForShards()?.elements?.count ?? 1
+        let slots: SlotMap = SlotMap(shardCount: min(count, ShardID.countMax))
+        for shard in slots.shards { try send(keysOf: shard, in: slots) }
+    }
+
+    /// Reads the file once, and sends one shard's keys. The functions go with the first shard.
+    private mutating func send(keysOf shard: ShardID, in slots: SlotMap) throws(Failure) {
         var reader: RDBFileReader
         do throws(RDBFileError) {
             reader = try RDBFileReader(file.view, comparesChecksum: false)
@@ -221,8 +230,8 @@ struct ImportRun {
         while let record = try next(&reader) {
             do throws(Failure) {
                 switch record {
-                case .function(let source?): try send(library: source)
-                case .key(let key): try send(key)
+                case .function(let source?) where shard == .first: try send(library: source)
+                case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name) == shard: try send(key)
                 default: break
                 }
             } catch {
@@ -230,7 +239,8 @@ struct ImportRun {
                 throw Failure(
                     "\(error.message); \(report.imported) of \(report.keys) keys were imported. Import again with --replace")
             }
-            bar.show(reader.offset, of: file.view.count, keys: report.imported)
+            bar.show(
+                (shard.rawValue * file.view.count + reader.offset) / slots.shardCount, of: file.view.count, keys: report.imported)
         }
         try pipeline.drain()
     }

@@ -1,3 +1,4 @@
+import ArgumentParsing
 import Base
 import Client
 import Database
@@ -9,6 +10,18 @@ extension ClusterFile {
     func shard(ofNode id: Int) -> ShardID { slots == nil ? .first : ShardID(ofNode: id) }
 
     func nodes(in shard: ShardID) -> [Node] { nodes.filter { self.shard(ofNode: $0.id) == shard } }
+
+    /// - Parameter feature: what the caller is about to use, for the message.
+    package func requireUnsharded(for feature: String) throws(Failure) {
+        if slots != nil { throw .unsupportedWithShards(feature) }
+    }
+
+    /// The cluster of `--server` or `--data`, for a command on its snapshots.
+    static func chosenForSnapshots(_ values: Values) throws(Failure) -> ClusterFile {
+        let cluster: ClusterFile = try chosen(values)
+        try cluster.requireUnsharded(for: "snapshots")
+        return cluster
+    }
 
     /// The distance between the default port ranges: the node count, rounded up to hundreds with room for added nodes.
     static func portRangeWidth(nodes count: Int) -> Int { (count + 109) / 100 * 100 }
@@ -44,4 +57,39 @@ extension ShardID {
 
 extension SlotMap {
     func admits(id: Int) -> Bool { admits(NodeID(UInt32(clamping: id))) }
+}
+
+extension Failure {
+    static func unsupportedWithShards(_ feature: String) -> Failure {
+        Failure("a sharded cluster does not support \(feature) yet; nothing was changed. See docs/guides/sharding.md")
+    }
+}
+
+/// The shard that a command on one Raft group is meant for.
+package struct ShardChoice {
+    /// The value of `--shard`.
+    let number: Int?
+    /// The node that the command names.
+    let node: Int?
+
+    package init(number: Int?, node: Int?) { (self.number, self.node) = (number, node) }
+
+    /// - Parameter slots: nil for an unsharded cluster.
+    /// - Throws: a usage failure unless the command line names exactly one existing shard.
+    package func shard(in slots: SlotMap?) throws(Failure) -> ShardID {
+        guard let slots else {
+            if (number ?? 0) == 0 { return .first }
+            throw .usage("the cluster is not sharded, or this user may not run KV.SHARDS; omit --shard, or grant +kv.shards")
+        }
+        let range: String = "the cluster has the shards 0 to \(slots.shardCount - 1)"
+        if let node {
+            guard slots.admits(id: node) else { throw .usage("there is no node \(node): \(range)") }
+            let shard: ShardID = ShardID(ofNode: node)
+            if let number, number != shard.rawValue { throw .usage("node \(node) is in shard \(shard), not \(number)") }
+            return shard
+        }
+        guard let number else { throw .usage("\(range); choose one with --shard") }
+        guard (0..<slots.shardCount).contains(number) else { throw .usage("there is no shard \(number): \(range)") }
+        return ShardID(number)
+    }
 }

@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import Storage
 
 /// Discovers a remote cluster. Any node reports the client addresses of the peers it is connected to.
@@ -60,8 +61,17 @@ extension ClusterFile {
                 if let client = member.client { nodes.append(Node(id: member.id, client: client, peer: client, directory: "")) }
             }
         }
+        if let shards = try connection.askForShards() { addOtherShards(try ShardListing.all(in: shards), besides: node.id) }
         prefer(given)
         nodes.sort { $0.id < $1.id }
+    }
+
+    private mutating func addOtherShards(_ listings: [ShardListing], besides id: Int) {
+        slots = SlotMap(shardCount: listings.count)
+        for member in listings.filter({ $0.shard != ShardID(ofNode: id) }).flatMap(\.members) {
+            let client: Address = member.client ?? NodeStatus.unknownAddress
+            nodes.append(Node(id: member.id, client: client, peer: client, directory: ""))
+        }
     }
 
     /// Asks each given address which node it leads to, and uses it for that node.
@@ -83,8 +93,12 @@ extension ClusterStatus {
         self.init(
             cluster.nodes.map { node in
                 var status = NodeStatus(id: node.id, client: node.client, peer: nil, process: nil, state: .running)
-                status.ask(timeout: timeout)
+                if status.clientText == nil {
+                    (status.state, status.reason) = (.unreachable, "its client address is unknown")
+                } else {
+                    status.ask(timeout: timeout)
+                }
                 return status
-            })
+            }, slots: cluster.slots)
     }
 }

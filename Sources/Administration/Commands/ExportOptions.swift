@@ -46,7 +46,9 @@ enum ExportOptions {
         var options = MirrorCommand.Options()
         (options.replaces, options.finishes) = (values[replace], values[finish])
         (options.compares, options.isJSON) = (!values[skipComparison], values[Tool.json])
-        let first: Address = try Servers.connect(values).address
+        let connection: Connection = try Servers.connect(values)
+        if try connection.askForShards() != nil { throw .unsupportedWithShards("'export --follow'") }
+        let first: Address = connection.address
         let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []
         // Without the permission to discover the other nodes, the given ones have to do.
         var cluster: ClusterFile? = try? ClusterFile.chosen(values)

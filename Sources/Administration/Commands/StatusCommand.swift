@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import Glibc
 
 /// `kvctl status` and `kvctl cluster status`: the status of every node.
@@ -26,13 +27,16 @@ enum TransferCommand {
     /// Sends the request to the leader and waits until a new leader appears.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let nodes = try Nodes(values)
-        let before = try nodes.status()
+        let all: ClusterStatus = try nodes.status()
+        let shard: ShardID = try ShardChoice(number: values[ifGiven: Tool.shard], node: values[ifGiven: Tool.to]).shard(
+            in: all.slots)
+        let before: ClusterStatus = all.group(shard)
         guard let leader = before.leader else {
             // The leader may be one of the nodes that kvctl could not discover.
             if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
                 throw Failure("node \(before.nodes[0].id) is not the leader; point --server at node \(known)")
             }
-            throw Failure("the cluster has no leader; see 'kvctl status'")
+            throw Failure("\(all.slots == nil ? "the cluster" : "shard \(shard)") has no leader; see 'kvctl status'")
         }
         let target = values[ifGiven: Tool.to]
         if let target, !nodes.mayHave(target) { throw .usage("there is no node \(target)") }
@@ -46,7 +50,9 @@ enum TransferCommand {
         if reply.isError { throw Failure("node \(leader.id): \(reply.text ?? "error")") }
         let started = monotonicNow()
         while monotonicNow() < deadline {
-            if let status = try? nodes.status(timeout: .milliseconds(500)), let now = successor(of: leader, in: status) {
+            if let status = try? nodes.status(timeout: .milliseconds(500)),
+                let now = successor(of: leader, in: status.group(shard))
+            {
                 if let target, now.id != target {
                     throw Failure(
                         "node \(now.id) won an election during the transfer and is now the leader instead of node \(target)")

@@ -7,15 +7,20 @@ import Glibc
 enum MemberCommands {
     /// `list`: prints the members.
     static func list(_ values: Values) throws(Failure) -> Int32 {
-        var service = try MemberService(values)
-        let members = try service.members(allowsFollower: true)
+        let all: MemberService = try MemberService(values, timeout: .milliseconds(2000))
+        let numbers: [Int] = values[ifGiven: Tool.shard].map { [$0] } ?? Array(0..<max(1, all.listings.count))
+        var members: [ClusterMember] = []
+        for number in numbers {
+            var service: MemberService = try all.restricted(to: ShardChoice(number: number, node: nil))
+            members += try service.members(allowsFollower: true)
+        }
         Console.output(values[Tool.json] ? ClusterMember.json(members) : ClusterMember.table(members))
         return 0
     }
 
     /// `add ADDRESS`: adds a learner and prints the command that starts it.
     static func add(_ values: Values) throws(Failure) -> Int32 {
-        var service = try MemberService(values)
+        var service = try MemberService(values, ShardChoice(number: values[ifGiven: Tool.shard], node: nil))
         let address = "\(values[Tool.memberAddress])"
         let id = try service.add(address)
         let start = try startLine(id, address, &service)
@@ -28,7 +33,7 @@ enum MemberCommands {
 
     /// `remove ID`: removes a member.
     static func remove(_ values: Values) throws(Failure) -> Int32 {
-        var service = try MemberService(values)
+        var service = try MemberService(values, ShardChoice(number: nil, node: values[Tool.node]))
         let id = values[Tool.node]
         try remove(id, values, &service)
         if values[Tool.json] {
@@ -41,7 +46,7 @@ enum MemberCommands {
 
     /// `replace ID ADDRESS`: adds the new node first, so that the number of replicas never drops.
     static func replace(_ values: Values) throws(Failure) -> Int32 {
-        var service = try MemberService(values)
+        var service = try MemberService(values, ShardChoice(number: nil, node: values[Tool.node]))
         let (old, address) = (values[Tool.node], "\(values[Tool.memberAddress])")
         guard try service.members().contains(where: { $0.id == old }) else {
             throw .usage("node \(old) is not a member; see 'kvctl member list'")
@@ -95,8 +100,10 @@ enum MemberCommands {
     /// The command that starts a new node.
     private static func startLine(_ id: Int, _ address: String, _ service: inout MemberService) throws(Failure) -> String {
         let members = try service.members()
-        let peers = members.filter { !$0.peer.isEmpty }.map { "\($0.id)=\($0.peer)" }.joined(separator: ",")
+        let all: [(id: Int, peer: String)] = members.map { ($0.id, $0.peer) } + service.otherMembers.map { ($0.id, $0.peer) }
+        let peers: String = all.filter { !$0.peer.isEmpty }.map { "\($0.id)=\($0.peer)" }.joined(separator: ",")
+        let shards: String = service.listings.isEmpty ? "" : " --shards \(service.listings.count) --cluster-listen HOST:PORT"
         return
-            "kvd --id \(id) --cluster-id \(try service.clusterID()) --data ./node-\(id) --listen HOST:PORT --peer-listen \(address) --peers \(peers)"
+            "kvd --id \(id) --cluster-id \(try service.clusterID()) --data ./node-\(id) --listen HOST:PORT --peer-listen \(address) --peers \(peers)\(shards)"
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import Glibc
 import RESP
 
@@ -10,16 +11,53 @@ struct MemberService {
     private var addresses: [Address]
     /// The expected cluster ID if the target is the local cluster, whose ports another cluster may have taken.
     private var localID: String?
+    /// All shards, if the cluster is sharded. The service then works on `shard`.
+    private(set) var listings: [ShardListing] = []
+    private var shard: ShardID = .first
     /// How long to wait for a leader, or for a change to commit.
     private static let changeTimeout = Nanoseconds.milliseconds(15_000)
 
-    init(_ values: Values) throws(Failure) {
+    /// A service for the shard that `choice` names.
+    init(_ values: Values, _ choice: ShardChoice) throws(Failure) {
+        self = try MemberService(values, timeout: MemberService.changeTimeout).restricted(to: choice)
+    }
+
+    /// Finds out within `timeout` whether the cluster is sharded. Call `restricted(to:)` next.
+    init(_ values: Values, timeout: Nanoseconds) throws(Failure) {
         if let server = values[ifGiven: Tool.server] {
             self.init(addresses: server.addresses, localID: nil)
         } else {
             self.init(of: try ClusterDirectory(values[Tool.data]).file())
         }
+        let deadline: Instant = monotonicNow() + timeout
+        while true {
+            var reason: Failure?
+            for address in addresses {
+                do throws(Failure) {
+                    let connection: Connection = try Connection(to: address, timeout: .milliseconds(1000))
+                    if let localID {
+                        try Servers.requireNode(of: localID, connection, deadline: monotonicNow() + .milliseconds(2000))
+                    }
+                    if let reply = try connection.askForShards() { listings = try ShardListing.all(in: reply) }
+                    return
+                } catch { reason = reason ?? error }
+            }
+            if let reason, monotonicNow() >= deadline { throw reason }
+            poll(nil, 0, 50)
+        }
     }
+
+    /// This service for one shard.
+    func restricted(to choice: ShardChoice) throws(Failure) -> MemberService {
+        var service: MemberService = self
+        service.shard = try choice.shard(in: listings.isEmpty ? nil : SlotMap(shardCount: listings.count))
+        if listings.isEmpty { return service }
+        service.addresses += listings[service.shard.rawValue].members.compactMap(\.client).filter { !addresses.contains($0) }
+        return service
+    }
+
+    /// The members of the other shards.
+    var otherMembers: [ShardListing.Member] { listings.filter { $0.shard != shard }.flatMap(\.members) }
 
     init(of cluster: ClusterFile) { self.init(addresses: cluster.nodes.map(\.client), localID: cluster.clusterID) }
 
@@ -58,7 +96,9 @@ struct MemberService {
             if monotonicNow() >= deadline {
                 if allowsFollower, let other { return body(other) }
                 throw reason
-                    ?? Failure("the cluster has no leader: a quorum of members must be running and connected; see 'kvctl status'")
+                    ?? Failure(
+                        "\(listings.isEmpty ? "the cluster" : "shard \(shard)") has no leader: a quorum of members must be running and connected; see 'kvctl status'"
+                    )
             }
             poll(nil, 0, 50)
         }
@@ -73,6 +113,8 @@ struct MemberService {
             place += 1
             do throws(Failure) {
                 let found = try ask(address)
+                let shards: Set<ShardID> = Set(found.members.map { ShardID(ofNode: $0.id) })
+                if !listings.isEmpty && shards != [shard] { continue }
                 for member in found.members {
                     if let client = member.client, !addresses.contains(client) { addresses.append(client) }
                 }
@@ -125,6 +167,9 @@ struct MemberService {
         func places(_ address: Address) -> Set<String> { Set(((try? address.resolved()) ?? []).map(\.text)) }
         func isWanted(_ address: Address?) -> Bool {
             address.map { $0.port == wanted.port && !places($0).isDisjoint(with: places(wanted)) } ?? false
+        }
+        if let member = otherMembers.first(where: { isWanted($0.client) || isWanted(Address(argument: $0.peer)) }) {
+            throw Failure("\(wanted) is an address of node \(member.id), in another shard")
         }
         for member in try members() where member.peer != "\(wanted)" {
             if isWanted(member.client) {

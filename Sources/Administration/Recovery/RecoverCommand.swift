@@ -89,7 +89,9 @@ enum RecoverCommand {
                 throw .usage("'\(path)' must not be modified; pass a --data directory outside it")
             }
             let directory = ClusterDirectory(path)
-            for path in try directory.fileIfPresent()?.nodes.map({ directory.directory(of: $0) }) ?? [path] {
+            let cluster: ClusterFile? = try directory.fileIfPresent()
+            try cluster?.requireUnsharded(for: "'recover'")
+            for path in cluster?.nodes.map({ directory.directory(of: $0) }) ?? [path] {
                 sources.append(try LogDirectory(path))
             }
         }

@@ -66,6 +66,8 @@ final class RestoreTarget {
     func write(
         _ machine: StateMachine, as cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
     ) throws(Failure) -> Int {
+        // The new cluster would be unsharded, and hold only this shard's keys.
+        if machine.shard != nil { throw .unsupportedWithShards("'recover' and 'snapshot restore'") }
         var bar = ProgressBar("writing", isWanted: !isQuiet)
         defer { bar.clear() }
         var written = 0

@@ -32,7 +32,7 @@ struct SnapshotSchedule {
     }
 
     private init(_ values: Values) throws(Failure) {
-        cluster = try ClusterFile.chosen(values)
+        cluster = try ClusterFile.chosenForSnapshots(values)
         place = ClusterFile.place(values)
         guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
         backups = try BackupDirectory(values[Tool.backups], clusterID: clusterID)

@@ -8,7 +8,7 @@ import Glibc
 enum SnapshotTake {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.causal] && values[Tool.strict] { throw exclusive }
-        let cluster = try ClusterFile.chosen(values)
+        let cluster = try ClusterFile.chosenForSnapshots(values)
         let stop = StopSignals()
         let target = try SnapshotTarget(values[Tool.snapshotDirectory])
         var server = try initiator(values, cluster, stop)

@@ -12,11 +12,13 @@ struct HealthCommand {
         "health", on: .server, abstract: "Checks that the cluster has a quorum, and exits with 1 if it does not.",
         discussion: """
             Each node that knows a leader is sent a read (DBSIZE), which it answers only after a quorum has confirmed the leader. \
-            The cluster is 'healthy' if all members answer, 'degraded' if some do, and 'unavailable' if none does.
+            The cluster is 'healthy' if all members answer, 'degraded' if some do, and 'unavailable' if none does. In a sharded cluster the \
+            read involves every shard, so one shard without a leader makes the cluster 'unavailable'.
             """,
         declares: [all], action: .health)
 
     private let leader: Int?
+    private let status: ClusterStatus
     private let memberCount: Int
     private var problems: [(node: Int, reason: String)] = []
 
@@ -30,20 +32,22 @@ struct HealthCommand {
     }
 
     private init(_ status: ClusterStatus) throws(Failure) {
-        leader = status.leader?.id ?? status.nodes.compactMap { $0.number("leader") }.first { $0 > 0 }.map { Int($0) }
+        leader = status.knownLeader
+        self.status = status
         memberCount = status.nodes.count
         for node in status.nodes {
-            if let reason = try HealthCommand.problem(of: node) { problems.append((node.id, reason)) }
+            if let reason = try HealthCommand.problem(of: node, in: status) { problems.append((node.id, reason)) }
         }
     }
 
     /// Why a node does not serve reads; nil if it does.
     ///
     /// - Throws: if the user may not read, because that says nothing about the cluster.
-    private static func problem(of node: NodeStatus) throws(Failure) -> String? {
+    private static func problem(of node: NodeStatus, in status: ClusterStatus) throws(Failure) -> String? {
         if node.state != .running { return node.reason.isEmpty ? node.state.rawValue : node.reason }
         if !node.reason.isEmpty { return node.reason }
         if node.number("leader") == 0 { return "it knows no leader" }
+        if let shards = status.leaderlessShards { return "it can't serve all keys: \(shards)" }
         let reply: Reply
         do throws(Failure) {
             reply = try Connection(to: node.client).ask(["DBSIZE"], deadline: monotonicNow() + readTimeout)
@@ -59,17 +63,19 @@ struct HealthCommand {
         let colour: Colour = availableCount == 0 ? .red : problems.isEmpty ? .green : .yellow
         let detail: String =
             availableCount == 0
-            ? "a quorum of the nodes must be running and connected"
-            : leader.map { "node \($0) is the leader" } ?? "no leader is known"
+            ? status.leaderlessShards ?? "a quorum of the nodes must be running and connected"
+            : status.slots.map { "all \($0.shardCount) shards have a leader" } ?? leader.map { "node \($0) is the leader" }
+                ?? "no leader is known"
         return "\(colour.paint(verdict)): \(availableCount) of \(counted(memberCount, "node")) available; \(detail)\n"
             + problems.map { "  node \($0.node): \(printable($0.reason))\n" }.joined()
     }
 
     private var json: String {
         let list: [String] = problems.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }
-        return JSON.object([
+        let fields: [(String, String)] = [
             ("health", JSON.string(verdict)), ("leader", leader.map { "\($0)" } ?? "null"), ("members", "\(memberCount)"),
             ("available", "\(availableCount)"), ("problems", JSON.list(list)),
-        ]) + "\n"
+        ]
+        return JSON.object(fields + StatusText.shardFields(status)) + "\n"
     }
 }

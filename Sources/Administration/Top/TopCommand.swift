@@ -53,8 +53,9 @@ struct TopCommand {
 
     /// Queries every node seen so far, so that the view keeps working if the `--server` node goes down.
     private mutating func refreshStatus() {
-        if values[ifGiven: Tool.server] == nil, let local = try? ClusterStatus.chosen(values) {
-            status = local
+        // Only another shard can tell the addresses of a shard that was down.
+        if values[ifGiven: Tool.server] == nil || status.slots != nil, let found = try? ClusterStatus.chosen(values) {
+            status = found
             return
         }
         let nodes = status.nodes.filter { $0.clientText != nil }.compactMap { known -> NodeStatus? in
@@ -63,7 +64,8 @@ struct TopCommand {
             // Another node may have taken the address.
             return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
         }
-        status = ClusterStatus(nodes).matchingMembership(given: values[ifGiven: Tool.server]?.addresses ?? [])
+        status = ClusterStatus(nodes, slots: status.slots).matchingMembership(
+            given: values[ifGiven: Tool.server]?.addresses ?? [])
     }
 
     private mutating func measure() -> TopView {

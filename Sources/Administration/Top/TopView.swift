@@ -24,9 +24,11 @@ package struct TopView {
     /// The view as text.
     package var lines: [Line] {
         var headline = status.leader.map { "node \($0.id) is the leader in term \($0.number("term") ?? 0)" } ?? "no leader"
+        if let slots = status.slots { headline = status.leaderlessShards ?? "all \(slots.shardCount) shards have a leader" }
+        let lacksLeader: Bool = status.slots == nil ? status.leader == nil : status.leaderlessShards != nil
         headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
-        var lines = [Line(text: headline, colour: status.leader == nil ? .red : .bold), Line(text: "")]
+        var lines = [Line(text: headline, colour: lacksLeader ? .red : .bold), Line(text: "")]
         func add(_ table: TextTable, _ colours: [Colour?]) {
             lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
         }

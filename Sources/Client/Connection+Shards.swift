@@ -1,0 +1,10 @@
+import Base
+import RESP
+
+extension Connection {
+    /// The reply to KV.SHARDS; nil if the cluster is unsharded, the server lacks the command, or the user may not run it.
+    package func askForShards() throws(Failure) -> Reply? {
+        let reply: Reply = try ask(["KV.SHARDS"], deadline: monotonicNow() + .milliseconds(2000))
+        return (reply.elements?.count ?? 0) > 1 ? reply : nil
+    }
+}

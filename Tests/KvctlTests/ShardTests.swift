@@ -1,0 +1,61 @@
+import Base
+import RESP
+import Testing
+
+import Administration
+import Client
+
+@Suite struct ShardTests {
+    private func cluster(shards: Int) throws -> ClusterFile {
+        try ClusterFile(.init(shards: shards), clusterID: try #require(ClusterID(text: "0123456789abcdef0123456789abcdef")))
+    }
+
+    @Test func onlyAShardedClusterUsesFormat2() throws {
+        for (shards, format) in [(1, 1), (3, 2)] {
+            let file: ClusterFile = try cluster(shards: shards)
+            #expect(file.format == format)
+            #expect(try ClusterFile(JSONValue(Array(file.json.text.utf8))) == file)
+        }
+        #expect(try cluster(shards: 2).nodes.map(\.id) == [1, 2, 3, 10001, 10002, 10003])
+    }
+
+    @Test func format2RejectsInvalidNodes() throws {
+        var file: ClusterFile = try cluster(shards: 2)
+        file.nodes[5].storedPortOffset = nil
+        #expect(throws: Failure.self) { try ClusterFile(file.json) }
+        file = try cluster(shards: 2)
+        file.nodes[5].id = 20001
+        #expect(throws: Failure.self) { try ClusterFile(file.json) }
+    }
+
+    @Test func unsupportedFeatureIsRefusedOnlyWithShards() throws {
+        try cluster(shards: 1).requireUnsharded(for: "snapshots")
+        let sharded: ClusterFile = try cluster(shards: 2)
+        #expect(throws: Failure.self) { try sharded.requireUnsharded(for: "snapshots") }
+    }
+
+    @Test func shardComesFromTheOptionOrTheNode() throws {
+        func shard(_ number: Int?, _ node: Int?, of shards: Int = 3) throws -> Int? {
+            let file: ClusterFile = try cluster(shards: shards)
+            return (try? ShardChoice(number: number, node: node).shard(in: file.slots))?.rawValue
+        }
+        #expect(try [shard(2, nil), shard(nil, 10002), shard(1, 10002), shard(nil, 10002, of: 1)] == [2, 1, 1, 0])
+        let refused: [Int?] = try [shard(nil, nil), shard(3, nil), shard(0, 10002), shard(nil, 30001), shard(1, nil, of: 1)]
+        #expect(refused.allSatisfy { $0 == nil })
+    }
+
+    @Test func shardsWithoutALeaderAreNamed() throws {
+        let file: ClusterFile = try cluster(shards: 3)
+        func leaderless(_ leaders: [Int: Int64]) -> String? {
+            let nodes: [NodeStatus] = file.nodes.map { node in
+                var status: NodeStatus = NodeStatus(id: node.id, client: node.client, peer: nil, process: nil, state: .running)
+                status.fields = [("leader", .integer(leaders[node.id] ?? 0))]
+                return status
+            }
+            return ClusterStatus(nodes, slots: file.slots).leaderlessShards
+        }
+        #expect(leaderless([1: 2, 10001: 10001, 20003: 20001]) == nil)
+        #expect(leaderless([1: 2, 20003: 20001]) == "shard 1 has no leader")
+        #expect(leaderless([1: 2]) == "shards 1, 2 have no leader")
+    }
+}
