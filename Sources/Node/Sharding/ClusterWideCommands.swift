@@ -235,7 +235,7 @@ final class ClusterWideCommands: NodeComponent {
     func afterProposing() {
         // The reply of a write that is given up may still be written, so its buffer stays.
         if !ownWrites.isEmpty && replica.isRefusingCommands { for write in ownWrites { write.completion(nil) } }
-        if clients.hasResumable { context.isTurnWanted = true }
+        if clients.hasResumable && !clients.isDispatchSuspended { context.isTurnWanted = true }
     }
 
     var activeDeadline: Instant { changes.first?.deadline ?? .never }

@@ -217,7 +217,7 @@ final class Forwarder: NodeComponent {
             // Commands that wait for capacity are refused while the shard has no leader. Giving up may have emptied the queue.
             clients.capacityIsFree()
         }
-        if clients.hasResumable { context.isTurnWanted = true }
+        if clients.hasResumable && !clients.isDispatchSuspended { context.isTurnWanted = true }
     }
 
     /// Tells the other shards that this node's connections are closing, so that they pop no more elements for them.
