@@ -5,8 +5,8 @@ import Database
 /// The masters, replicas and slots that a node announces to one Redis Cluster client (docs/guides/sentinel-and-cluster.md).
 ///
 /// The map always covers all slots, because some libraries refuse to start otherwise. A shard that is down keeps its last known
-/// address, so that a client's SCAN or FLUSHALL fails rather than leave the shard out. If no address is known, this node stands in:
-/// it announces the shard's slots as its own, and answers CLUSTERDOWN or MOVED for them.
+/// address, so that a client's SCAN or FLUSHALL fails rather than leave the shard out. If no address is known, this node
+/// announces the shard's slots as its own, and answers CLUSTERDOWN or MOVED for them.
 struct ClusterMap {
     /// A master and its replicas.
     struct Group {
@@ -49,7 +49,7 @@ struct ClusterMap {
                 refusal = "CLUSTERDOWN this node has no link to shard \(shard.shard) yet: ask another one"
             }
         }
-        // Only the node that stands in knows that it does, so the client's commands must come here.
+        // Only this node knows that it announces another shard's slots, so it lists itself as the master.
         if ownSlots.count > 1 { own = own.filter { $0.id == node.id } + own.filter { $0.id != node.id } }
         groups.append(Group(shard: node.ownShard, slots: ownSlots, nodes: own, epoch: node.epoch(of: node.ownShard)))
         groups = groups.ordered { ($0.hasFailed ? 1 : 0, $0.shard) < ($1.hasFailed ? 1 : 0, $1.shard) }
