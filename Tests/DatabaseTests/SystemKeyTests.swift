@@ -20,9 +20,16 @@ import Testing
         "zadd z 1 a", "bzpopmin z 0",
     ]
 
-    /// A state with system keys of every kind.
-    private static func clients() throws -> WaitingClients {
-        let clients = WaitingClients(version: .third)
+    /// A state with system keys of every kind that it can have.
+    ///
+    /// - Parameter shard: its number among three shards; nil for an unsharded cluster.
+    private static func clients(shard: UInt64?) throws -> WaitingClients {
+        let clients = WaitingClients(version: shard == nil ? .third : .first)
+        if let shard {
+            clients.tell(.shardCreated, shard, 3, 77, 0)
+            for other: UInt64 in 0..<3 where other != shard { report(shard: other, index: 5, clients) }
+            for number in 0..<3 { changeSetting("acl setuser u\(number)", clients) }
+        }
         let name: (UInt64) -> [[UInt8]] = { client in
             [withUnsafeBytes(of: client.littleEndian) { [UInt8]($0) }, Array((client == 10 ? "other" : "name").utf8)]
         }
@@ -60,23 +67,52 @@ import Testing
         clients.tell(.clusterVersion, 4)
         clients.run(4, "kv.once id4 incr n")
         clients.absent(2, through: 1)
+        if let shard { clients.tell(.messagesAcknowledged, shard == 0 ? 1 : 0, 2) }
         return clients
+    }
+
+    private static func report(shard: UInt64, index: UInt64, _ clients: WaitingClients) {
+        let members: Wire = Wire().byte(UInt8(shard)).u64(100 + shard, index).u32(UInt32(shard) * 10_000 + 1).text("host:7000")
+        clients.tell(.shardMembers, words: [members.bytes])
+    }
+
+    /// Only the id of shard 0's messages may change a setting in every shard.
+    private static func changeSetting(_ command: String, _ clients: WaitingClients) {
+        clients.tell(.changeSetting, node: ShardID.first.sender.rawValue, words: LogDriver.words(command))
+    }
+
+    /// Uses the shard's record, directory and outboxes as a node does.
+    private static func exercise(_ shard: ShardState, _ clients: WaitingClients) {
+        changeSetting("acl setuser new", clients)
+        for other in shard.record.slots.shards {
+            report(shard: UInt64(other.rawValue), index: 6, clients)
+            let box: Outboxes.Box = shard.outboxes[other]
+            for number in box.acknowledged..<box.last {
+                #expect(!clients.machine.execution.message(number + 1, to: other).isEmpty)
+            }
+            clients.tell(.messagesAcknowledged, UInt64(other.rawValue), box.last)
+            #expect(shard.outboxes[other].byteCount == 0)
+        }
+        #expect(shard.outboxes.messageCount == 0)
+        #expect(shard.knowsAllShards)
     }
 
     @Test func everyKindHasItsTable() {
         for kind in SystemKeyKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
     }
 
-    @Test(.long) func corruptSystemKeysAreDetectedOrHarmless() throws {
-        let clients = try SystemKeyTests.clients()
+    @Test(.long, arguments: [nil, 0, 1] as [UInt64?]) func corruptSystemKeysAreDetectedOrHarmless(shard: UInt64?) throws {
+        let clients = try SystemKeyTests.clients(shard: shard)
         let execution = clients.machine.execution
         execution.storeLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
         execution.setImportState(execution.importState)
+        // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
+        let absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }
-            #expect(count > 0, "the state has a system key of kind \(kind)")
+            #expect((count == 0) == absent.contains(kind), "the state has \(count) system keys of kind \(kind)")
         }
         let recorded = try clients.recorded()
         let bytes = recorded.view.array
@@ -99,6 +135,7 @@ import Testing
                 }
                 if random.chance(1, in: 8) { clients.advance(milliseconds: 2_000) }
             }
+            if let shard = machine.shard { SystemKeyTests.exercise(shard, clients) }
             for keyspace in clients.machine.execution.keyspaces { keyspace.checkInvariants() }
         }
         #expect(loads > 100)
