@@ -96,10 +96,17 @@ final class ShardDirectory: NodeComponent {
         if current == role && !isDue { return }
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
         if current.leads && !role.leads { (hasUnstoredMembers, context.isTurnWanted) = (true, true) }
+        if current.leads && current.settingsVersion != role.settingsVersion { announceSettings() }
         role = current
         if isDue { closeSilentLinks() }
         let status: ShardStatus = status
         for node in links.all { send(status, to: node) }
+    }
+
+    /// A follower's client may wait for the change, and the follower would not apply it before the next heartbeat.
+    private func announceSettings() {
+        for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
+        context.isTurnWanted = true
     }
 
     private var currentRole: ShardStatus.Role {
