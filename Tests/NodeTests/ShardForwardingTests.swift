@@ -93,6 +93,25 @@ import Testing
         #expect(emptied.lines.contains { $0.hasPrefix("shard 1 has lost its data") })
     }
 
+    @Test func settingIsAnsweredWithoutWaitingForHeartbeat() throws {
+        let cluster = try start(nodes: 3)
+        for machine in cluster.machines {
+            #expect(cluster.ask("SCRIPT FLUSH", machine, milliseconds: 5) == "+OK\r\n", "node \(machine.id)")
+        }
+    }
+
+    @Test func slowLogHasArgumentsOfForwardedCommands() throws {
+        let cluster = try start { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentBytesMax) = (1_000, 1_000) }
+        let origin = cluster.machines[0]
+        #expect(cluster.ask("CONFIG SET slowlog-log-slower-than 0", origin) == "+OK\r\n")
+        let small = ["SET a 1", "INCRBY a 2", "GET a", "BLPOP {a}list 0.01", "STRLEN a", "GETRANGE a 0 1"]
+        let large = "SET a " + String(repeating: "x", count: 2_000)
+        _ = cluster.ask((small + [large, "DEL a"]).joined(separator: "\r\n"), origin, milliseconds: 50)
+        let log = try #require(origin.node?.components.recorder.slowLog.items)
+        let logged = (0..<log.count).map { log[$0].commandArguments.map { String(decoding: $0, as: UTF8.self) } }
+        #expect(logged.suffix(8).map { $0.joined(separator: " ") } == small + ["set", "DEL a"])
+    }
+
     @Test func settingWithMostArgumentsIsRefused() throws {
         let cluster = try start()
         let names = String(repeating: "$1\r\nu\r\n", count: CommandBatch.argumentsMax - 2)

@@ -103,6 +103,12 @@ final class CommandRecorder: NodeComponent {
         }
     }
 
+    /// Whether a command that is answered now goes into the slow log.
+    @inline(__always)
+    func isSlow(since taken: Instant) -> Bool {
+        context.configuration.slowTime.map { context.now.instant - taken >= $0 } ?? false
+    }
+
     private func beginRun(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, _ latency: Nanoseconds) {
         flush()
         run = Run(index: index, latency: latency, count: 1, isSlow: context.configuration.slowTime.map { latency >= $0 } ?? false)

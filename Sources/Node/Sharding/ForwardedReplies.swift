@@ -9,7 +9,9 @@ final class ForwardedReplies {
     private let recorder: CommandRecorder
     private let subscribers: Subscribers
     private let blocked: BlockedClients
-    /// A forwarded command's arguments are not kept, so the slow log shows only its name.
+    /// The item of the command that is being answered, if the slow log needs it; otherwise empty.
+    private let item: ByteBuffer = ByteBuffer(capacity: 16)
+    private let itemArguments: Arguments = Arguments()
     private let name: Arguments = Arguments()
     private var namedIndex: Int = -1
     private let scratch: ByteBuffer = ByteBuffer()
@@ -63,8 +65,12 @@ final class ForwardedReplies {
         switch record.kind {
         case .reply, .blocked:
             giveUpWrites(through: record.subject - 1, of: session)
+            guard let request = session.takeWrite(through: record.subject) else {
+                return session.noteApplied(through: record.subject)
+            }
+            if record.kind == .blocked || recorder.isSlow(since: request.taken) { session.copyItem(ofWrite: request, to: item) }
+            defer { if !item.isEmpty { item.removeAll() } }
             session.noteApplied(through: record.subject)
-            guard let request = session.takeWrite(through: record.subject) else { return }
             if record.kind == .reply { answer(request, record.bytes, delivery: record.detail) } else { block(request) }
         case .unblocked:
             if isWaiting(record.subject, in: session) { blocked.answer(record.subject, record.bytes, delivery: record.detail) }
@@ -105,6 +111,8 @@ final class ForwardedReplies {
     }
 
     private func answerNextRead(of session: ShardSession, _ reply: ByteView) {
+        if let taken = session.reads.first?.taken, recorder.isSlow(since: taken) { session.copyItemOfNextRead(to: item) }
+        defer { if !item.isEmpty { item.removeAll() } }
         guard let request = session.takeRead() else { return }
         if request.completion == nil { clients[request.connection]?.routing?.readsInFlight -= 1 }
         answer(request, reply, delivery: 0)
@@ -121,7 +129,7 @@ final class ForwardedReplies {
         if !request.discards && !connection.repliesAreOff || command.changesSubscriptions && !connection.isClosing {
             connection.output.append(reply)
         }
-        recorder.noteAnswered(command.index, name(of: command), connection, taken: request.taken)
+        recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }
         connection.noteReply(bytes: reply.count)
         if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
@@ -134,10 +142,15 @@ final class ForwardedReplies {
         guard let connection = clients[request.connection] else { return }
         let command: Command = request.command.takeUnretainedValue()
         if request.discards { connection.skippedProposal = request.number }
-        blocked.block(connection, command.index, name(of: command))
+        blocked.block(connection, command.index, arguments(of: command))
     }
 
-    private func name(of command: Command) -> Arguments {
+    /// The arguments in `item`, or only the command's name.
+    private func arguments(of command: Command) -> Arguments {
+        if !item.isEmpty {
+            var reader: ByteReader = ByteReader(item.view)
+            if CommandBatch.item(&reader, end: item.count, arguments: itemArguments)?.kind == .command { return itemArguments }
+        }
         if namedIndex != command.index { name.replace(with: command.fullName.split(separator: "|").map { Array($0.utf8) }) }
         namedIndex = command.index
         return name

@@ -17,8 +17,10 @@ final class ShardSession: DeliveryHost {
         var discards: Bool = false
         /// Set if the reply is not for the connection's output. It is called with nil if the outcome is unknown.
         var completion: ((ByteView?) -> Void)?
-        /// A read's size in `readItems`.
+        /// The size of its item in `readItems` or in its batch; 0 for a write in fragments.
         fileprivate var itemBytes: Int = 0
+        /// Where a write's item begins among the items of its batch.
+        fileprivate var itemOffset: Int = 0
 
         init(connection: ConnectionID, command: Command, taken: Instant) {
             (self.connection, self.command, self.taken) = (connection, .passUnretained(command), taken)
@@ -95,6 +97,7 @@ final class ShardSession: DeliveryHost {
     /// Adds a command or a transaction that goes through the shard's log.
     func addWrite(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection) {
         connection.shardRouting.noteWrite(in: self)
+        var request: Request = request
         let limits: NodeLimits = context.options.limits
         if arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
             kind != .internalCommand
@@ -108,12 +111,13 @@ final class ShardSession: DeliveryHost {
                 itemAdded()
             }
         } else {
+            request.itemOffset = queue.openBytes
             CommandBatch.appendItem(
                 kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
                 user: connection.login.user, arguments: arguments, to: queue.openBuffer)
+            request.itemBytes = queue.openBytes - request.itemOffset
             itemAdded()
         }
-        var request: Request = request
         request.number = queue.nextNumber - 1
         writes.append(request)
     }
@@ -224,6 +228,24 @@ final class ShardSession: DeliveryHost {
 
     /// Removes the oldest unanswered write, if its number is at most `number`.
     func takeWrite(through number: UInt64) -> Request? { writes.first?.number ?? .max <= number ? writes.popFirst() : nil }
+
+    /// Appends the item of a write that `noteApplied` has not passed yet.
+    func copyItem(ofWrite request: Request, to output: ByteBuffer) {
+        guard let position = (0..<queue.batches.count).first(where: { queue.batches[$0].lastNumber >= request.number }),
+            queue.batches[position].firstNumber <= request.number
+        else { return }
+        queue.batches[position].slice.withView { batch in
+            var reader: ByteReader = ByteReader(batch)
+            check(CommandBatch.batchHeader(&reader) != nil, "a batch that this node encoded is well-formed")
+            output.append(batch.slice(reader.offset + request.itemOffset, request.itemBytes))
+        }
+    }
+
+    /// Appends the item of the oldest unanswered read, unless it is larger than an unfragmented write.
+    func copyItemOfNextRead(to output: ByteBuffer) {
+        guard let bytes = reads.first?.itemBytes, bytes <= context.options.limits.unfragmentedBytesMax else { return }
+        output.append(readItems.view.slice(0, bytes))
+    }
 
     func takeRead() -> Request? {
         guard let read = reads.popFirst() else { return nil }
