@@ -106,7 +106,11 @@ struct FrameFuzz: FuzzTarget {
             var reader = ByteReader(frame.payload)
             if FeedHeader(&reader) != nil { while FeedRecord(&reader) != nil {} }
             return nil
-        case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof, .guestReads, .guestReplies:
+        case .scriptKillOutcome:
+            _ = KillOutcome(frame.payload)
+            return nil
+        case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof, .guestReads, .guestReplies,
+            .scriptKill:
             return nil
         }
     }

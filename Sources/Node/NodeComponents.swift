@@ -134,7 +134,7 @@ final class NodeComponents {
         if let shardLinks {
             sharding = ShardComponents(
                 context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
-                subscribers, blocked, deliveries, misses, writes)
+                subscribers, blocked, deliveries, misses, writes, scripts)
         } else {
             sharding = nil
         }
@@ -160,7 +160,8 @@ final class NodeComponents {
         replies = ClientReplies(
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
             readServer, runningTransaction, sharding?.clusterWide)
-        let busyScript = BusyScriptCommands(context, replica, scripts, clients, recorder, transactions, readServer)
+        let busyScript = BusyScriptCommands(
+            context, replica, scripts, clients, recorder, transactions, readServer, sharding?.router)
         let clusterPort = ClusterPort(
             context: context, replica: replica, proposer: proposer, clients: clients, recorder: recorder, pause: pause,
             subscribers: subscribers, authenticator: authenticator, forwarder: sharding?.forwarder)

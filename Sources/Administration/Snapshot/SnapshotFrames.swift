@@ -68,7 +68,7 @@ enum SnapshotFrames {
             case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
                 .stateFileRequest,
                 .stateFilePiece, .busyKeepalive, .challenge, .proof, .shardStatus, .guestAttach, .guestFeed, .guestReads,
-                .guestReplies:
+                .guestReplies, .scriptKill, .scriptKillOutcome:
                 return "\(frame.type), \(view.count) bytes"
             }
         }

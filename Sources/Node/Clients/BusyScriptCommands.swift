@@ -12,10 +12,11 @@ final class BusyScriptCommands {
     private let recorder: CommandRecorder
     private let transactions: Transactions
     private let reads: ReadServer
+    private let router: ShardRouter?
 
     init(
         _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer
+        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer, _ router: ShardRouter?
     ) {
         self.context = context
         self.replica = replica
@@ -24,6 +25,7 @@ final class BusyScriptCommands {
         self.recorder = recorder
         self.transactions = transactions
         self.reads = reads
+        self.router = router
     }
 
     /// Nil if the command takes its usual path.
@@ -42,7 +44,7 @@ final class BusyScriptCommands {
             clients.didReply(connection)
             return .taken
         }
-        if !isBusy(for: command) { return nil }
+        if !isBusy(for: command) || isForOtherShard(command, arguments, connection) { return nil }
         if connection.transaction == nil && !connection.isIdle { return .mustWait }
         recorder.noteRejected(command)
         let local: LocalCommand? = context.traits.local(command)
@@ -65,6 +67,17 @@ final class BusyScriptCommands {
         return isAboutScript(command) || isBusy(for: command) || scripts.isOverdue && isStatusCommand(command)
     }
 
+    /// An unconfirmed login was admitted only to get BUSY (`answersAtOnce`).
+    private func isForOtherShard(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Bool {
+        guard let router, connection.login.isAccepted else { return false }
+        if let transaction = connection.transaction,
+            context.traits.local(command) == .exec || Transactions.isExecOnce(command, arguments)
+        {
+            return !router.mayStayHere(transaction)
+        }
+        return router.avoidsOwnShard(command, arguments, from: connection)
+    }
+
     private func isAboutScript(_ command: Command) -> Bool {
         [.scriptKill, .functionKill, .functionStats].contains(command.kind)
     }
@@ -81,24 +94,11 @@ final class BusyScriptCommands {
 
     /// A read-only script runs only here and ends at once. A script in the log must end at the same instruction on every node.
     private func kill(_ connection: ClientConnection, isFunction: Bool) {
-        let machine: StateMachine = replica.machine
-        if machine.runningScript?.isFunction != isFunction {
-            let other: String =
-                isFunction ? "a script is running: use SCRIPT KILL" : "a function is running: use FUNCTION KILL"
-            return clients.replyError(connection, "BUSY \(other).")
-        }
-        guard let script = machine.loggedScript else {
+        if let error = scripts.refusalOfKill(isFunction: isFunction) { return clients.replyError(connection, error) }
+        guard let script = replica.machine.loggedScript else {
             reads.killScript()
             return connection.writer.ok()
         }
-        if machine.scriptHasWritten { return clients.replyError(connection, ScriptSupervisor.hasWrittenError) }
-        if !machine.scriptNeedsDecisions {
-            return clients.replyError(
-                connection,
-                "UNKILLABLE the script started while some nodes ran an older release. It runs until it finishes or reaches "
-                    + "script-max-instructions.")
-        }
-        if replica.isRefusingCommands { return clients.replyError(connection, replica.refusal) }
         connection.waiting = .scriptEnd
         scripts.kill(script, for: connection.id)
     }

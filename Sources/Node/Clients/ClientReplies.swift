@@ -176,6 +176,8 @@ final class ClientReplies: ReplySink {
         return reads.suspended != nil
     }
 
+    func killRead() { reads.killScript() }
+
     func scriptWasDropped() {
         suspended = nil
         transaction.abandon()

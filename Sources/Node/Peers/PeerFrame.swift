@@ -35,7 +35,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFileChunk`).
     case stateFilePiece = 17
-    /// The sender's role in its shard (`ShardStatus`). This and the next four are sent only between shards.
+    /// The sender's role in its shard (`ShardStatus`). This and the next six are sent only between shards.
     case shardStatus = 18
     /// A guest asks a leader to take its commands (`GuestAttach`).
     case guestAttach = 19
@@ -45,6 +45,10 @@ package enum PeerFrameType: UInt8, Sendable {
     case guestReads = 21
     /// The number of the first read, then the replies, each after its length as a UInt32.
     case guestReplies = 22
+    /// One byte: 0 for SCRIPT KILL, 1 for FUNCTION KILL.
+    case scriptKill = 23
+    /// Its answer (`KillOutcome`).
+    case scriptKillOutcome = 24
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -55,9 +59,8 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
-            .logProbe, .shardStatus, .guestAttach, .guestFeed, .guestReads, .guestReplies,
-            .challenge,
-            .proof:
+            .logProbe, .shardStatus, .guestAttach, .guestFeed, .guestReads, .guestReplies, .scriptKill, .scriptKillOutcome,
+            .challenge, .proof:
             false
         }
     }

@@ -12,6 +12,8 @@ protocol ReplySink: AnyObject {
     func resumeItem(payload: ByteView)
     /// Continues a suspended read-only script, if there is one. Returns whether it is still suspended.
     func resumeRead() -> Bool
+    /// Ends the suspended read-only script with an error for its client.
+    func killRead()
     /// Whether the suspended item is a command of this node's client.
     var hasSuspendedItem: Bool { get }
     /// Routes an item's deliveries to other clients. The item is nil at the end of an entry.

@@ -10,6 +10,7 @@ import Database
 final class ScriptSupervisor: NodeComponent {
     static let hasWrittenError: String =
         "UNKILLABLE the script has already written data. It runs until it finishes or reaches script-max-instructions."
+    static let notBusyError: String = "NOTBUSY No scripts in execution right now."
 
     private let context: NodeContext
     private let replica: Replica
@@ -22,6 +23,8 @@ final class ScriptSupervisor: NodeComponent {
     private var granted: (script: StateMachine.LoggedScript, quotas: UInt64)?
     /// Clients that wait for the outcome of SCRIPT KILL.
     private var killRequests: [(client: ConnectionID, script: StateMachine.LoggedScript)] = []
+    /// The last script whose kill this node has proposed.
+    private var lastKilled: StateMachine.LoggedScript?
 
     init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ keepalive: BusyKeepalive) {
         self.context = context
@@ -90,10 +93,29 @@ final class ScriptSupervisor: NodeComponent {
 
     // MARK: SCRIPT KILL
 
+    /// The error if the suspended script can't be killed; otherwise nil.
+    func refusalOfKill(isFunction: Bool) -> String? {
+        let machine: StateMachine = replica.machine
+        if machine.runningScript?.isFunction != isFunction {
+            return isFunction ? "BUSY a script is running: use SCRIPT KILL." : "BUSY a function is running: use FUNCTION KILL."
+        }
+        if machine.loggedScript == nil { return nil }
+        if machine.scriptHasWritten { return ScriptSupervisor.hasWrittenError }
+        if !machine.scriptNeedsDecisions {
+            return "UNKILLABLE the script started while some nodes ran an older release. It runs until it finishes or reaches "
+                + "script-max-instructions."
+        }
+        return replica.isRefusingCommands ? replica.refusal : nil
+    }
+
     func kill(_ script: StateMachine.LoggedScript, for client: ConnectionID) {
-        let isProposed: Bool = killRequests.contains { $0.script == script }
         killRequests.append((client, script))
-        if isProposed { return }
+        proposeKill(script)
+    }
+
+    func proposeKill(_ script: StateMachine.LoggedScript) {
+        if lastKilled == script { return }
+        lastKilled = script
         proposer.propose(.killScript, script.entry.rawValue, script.number)
         proposer.bypassWindow()
     }
@@ -104,15 +126,11 @@ final class ScriptSupervisor: NodeComponent {
         killRequests.removeAll()
         for (client, script) in waiting {
             if script == running && !machine.scriptHasWritten {
-                // One disconnected client stays listed, so that the kill is not proposed twice.
-                if replica.sink.isConnected(client) || !killRequests.contains(where: { $0.script == script }) {
-                    killRequests.append((client, script))
-                }
+                if replica.sink.isConnected(client) { killRequests.append((client, script)) }
             } else if script == running {
                 replica.sink.complete(client, error: ScriptSupervisor.hasWrittenError)
             } else {
-                replica.sink.complete(
-                    client, error: machine.hasEnded(script) ? nil : "NOTBUSY No scripts in execution right now.")
+                replica.sink.complete(client, error: machine.hasEnded(script) ? nil : ScriptSupervisor.notBusyError)
             }
         }
     }

@@ -251,7 +251,7 @@ final class ClusterWideCommands: NodeComponent {
         }
     }
 
-    private func finish(_ id: ConnectionID, _ reply: (ReplyWriter) -> Void) {
+    func finish(_ id: ConnectionID, _ reply: (ReplyWriter) -> Void) {
         guard let connection = clients.open(id.rawValue) else { return }
         let start: Int = connection.output.count
         reply(connection.writer)
@@ -261,7 +261,7 @@ final class ClusterWideCommands: NodeComponent {
         clients.endWait(connection)
     }
 
-    private func giveUp(on id: ConnectionID) {
+    func giveUp(on id: ConnectionID) {
         guard let connection = clients.open(id.rawValue) else { return }
         context.log(.warning, "closed client \(connection.address): it is unknown whether all shards have executed its command")
         clients.closeForUnknownOutcome(connection)

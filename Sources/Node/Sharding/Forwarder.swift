@@ -107,6 +107,10 @@ final class Forwarder: NodeComponent {
                     + "limit is \(context.options.limits.proposalBytesMax); the command was not executed"
             }
         }
+        if session.isBusy {
+            return "BUSY a script or function is running in shard \(session.shard); the command was not executed. "
+                + "SCRIPT KILL or FUNCTION KILL stops it if it has written nothing."
+        }
         if !isWrite && bytes <= context.options.limits.unfragmentedBytesMax { return nil }
         guard let status = session.leaderStatus else { return nil }
         if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
@@ -161,8 +165,10 @@ final class Forwarder: NodeComponent {
     /// Call when a node's status or link has changed. A leader that has stepped down has dropped the attachment, even if it leads
     /// again by the end of this turn.
     func noteChange(of shard: ShardID) {
-        guard let session = self[shard], let attachment = session.attachment else { return }
+        guard let session = self[shard] else { return }
         let leader: RemoteNode? = links[shard].leader
+        session.isBusy = leader?.status?.role.isBusy == true
+        guard let attachment = session.attachment else { return }
         if leader?.link !== attachment.link || leader?.status?.role.term != attachment.term { session.detach() }
     }
 

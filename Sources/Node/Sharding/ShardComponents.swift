@@ -9,6 +9,8 @@ final class ShardComponents {
     let host: GuestHost
     let outbox: OutboxSender
     let clusterWide: ClusterWideCommands
+    let killSender: ScriptKillSender
+    let killReceiver: ScriptKillReceiver
     let router: ShardRouter
     let frames: ShardFrameRouter
 
@@ -16,20 +18,22 @@ final class ShardComponents {
         _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
         _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
-        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter
+        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor
     ) {
         self.links = links
-        directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space)
+        directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
         let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked)
         forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
         let reads: GuestReads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
         clusterWide = ClusterWideCommands(context, replica, proposer, space, clients, recorder, links, forwarder, reads)
+        killSender = ScriptKillSender(context, clients, recorder, links, clusterWide)
+        killReceiver = ScriptKillReceiver(context, replica, scripts, links)
         router = ShardRouter(
             context, replica, clients, recorder, subscribers, writes, Destinations(context, replica, clients, links), forwarder,
-            clusterWide, ScriptSources(context, replica, proposer, forwarder))
-        frames = ShardFrameRouter(context, links, directory, host, forwarder)
+            clusterWide, ScriptSources(context, replica, proposer, forwarder), killSender)
+        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver)
         links.transport.delegate = frames
     }
 
@@ -41,6 +45,8 @@ final class ShardComponents {
         visitor.visit(host)
         visitor.visit(forwarder)
         visitor.visit(outbox)
+        visitor.visit(killReceiver)
+        visitor.visit(killSender)
         visitor.visit(clusterWide)
     }
 

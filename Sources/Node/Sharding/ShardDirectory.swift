@@ -12,6 +12,7 @@ final class ShardDirectory: NodeComponent {
     private let membership: Membership
     private let absentNodes: AbsentNodeTracker
     private let space: DiskSpace
+    private let scripts: ScriptSupervisor
     /// By shard: the nodes that this one was started with.
     private var givenMembers: [[ShardMembers.Member]]
     /// What the other shards were last told.
@@ -28,10 +29,10 @@ final class ShardDirectory: NodeComponent {
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ membership: Membership,
-        _ absentNodes: AbsentNodeTracker, _ space: DiskSpace
+        _ absentNodes: AbsentNodeTracker, _ space: DiskSpace, _ scripts: ScriptSupervisor
     ) {
         (self.context, self.replica, self.proposer, self.links) = (context, replica, proposer, links)
-        (self.membership, self.absentNodes, self.space) = (membership, absentNodes, space)
+        (self.membership, self.absentNodes, self.space, self.scripts) = (membership, absentNodes, space, scripts)
         givenMembers = Array(repeating: [], count: links.slots.shardCount)
         for node in context.options.otherShards {
             givenMembers[node.id.shard.rawValue].append(ShardMembers.Member(id: node.id, address: node.address))
@@ -120,6 +121,7 @@ final class ShardDirectory: NodeComponent {
         current.quorumReplicas = replica.raft.configuration.voters.count / 2
         let execution: Execution = replica.machine.execution
         current.isOutOfMemory = execution.budget.maxmemoryRemaining <= 0 && execution.memory.policy == .noEviction
+        current.isBusy = scripts.isOverdue
         return current
     }
 

@@ -9,8 +9,14 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let directory: ShardDirectory
     private let host: GuestHost
     private let forwarder: Forwarder
+    private let killSender: ScriptKillSender
+    private let killReceiver: ScriptKillReceiver
 
-    init(_ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder) {
+    init(
+        _ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder,
+        _ killSender: ScriptKillSender, _ killReceiver: ScriptKillReceiver
+    ) {
+        (self.killSender, self.killReceiver) = (killSender, killReceiver)
         (self.context, self.links, self.directory, self.host, self.forwarder) = (context, links, directory, host, forwarder)
     }
 
@@ -72,6 +78,8 @@ final class ShardFrameRouter: PeerTransportDelegate {
         case .guestAttach: return host.receiveAttach(frame.payload, from: node, on: link)
         case .guestFeed: return forwarder.receiveFeed(frame.payload, from: node.id.shard, on: link)
         case .guestReplies: return forwarder.receiveReplies(frame.payload, from: node.id.shard, on: link)
+        case .scriptKill: return killReceiver.receiveRequest(frame.payload, from: node, on: link)
+        case .scriptKillOutcome: return killSender.receiveOutcome(frame.payload, on: link)
         case .shardStatus:
             guard let status = ShardStatus(frame.payload) else { return false }
             links.take(status, from: node)

@@ -12,11 +12,13 @@ package struct ShardStatus: Equatable {
         var serves: Bool = false
         /// `ShardRecord.identity`; 0 while it is unknown.
         var identity: UInt64 = 0
-        /// Only a leader reports these four.
+        /// Only a leader reports these five.
         var settingsVersion: UInt64 = 0
         var refusedWrites: RefusedWrites = .nothing
         /// The data has reached `maxmemory`, and the policy is not to evict.
         var isOutOfMemory: Bool = false
+        /// A script has run for longer than `busy-reply-threshold`.
+        var isBusy: Bool = false
         /// The size of the shard's quorum, less one: a committed entry is on at least this many replicas.
         var quorumReplicas: Int = 0
     }
@@ -49,7 +51,7 @@ package struct ShardStatus: Equatable {
         role = Role(
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
-            quorumReplicas: Int(head[0] >> 4))
+            isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
@@ -61,7 +63,7 @@ package struct ShardStatus: Equatable {
 
     /// A later release may append fields.
     package func encode(into output: ByteBuffer) {
-        let flags: UInt8 = (role.leads ? 1 : 0) | (role.serves ? 2 : 0) | (role.isOutOfMemory ? 4 : 0)
+        let flags: UInt8 = (role.leads ? 1 : 0) | (role.serves ? 2 : 0) | (role.isOutOfMemory ? 4 : 0) | (role.isBusy ? 8 : 0)
         output.append(byte: flags | UInt8(min(role.quorumReplicas, 15)) << 4)
         output.append(byte: UInt8(shardCount))
         output.append(byte: UInt8(ShardStatus.refusals.firstIndex(of: role.refusedWrites) ?? 0))

@@ -23,17 +23,18 @@ final class ShardRouter {
     private let forwarder: Forwarder
     private let clusterWide: ClusterWideCommands
     private let sources: ScriptSources
+    private let kills: ScriptKillSender
     private let own: ShardID
 
     init(
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ subscribers: Subscribers,
         _ writes: WriteSubmitter, _ destinations: Destinations, _ forwarder: Forwarder, _ clusterWide: ClusterWideCommands,
-        _ sources: ScriptSources
+        _ sources: ScriptSources, _ kills: ScriptKillSender
     ) {
         (self.context, self.replica, self.clients, self.recorder) = (context, replica, clients, recorder)
         (self.subscribers, self.writes, self.destinations, self.forwarder) = (subscribers, writes, destinations, forwarder)
-        (self.clusterWide, self.sources, own) = (clusterWide, sources, context.id.shard)
+        (self.clusterWide, self.sources, self.kills, own) = (clusterWide, sources, kills, context.id.shard)
     }
 
     // MARK: single commands
@@ -47,6 +48,10 @@ final class ShardRouter {
         case .shard(let owner): shard = owner
         case .anyShard:
             if command.scope == .local { return nil }
+            // A Cluster client sends these to every shard itself.
+            if command.kind == .scriptKill || command.kind == .functionKill, connection.listener != .cluster {
+                return kills.take(command, arguments, from: connection)
+            }
             if command.placement == .shardChannels { shard = connection.shardRouting.shardChannelOwner ?? own }
         }
         let session: ShardSession? = forwarder[shard]
@@ -58,6 +63,15 @@ final class ShardRouter {
             return outcome
         }
         return session.map { forwarder.take(command, arguments, from: connection, to: $0) }
+    }
+
+    /// Whether the command is forwarded, redirected or refused, whatever the state of this shard.
+    func avoidsOwnShard(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Bool {
+        switch destinations.of(command, arguments, from: connection) {
+        case .refused: true
+        case .shard(let shard): shard != own
+        case .anyShard, .cluster: false
+        }
     }
 
     /// Nil if the command may go to the shard.

@@ -55,6 +55,8 @@ final class ShardSession: DeliveryHost {
     private var attachCount: UInt64 = 0
     /// Nil while the attached leader has answered.
     private(set) var unavailableSince: Instant?
+    /// `ShardStatus.Role.isBusy` of the leader.
+    var isBusy: Bool = false
     /// The feed's records are processed up to this entry.
     private var position: LogIndex = .zero
     /// Records whose frame continues (`FeedHeader.continues`).

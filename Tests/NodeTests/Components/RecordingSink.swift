@@ -29,6 +29,7 @@ final class RecordingSink: ReplySink {
     func refuse(_ batch: ReadQueue.Batch, _ error: String) { refusals.append(error) }
     func resumeItem(payload: ByteView) { unreachable("the tests of this sink run no scripts") }
     func resumeRead() -> Bool { false }
+    func killRead() {}
     func deliver(after item: StateMachine.Item?) {}
     func willApplyEntries() {}
     func didApplyEntries() {}
