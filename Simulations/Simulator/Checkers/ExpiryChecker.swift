@@ -1,4 +1,5 @@
 import Base
+import Database
 
 /// Tracks the keys with a TTL and checks every read of them.
 struct ExpiryChecker {
@@ -10,13 +11,14 @@ struct ExpiryChecker {
         /// When a reader first learnt that the key was gone after it had been set.
         var goneAt: Instant?
         var mayExist = true
+        var shard: ShardID = .first
         /// The last PTTL reply, when it arrived, and which leader's clock it used.
         var left: (milliseconds: Int64, at: Instant, clock: Int)?
     }
 
     private var entries: [Entry] = []
-    /// The last acknowledged SET.
-    private var lastWrite: (sentAt: Instant, setAt: Instant)?
+    /// The last acknowledged SET in each shard.
+    private var lastWrites: [ShardID: (sentAt: Instant, setAt: Instant)] = [:]
 
     var count: Int { entries.count }
 
@@ -38,9 +40,9 @@ struct ExpiryChecker {
     }
 
     /// The key was set.
-    mutating func acknowledged(_ number: Int, at time: Instant) {
-        entries[number].setAt = time
-        lastWrite = (entries[number].sentAt, time)
+    mutating func acknowledged(_ number: Int, by shard: ShardID, at time: Instant) {
+        (entries[number].setAt, entries[number].shard) = (time, shard)
+        lastWrites[shard] = (entries[number].sentAt, time)
     }
 
     /// The key was certainly not set.
@@ -93,8 +95,8 @@ struct ExpiryChecker {
             if bytes != entry.value || !entry.mayExist {
                 throw Violation(.expiry, "\(name) holds \(abbreviated(bytes)), which was never written to it")
             }
-            // The log's time decides whether a key exists, and every write advances it to its leader's clock.
-            if let slack, let setAt = entry.setAt, let write = lastWrite, write.setAt < sentAt,
+            // The log's time decides whether a key exists, and every write to that log advances it to its leader's clock.
+            if let slack, let setAt = entry.setAt, let write = lastWrites[entry.shard], write.setAt < sentAt,
                 write.sentAt > setAt + entry.lifetime + slack + .milliseconds(2)
             {
                 throw Violation(

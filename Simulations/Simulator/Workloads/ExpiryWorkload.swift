@@ -80,7 +80,7 @@ final class ExpiryWorkload: Component {
 
     func takeExpirySet(_ number: Int, _ reply: Reply) throws(Violation) {
         if reply == .ok {
-            expiries.acknowledged(number, at: realTime)
+            expiries.acknowledged(number, by: world.owner(of: expiries.name(number)), at: realTime)
         } else if world.isRefusal(reply) {
             expiries.refused(number)
         } else {
