@@ -283,7 +283,9 @@ final class FaultInjector: Component {
             if options.seed % 2 == 0, (wrong.count + 1) * 2 >= machines.count, let first = wrong.first { machine = first }
             machine.clock.wasSet = true
             let bound = world.faultRandom.choice(of: [1_000, 1_000_000, 3_600_000_000] as [UInt64])
-            machine.clock.wallOffset += Int64(world.faultRandom.next(below: 2 * bound)) - Int64(bound)
+            let jump: Int64 = Int64(world.faultRandom.next(below: 2 * bound)) - Int64(bound)
+            machine.clock.wallOffset += jump
+            world.jumpedMicroseconds += jump.magnitude
             latestWallOffset = max(latestWallOffset, machine.clock.wallOffset)
         } else {
             machine.clock.setDrift(Int64(world.faultRandom.next(below: 100_000)) - 50_000, at: time)

@@ -18,6 +18,8 @@ final class World {
     var time = Instant(nanoseconds: 1_000_000_000)
     /// How far `FaultKind.timeJumps` have moved all wall clocks. It is not part of `time`, so it is not counted as simulated.
     var skippedTime: Nanoseconds = Nanoseconds(0)
+    /// The sum of all jumps of single wall clocks, in either direction.
+    var jumpedMicroseconds: UInt64 = 0
     /// The part of `skippedTime` that has really passed, so that the monotonic clocks have moved too.
     var suspendedTime: Nanoseconds = Nanoseconds(0)
     var trace: TraceHash

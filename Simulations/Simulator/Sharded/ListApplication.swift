@@ -9,7 +9,7 @@ final class ListApplication: Application {
 
     private typealias Append = (number: Int, list: Int, token: String)
 
-    private var history: ListHistory = ListHistory()
+    private lazy var history: ListHistory = ListHistory { [unowned self] in time + world.skippedTime }
     /// By client: its KV.ONCE that has no reply yet.
     private var retries: [Int: Append] = [:]
     /// The connections on which EVAL has succeeded.
@@ -115,9 +115,10 @@ final class ListApplication: Application {
 
     private func sendOnce(_ append: Append, from client: Client, to buffer: ByteBuffer) {
         let (number, list, token): Append = append
+        history.noteAttempt(number)
         send(["KV.ONCE", "id\(number)", "RPUSH", keys[list], token], from: client, to: buffer) {
             [unowned self, unowned client] reply throws(Violation) in
-            guard let reply else { return }
+            guard let reply else { return history.refuseAttempt(number) }
             retries[client.index] = nil
             history.complete(number, [.append(list: list, token: token, length: try length(reply))])
         }
@@ -143,7 +144,11 @@ final class ListApplication: Application {
         send(["RPUSH", key, token], from: client, to: buffer) { reply throws(Violation) in if let reply { try follow(reply) } }
     }
 
-    override func checkFinalState() throws(Violation) { try history.check(final: keys.map(world.finalList)) }
+    override func checkFinalState() throws(Violation) {
+        // Each clock drifts by up to 5%.
+        let slack: Nanoseconds = .microseconds(options.wallOffsetMax + world.jumpedMicroseconds + time.nanoseconds / 10_000)
+        try history.check(final: keys.map(world.finalList), slack: slack)
+    }
 }
 
 /// The name of a script for EVALSHA.

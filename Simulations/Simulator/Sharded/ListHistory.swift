@@ -1,3 +1,5 @@
+import Base
+
 /// Transactions that append unique tokens to lists and read them, and the check that they are strictly serializable.
 ///
 /// The final lists give the order of all appends, and each read names a position in that order. These dependencies, the real-time
@@ -16,29 +18,91 @@ struct ListHistory {
         var connection: Int?
         /// How many replies had arrived when it was sent.
         let invokedAfter: Int
+        let invokedAt: Instant
         var steps: [Step]
+        /// How often it was sent as a KV.ONCE and not refused.
+        var onceAttempts: Int = 0
         var isRefused: Bool = false
         /// How many replies had arrived with its own.
         var returnedAs: Int?
+        var returnedAt: Instant = .never
     }
 
+    /// How long the cluster remembers the id of a KV.ONCE (docs/guides/retries.md).
+    private static let idLifetime: Nanoseconds = .milliseconds(24 * 3_600_000)
+
+    /// The real time.
+    private let now: () -> Instant
     private var transactions: [Transaction] = []
     private var replyCount: Int = 0
 
+    init(now: @escaping () -> Instant) { self.now = now }
+
     /// Notes that a transaction with these appends was sent, and returns its number.
     mutating func invoke(_ appends: [Step], connection: Int?) -> Int {
-        transactions.append(Transaction(connection: connection, invokedAfter: replyCount, steps: appends))
+        transactions.append(Transaction(connection: connection, invokedAfter: replyCount, invokedAt: now(), steps: appends))
         return transactions.count - 1
     }
 
     mutating func refuse(_ number: Int) { transactions[number].isRefused = true }
 
+    mutating func noteAttempt(_ number: Int) { transactions[number].onceAttempts += 1 }
+    mutating func refuseAttempt(_ number: Int) { transactions[number].onceAttempts -= 1 }
+
     mutating func complete(_ number: Int, _ steps: [Step]) {
         replyCount += 1
         (transactions[number].steps, transactions[number].returnedAs) = (steps, replyCount)
+        transactions[number].returnedAt = now()
     }
 
-    func check(final lists: [[String]]) throws(Violation) {
+    /// - Parameter slack: how much more time than the real time may have passed in a log.
+    func check(final lists: [[String]], slack: Nanoseconds) throws(Violation) {
+        var (history, lists): (ListHistory, [[String]]) = (self, lists)
+        for number in transactions.indices where transactions[number].onceAttempts > 1 {
+            history.separateRepeats(of: number, in: &lists, slack: slack)
+        }
+        try history.checkUnique(lists)
+    }
+
+    /// An attempt without a reply can wait in a node for any time, and executes again if the id is forgotten by then. If that
+    /// explains all copies of the token, each copy becomes a transaction with a token of its own.
+    private mutating func separateRepeats(of number: Int, in lists: inout [[String]], slack: Nanoseconds) {
+        let once: Transaction = transactions[number]
+        guard case .append(let list, let token, let length) = once.steps.first else { return }
+        let copies: [Int] = lists[list].indices.filter { lists[list][$0] == token }
+        guard copies.count > 1, copies.count <= once.onceAttempts else { return }
+        for (earlierCopies, position) in copies.enumerated() {
+            let due: Instant = once.invokedAt + Nanoseconds(UInt64(earlierCopies) * Self.idLifetime.rawValue)
+            if firstSighting(of: position, in: list) + slack < due { return }
+        }
+        let answered: Int = copies.first { $0 + 1 == length } ?? copies[0]
+        for position in copies where position != answered {
+            lists[list][position] = "\(position):\(token)"
+            transactions.append(
+                Transaction(
+                    invokedAfter: once.invokedAfter, invokedAt: once.invokedAt,
+                    steps: [.append(list: list, token: lists[list][position])]))
+        }
+        // A read of this token names no single position.
+        for reader in transactions.indices {
+            transactions[reader].steps.removeAll { if case .last(list, token) = $0 { true } else { false } }
+        }
+    }
+
+    /// When a reply first showed that the list has an element at the position; now if none did.
+    private func firstSighting(of position: Int, in list: Int) -> Instant {
+        transactions.reduce(now()) { earliest, transaction in
+            let isShown: Bool = transaction.steps.contains { step in
+                switch step {
+                case .append(list, _, let length?), .length(list, let length): length > position
+                default: false
+                }
+            }
+            return isShown ? min(earliest, transaction.returnedAt) : earliest
+        }
+    }
+
+    private func checkUnique(_ lists: [[String]]) throws(Violation) {
         var positions: [String: Int] = [:]
         for list in lists {
             for (position, token) in list.enumerated() where positions.updateValue(position, forKey: token) != nil {

@@ -1,0 +1,36 @@
+import Base
+import Testing
+
+@testable import Simulator
+
+@Suite struct ShardedSimulationTests {
+    private func options(_ seed: UInt64) -> RunOptions { .sharded(seed: seed, duration: .milliseconds(800)) }
+
+    @Test(arguments: [1, 2, 3] as [UInt64]) func shardedSeedPassesAllChecks(seed: UInt64) {
+        let report = options(seed).run()
+        #expect(report.violation == nil, "\(report.summary)")
+        #expect(report.statistics.acknowledged > 0 && report.statistics.applicationReplies > 0)
+    }
+
+    @Test func sameShardedSeedGivesTheSameTrace() {
+        let (first, second) = (options(4).run(), options(4).run())
+        #expect(first.hash == second.hash)
+        #expect(first.statistics == second.statistics)
+    }
+
+    /// A KV.ONCE is answered at once. After `hours`, a read sees a second copy of its token, and a day later the run ends.
+    @Test(arguments: [(2, 25, true), (2, 23, false), (1, 25, false)] as [(Int, UInt64, Bool)])
+    func onceRepeatsOnlyAfterItsIDIsForgotten(attempts: Int, hours: UInt64, isAllowed: Bool) {
+        var now = Instant(nanoseconds: 0)
+        var history = ListHistory { now }
+        let once = history.invoke([.append(list: 0, token: "a")], connection: nil)
+        for _ in 0..<attempts { history.noteAttempt(once) }
+        history.complete(once, [.append(list: 0, token: "a", length: 1)])
+        now = now + .milliseconds(hours * 3_600_000)
+        history.complete(history.invoke([], connection: 1), [.length(list: 0, 2)])
+        now = now + .milliseconds(24 * 3_600_000)
+        var kind: Violation.Kind?
+        do { try history.check(final: [["a", "a"]], slack: .milliseconds(1)) } catch { kind = error.kind }
+        #expect(kind == (isAllowed ? nil : .exactlyOnce))
+    }
+}
