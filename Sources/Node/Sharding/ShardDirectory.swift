@@ -2,9 +2,12 @@ import Base
 import Consensus
 import Database
 
-/// Keeps the shards informed of each other. Every node sends its status to the other shards' nodes. A leader stores what other
+/// Keeps the shards informed of each other. Every node sends its status to the other shards' nodes. A shard stores what other
 /// leaders report about their members, and every node links to the stored members.
 final class ShardDirectory: NodeComponent {
+    /// After this many rounds of keepalives without a shard's leader, its stored members may be out of date. An election is shorter.
+    private static let leaderlessRoundsMax: UInt64 = 3
+
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -15,6 +18,8 @@ final class ShardDirectory: NodeComponent {
     private let scripts: ScriptSupervisor
     /// By shard: the nodes that this one was started with.
     private var givenMembers: [[ShardMembers.Member]]
+    /// By shard: the last round of keepalives in which it had a known leader.
+    private var lastRoundWithLeader: [UInt64]
     /// What the other shards were last told.
     private(set) var role: ShardStatus.Role = ShardStatus.Role()
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
@@ -34,6 +39,7 @@ final class ShardDirectory: NodeComponent {
         (self.context, self.replica, self.proposer, self.links) = (context, replica, proposer, links)
         (self.membership, self.absentNodes, self.space, self.scripts) = (membership, absentNodes, space, scripts)
         givenMembers = Array(repeating: [], count: links.slots.shardCount)
+        lastRoundWithLeader = Array(repeating: 0, count: links.slots.shardCount)
         for node in context.options.otherShards {
             givenMembers[node.id.shard.rawValue].append(ShardMembers.Member(id: node.id, address: node.address))
         }
@@ -49,19 +55,29 @@ final class ShardDirectory: NodeComponent {
             followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
         }
-        if hasUnstoredMembers && role.leads && proposer.queue.appliedThrough >= lastProposal { storeReportedMembers() }
+        if hasUnstoredMembers && (role.leads || role.serves) && proposer.queue.appliedThrough >= lastProposal {
+            storeReportedMembers()
+        }
     }
 
     private func followDirectory() {
         var hasChanged: Bool = false
         for shard in links.slots.shards where shard != context.id.shard {
             let given: [ShardMembers.Member] = givenMembers[shard.rawValue]
-            let members: [ShardMembers.Member] = replica.machine.shard?.members(of: shard)?.members ?? given
+            let stored: [ShardMembers.Member] = replica.machine.shard?.members(of: shard)?.members ?? given
+            // All stored members may have been replaced during a partition, and their successors may know none of this shard's.
+            let candidates: [ShardMembers.Member] =
+                isLost(shard) ? given.filter { one in !stored.contains { $0.id == one.id } } : []
+            let members: [ShardMembers.Member] = stored + candidates
             for member in members {
                 hasChanged = hasChanged || links[member.id] == nil
                 let node: RemoteNode = links[member.id] ?? links.add(member.id)
                 let address: String? = node.peer.listeners.announced.peer?.text ?? given.first { $0.id == member.id }?.address
                 links.setAddress(address ?? member.address, of: node)
+            }
+            // A candidate may not know this node, so don't wait for it to dial.
+            for candidate in candidates where links[candidate.id]?.link == nil {
+                links[candidate.id]?.peer.unlinkedSince = Instant(nanoseconds: 0)
             }
             // A node that has dialled this one may have joined just now, so it stays while it is linked.
             for node in links[shard].nodes where node.peer.link == nil && !members.contains(where: { $0.id == node.id }) {
@@ -72,13 +88,28 @@ final class ShardDirectory: NodeComponent {
         if hasChanged || !absentNodes.removed.isEmpty { absentNodes.trackRemovedNodes() }
     }
 
+    private func isLost(_ shard: ShardID) -> Bool {
+        links[shard].leader == nil && keepalives - lastRoundWithLeader[shard.rawValue] >= ShardDirectory.leaderlessRoundsMax
+    }
+
+    /// Call once for each round of keepalives.
+    private func findLostShards() {
+        for shard in links.slots.shards where shard != context.id.shard {
+            if links[shard].leader != nil { lastRoundWithLeader[shard.rawValue] = keepalives }
+            if keepalives - lastRoundWithLeader[shard.rawValue] == ShardDirectory.leaderlessRoundsMax { links.noteChange() }
+        }
+    }
+
+    /// A follower proposes changes too, because it may be the only node of its shard that is linked to the other leader.
     private func storeReportedMembers() {
         hasUnstoredMembers = false
         for shard in links.slots.shards {
             guard let reported = links[shard].leader?.status?.members, reported.shard == shard else { continue }
-            if let stored = replica.machine.shard?.members(of: shard),
-                stored.members == reported.members || stored.index >= reported.index || stored.identity != reported.identity
-            {
+            if let stored = replica.machine.shard?.members(of: shard) {
+                if stored.members == reported.members || stored.index >= reported.index || stored.identity != reported.identity {
+                    continue
+                }
+            } else if !role.leads {
                 continue
             }
             let bytes: ByteBuffer = ByteBuffer()
@@ -99,7 +130,10 @@ final class ShardDirectory: NodeComponent {
         if current.leads && !role.leads { (hasUnstoredMembers, context.isTurnWanted) = (true, true) }
         if current.leads && current.settingsVersion != role.settingsVersion { announceSettings() }
         role = current
-        if isDue { closeSilentLinks() }
+        if isDue {
+            closeSilentLinks()
+            findLostShards()
+        }
         let status: ShardStatus = status
         for node in links.all { send(status, to: node) }
     }

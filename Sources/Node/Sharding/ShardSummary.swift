@@ -29,10 +29,12 @@ extension NodeView {
         return map.shards.map { shard in
             guard shard != ownShard, let known = shardLinks?.shards[shard.rawValue] else { return ownSummary(map) }
             let session: ShardSession? = forwarder?.sessions.first { $0.shard == shard }
+            // Configured peers are dialled while the shard is lost, even those that have left it.
+            let stored: [NodeID]? = replica.machine.shard?.members(of: shard)?.members.map(\.id)
             return ShardSummary(
                 shard: shard, slots: map.slots(of: shard), leader: known.leader?.id,
                 isAvailable: session?.isRefusingCommands == false,
-                members: known.nodes.map {
+                members: known.nodes.filter { $0.link != nil || stored?.contains($0.id) ?? true }.map {
                     ShardSummary.Member(id: $0.id, peerAddress: $0.peer.address, isLinked: $0.status != nil)
                 })
         }
