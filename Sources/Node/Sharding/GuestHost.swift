@@ -121,8 +121,9 @@ final class GuestHost: NodeComponent {
         node.noteFeedSent(through: header.through, appliedMessages: header.appliedMessages)
     }
 
+    /// A guest without a link can't confirm. Its feed stays until it returns or leaves its shard (`AbsentNodeTracker`).
     var leak: String? {
-        let feed: GuestFeed? = links.all.lazy.compactMap { self.replica.machine.feeds?[$0.id] }.first {
+        let feed: GuestFeed? = links.all.lazy.filter { $0.link != nil }.compactMap { self.replica.machine.feeds?[$0.id] }.first {
             !$0.records(after: .zero).isEmpty
         }
         return feed.map { "unconfirmed replies for node \($0.guest)" }
