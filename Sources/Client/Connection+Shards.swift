@@ -10,4 +10,15 @@ extension Connection {
         let reply: Reply = try ask(["KV.SHARDS"], deadline: monotonicNow() + .milliseconds(2000))
         return (reply.elements?.count ?? 0) > 1 ? reply : nil
     }
+
+    /// This connection, unless it leads to the cluster port of a sharded cluster, where SCAN silently covers only one shard.
+    package func coveringAllShards() throws(Failure) -> Connection {
+        let deadline: Instant = monotonicNow() + .milliseconds(10_000)
+        let section: Reply = try ask(["INFO", "sharding"], deadline: deadline)
+        if !section.isError && section.text?.isEmpty != false { return self }
+        // Unlike INFO, HELLO needs no permission.
+        let fields: [String?] = try ask(["HELLO"], deadline: deadline).elements?.map(\.text) ?? []
+        guard zip(fields, fields.dropFirst()).contains(where: { $0 == "mode" && $1 == "cluster" }) else { return self }
+        throw Failure("\(address) is a cluster port, which serves only one shard; use a node's ordinary port (its --listen)")
+    }
 }

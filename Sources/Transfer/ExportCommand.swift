@@ -103,6 +103,8 @@ struct ExportRun {
     /// Writes all keys of a database. Returns false if the database does not exist.
     mutating func export(_ database: Int) throws(Failure) -> Bool {
         let selected = try connection.ask(["SELECT", "\(database)"], deadline: monotonicNow() + ExportCommand.replyTimeout)
+        // Database 0 always exists, so an error there must not yield an empty file.
+        if selected.isError && database == 0 { throw Failure("SELECT: \(selected.text ?? "error")") }
         if selected.isError { return false }
         guard case .integer(let total) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
         if total == 0 { return true }

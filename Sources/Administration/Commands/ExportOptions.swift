@@ -34,7 +34,7 @@ enum ExportOptions {
         guard let path = values[ifGiven: file] else { throw .usage("give the path of an RDB file, or --follow HOST:PORT") }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[replace], isJSON: values[Tool.json]
-        ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads() }
+        ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads().coveringAllShards() }
         return try ExportCommand.run(request, version: "kvctl \(Version.coracle)")
     }
 

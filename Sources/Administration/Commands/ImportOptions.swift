@@ -49,7 +49,7 @@ enum ImportOptions {
         }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[Tool.replace], isJSON: values[Tool.json]
-        ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads() }
+        ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads().coveringAllShards() }
         return try ImportCommand.run(request, skipsUnsupported: values[Tool.skipUnsupported])
     }
 
