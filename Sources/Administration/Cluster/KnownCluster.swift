@@ -98,6 +98,11 @@ extension ClusterStatus {
                 } else {
                     status.ask(timeout: timeout)
                 }
+                // KV.SHARDS also lists the last known addresses of disconnected nodes, which another cluster may have taken.
+                if cluster.slots != nil, let found = status.text("cluster-id"), found != cluster.clusterID {
+                    (status.state, status.fields) = (.unreachable, [])
+                    status.reason = "\(node.client) leads to a node of another cluster, \(found)"
+                }
                 return status
             }, slots: cluster.slots)
     }

@@ -5,16 +5,21 @@ import Glibc
 
 /// `kvctl member …`: lists and changes the members of a local or remote cluster.
 enum MemberCommands {
-    /// `list`: prints the members.
+    /// `list`: prints the members. A shard that does not respond is reported, and does not hide the others.
     static func list(_ values: Values) throws(Failure) -> Int32 {
         let all: MemberService = try MemberService(values, timeout: .milliseconds(2000))
         let numbers: [Int] = values[ifGiven: Tool.shard].map { [$0] } ?? Array(0..<max(1, all.listings.count))
         var members: [ClusterMember] = []
+        var problems: [String] = []
         for number in numbers {
             var service: MemberService = try all.restricted(to: ShardChoice(number: number, node: nil))
-            members += try service.members(allowsFollower: true)
+            do throws(Failure) { members += try service.members(allowsFollower: true) } catch {
+                if numbers.count == 1 { throw error }
+                problems.append("the members of shard \(number) are not listed: \(error.message)")
+            }
         }
         Console.output(values[Tool.json] ? ClusterMember.json(members) : ClusterMember.table(members))
+        if !problems.isEmpty { throw Failure(problems.joined(separator: "; ")) }
         return 0
     }
 

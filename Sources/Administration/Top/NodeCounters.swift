@@ -26,7 +26,7 @@ package struct NodeCounters {
     }
 
     /// The commands that `kvctl top` itself sends. They are not counted.
-    private static let ownCommands: Set<Substring> = ["info", "kv.status", "kv.member|list", "auth"]
+    private static let ownCommands: Set<Substring> = ["info", "kv.status", "kv.member|list", "kv.shards", "auth"]
 
     private let time: Instant
     /// The server's `run_id`, which changes at each restart.

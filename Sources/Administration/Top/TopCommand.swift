@@ -15,7 +15,7 @@ struct TopCommand {
         discussion: """
             On a terminal, the view refreshes until you press q or Ctrl-C. With --count, --json or a pipe, each refresh is printed after \
             the previous one. Rates and mean latencies cover the last interval; the latency of a blocking command includes its wait. The \
-            commands that top itself sends (INFO, KV.STATUS, KV.MEMBER, AUTH) are not counted.
+            commands that top itself sends (INFO, KV.STATUS, KV.MEMBER, KV.SHARDS, AUTH) are not counted.
             """,
         declares: [interval, count], action: .top)
 
