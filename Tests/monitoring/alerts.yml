@@ -85,3 +85,33 @@ tests:
       - expr: *old
         eval_time: 30h
         exp_samples: [{ labels: '{job="never"}', value: 1 }, { labels: '{job="incomplete"}', value: 1 }, { labels: '{job="stopped"}', value: 1 }]
+
+  - name: shards are judged separately
+    interval: 5m
+    input_series:
+      - { series: 'up{job="coracle"}', values: 1x360 }
+      - { series: 'coracle_shards{job="coracle",instance="1"}', values: 3x360 }
+      - { series: 'coracle_node_info{job="coracle",instance="1"}', values: 1x360 }
+      - { series: 'coracle_last_backup_timestamp_seconds{job="coracle",instance="1"}', values: 0x360 }
+      - { series: 'coracle_shard_id{job="coracle",instance="1"}', values: 0x360 }
+      - { series: 'coracle_shard_id{job="coracle",instance="2"}', values: 0x360 }
+      - { series: 'coracle_shard_id{job="coracle",instance="10001"}', values: 1x360 }
+      - { series: 'coracle_raft_commit_index{job="coracle",instance="1"}', values: 900000x360 }
+      - { series: 'coracle_raft_commit_index{job="coracle",instance="2"}', values: 5x360 }
+      - { series: 'coracle_raft_commit_index{job="coracle",instance="10001"}', values: 5x360 }
+      - { series: 'coracle_raft_applied_index{job="coracle",instance="1"}', values: 900000x360 }
+      - { series: 'coracle_raft_applied_index{job="coracle",instance="2"}', values: 5x360 }
+      - { series: 'coracle_raft_applied_index{job="coracle",instance="10001"}', values: 5x360 }
+      - { series: 'coracle_shard_leader{job="coracle",instance="1",shard="1"}', values: 10001x360 }
+      - { series: 'coracle_shard_leader{job="coracle",instance="2",shard="1"}', values: 0x360 }
+      - { series: 'coracle_shard_leader{job="coracle",instance="1",shard="2"}', values: 0x360 }
+      - { series: 'coracle_shard_available{job="coracle",instance="1",shard="1"}', values: 1x360 }
+      - { series: 'coracle_shard_available{job="coracle",instance="2",shard="1"}', values: 0x360 }
+      - { series: 'coracle_shard_available{job="coracle",instance="1",shard="2"}', values: 0x360 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"}) by (alertname, instance, shard)
+        eval_time: 30h
+        exp_samples:
+          - { labels: '{alertname="CoracleBehind",instance="2",shard="0"}', value: 1 }
+          - { labels: '{alertname="CoracleShardUnreachable",instance="2",shard="1"}', value: 1 }
+          - { labels: '{alertname="CoracleShardHasNoLeader",shard="2"}', value: 1 }

@@ -19,6 +19,19 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} has no leader
           description: Reads and writes fail until a quorum of nodes is running and connected.
+      - alert: CoracleShardHasNoLeader
+        expr: max(coracle_shard_leader) by (job, shard) == 0
+        for: 10s
+        labels: { severity: critical }
+        annotations:
+          summary: Shard {{ $labels.shard }} of cluster {{ $labels.job }} has no leader
+          description: Commands on its keys fail until a quorum of its nodes is running and connected.
+      - alert: CoracleShardUnreachable
+        expr: coracle_shard_available == 0 and on (job, shard) max(coracle_shard_leader) by (job, shard) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} refuses commands for shard {{ $labels.shard }}, although that shard has a leader
       - alert: CoracleNodeDown
         expr: up{job=~".*coracle.*"} == 0
         for: 1m
@@ -74,7 +87,15 @@ groups:
           summary: The cluster of {{ $labels.instance }} refuses writes with OOM
           description: "See 'memory_warning' in INFO for the limit that was reached."
       - alert: CoracleBehind
-        expr: max(coracle_raft_commit_index) by (job) - on (job) group_right coracle_raft_applied_index > 100000
+        # Each shard has its own log, so a sharded node's indexes get its shard as a label.
+        expr: |
+          max by (job, shard) (
+            coracle_raft_commit_index * on (job, instance) group_left (shard) count_values by (job, instance) ("shard", coracle_shard_id)
+            or on (job, instance) coracle_raft_commit_index
+          ) - on (job, shard) group_right () (
+            coracle_raft_applied_index * on (job, instance) group_left (shard) count_values by (job, instance) ("shard", coracle_shard_id)
+            or on (job, instance) coracle_raft_applied_index
+          ) > 100000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -87,10 +108,11 @@ groups:
           summary: The p99 fsync latency of node {{ $labels.instance }} is {{ $value | humanizeDuration }}
       - alert: CoracleBackupTooOld
         # A node forgets its last backup when it restarts, so the first line looks back. The second finds backups that
-        # download the parts of only some nodes.
+        # download the parts of only some nodes. A sharded cluster can't take snapshots.
         expr: |
-          time() - max(max_over_time(coracle_last_backup_timestamp_seconds[26h])) by (job) > 26 * 3600 and on (job) coracle_node_info
-          or max(time() - coracle_last_backup_timestamp_seconds > 26 * 3600 and coracle_uptime_seconds > 26 * 3600) by (job)
+          (time() - max(max_over_time(coracle_last_backup_timestamp_seconds[26h])) by (job) > 26 * 3600 and on (job) coracle_node_info
+          or max(time() - coracle_last_backup_timestamp_seconds > 26 * 3600 and coracle_uptime_seconds > 26 * 3600) by (job))
+          unless on (job) coracle_shards
         for: 1h
         labels: { severity: critical }
         annotations:
