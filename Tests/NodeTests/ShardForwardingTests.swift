@@ -74,6 +74,18 @@ import Testing
         #expect(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards == false)
     }
 
+    @Test func emptyNodeWithMoreShardsExitsWhenItResyncs() throws {
+        var shardCount: Int = 2
+        let cluster = try start(nodes: 3) { $0.slots = SlotMap(shardCount: shardCount) }
+        let machine = cluster.machines[5]
+        cluster.crash(5)
+        (machine.disk.files, shardCount) = ([:], 3)
+        try cluster.start(machine)
+        cluster.run(milliseconds: 3_000)
+        #expect(machine.exit == 1)
+        #expect(machine.lines.contains { $0.hasPrefix("the cluster was created with --shards 2, but this node has --shards 3") })
+    }
+
     @Test func shardThatReturnsEmptyServesNoClients() throws {
         let cluster = try start(nodes: 3)
         #expect(cluster.ask("SET a 1", cluster.machines[0]) == "+OK\r\n")

@@ -152,6 +152,10 @@ final class Replica: NodeComponent {
         return false
     }
 
+    /// The state to index by this node's shard numbers. Nil once the node must exit, because the state may have fewer shards and the
+    /// turn still runs to its end.
+    var shardState: ShardState? { isOutdated ? nil : machine.shard }
+
     private func exitForOtherShardCount() -> Bool {
         let (stored, given) = (machine.shard?.record.slots.shardCount ?? 1, context.options.slots?.shardCount ?? 1)
         context.log(

@@ -194,7 +194,7 @@ final class Forwarder: NodeComponent {
     // MARK: the end of a turn
 
     func afterProposing() {
-        let state: ShardState? = replica.machine.shard
+        let state: ShardState? = replica.shardState
         if followed != (links.changes, state?.directoryChanges ?? 0, replica.generation) {
             followed = (links.changes, state?.directoryChanges ?? 0, replica.generation)
             for session in sessions { session.followLeader(identity: state?.members(of: session.shard)?.identity) }

@@ -64,7 +64,7 @@ final class ShardDirectory: NodeComponent {
         var hasChanged: Bool = false
         for shard in links.slots.shards where shard != context.id.shard {
             let given: [ShardMembers.Member] = givenMembers[shard.rawValue]
-            let stored: [ShardMembers.Member] = replica.machine.shard?.members(of: shard)?.members ?? given
+            let stored: [ShardMembers.Member] = replica.shardState?.members(of: shard)?.members ?? given
             // All stored members may have been replaced during a partition, and their successors may know none of this shard's.
             let candidates: [ShardMembers.Member] =
                 isLost(shard) ? given.filter { one in !stored.contains { $0.id == one.id } } : []
@@ -105,7 +105,7 @@ final class ShardDirectory: NodeComponent {
         hasUnstoredMembers = false
         for shard in links.slots.shards {
             guard let reported = links[shard].leader?.status?.members, reported.shard == shard else { continue }
-            if let stored = replica.machine.shard?.members(of: shard) {
+            if let stored = replica.shardState?.members(of: shard) {
                 if stored.members == reported.members || stored.index >= reported.index || stored.identity != reported.identity {
                     continue
                 }
@@ -185,7 +185,7 @@ final class ShardDirectory: NodeComponent {
     private func send(_ status: ShardStatus, to node: RemoteNode) {
         guard let link = node.link else { return }
         var status: ShardStatus = status
-        status.receiverIdentity = replica.machine.shard?.members(of: node.id.shard)?.identity ?? 0
+        status.receiverIdentity = replica.shardState?.members(of: node.id.shard)?.identity ?? 0
         links.transport.send(.shardStatus, on: link) { status.encode(into: $0) }
     }
 

@@ -242,7 +242,7 @@ final class ShardLinks: NodeComponent {
             return
                 "a node of shard \(node.id.shard) has --shards \(status.shardCount), but node \(context.id) has \(slots.shardCount)"
         }
-        guard let own = replica.machine.shard else { return nil }
+        guard let own = replica.shardState else { return nil }
         let lost: ShardID
         if let known = own.members(of: node.id.shard), status.role.identity != 0, status.role.identity != known.identity {
             lost = node.id.shard

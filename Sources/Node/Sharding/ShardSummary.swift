@@ -30,7 +30,7 @@ extension NodeView {
             guard shard != ownShard, let known = shardLinks?.shards[shard.rawValue] else { return ownSummary(map) }
             let session: ShardSession? = forwarder?.sessions.first { $0.shard == shard }
             // Configured peers are dialled while the shard is lost, even those that have left it.
-            let stored: [NodeID]? = replica.machine.shard?.members(of: shard)?.members.map(\.id)
+            let stored: [NodeID]? = replica.shardState?.members(of: shard)?.members.map(\.id)
             return ShardSummary(
                 shard: shard, slots: map.slots(of: shard), leader: known.leader?.id,
                 isAvailable: session?.isRefusingCommands == false,
