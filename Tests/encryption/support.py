@@ -19,6 +19,10 @@ def run(*words, code=0, **options):
     return done.stdout
 
 
+def expect(part, output):
+    assert part in output, f"expected '{part}' in:\n{output}"
+
+
 def until(what, condition):
     deadline = time.monotonic() + 30
     while not condition():

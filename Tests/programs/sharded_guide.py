@@ -1,0 +1,201 @@
+"""The steps of `guides` for "Running several shards" in the operations guide: three shards with TLS, users and the peer secret."""
+import contextlib
+import json
+import re
+import sys
+import threading
+from collections.abc import Iterator
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+from support import block, expect, until
+
+SECRETS: str = "Create the secrets and certificates"
+START: str = "Start the nodes of all shards"
+CONNECT: str = "Connect applications to the shards"
+MAINTAIN: str = "Maintain a sharded cluster"
+# A key of each shard. Their slots are 3,300, 7,365 and 15,495.
+KEYS: list[str] = ["invoice:{b}", "invoice:{c}", "invoice:{a}"]
+
+
+def guide(heading: str, index: int = 0) -> str:
+    return block("operations.md", heading, index)
+
+
+def certify(site, commands: str, directory: str = ".") -> None:
+    """Runs commands on the admin machine, with the guide's function `node_certificate`."""
+    site.admin(f"(cd {directory}\n{guide(SECRETS, 1).split('for N in')[0]}{commands})")
+
+
+def login(site, user: str = "billing") -> dict:
+    """The options of redis-py for a user. Retries would hide a closed connection."""
+    return {"username": user, "password": (site.work / f"admin/{user}-password").read_text().strip(), "ssl": True,
+            "ssl_ca_certs": str(site.work / "admin/ca.crt"), "socket_timeout": 30, "retry": Retry(NoBackoff(), 0)}
+
+
+def wait_until_healthy(site) -> None:
+    site.wait_until_healthy(9)
+    until("every node serves all shards", lambda: site.kvctl("health", code=None).startswith("healthy: 9 of 9"))
+
+
+@contextlib.contextmanager
+def counting(site) -> Iterator[None]:
+    """Increments a counter in each shard through node 1. The connection must see every number once, and no error."""
+    client = redis.Redis("10.0.0.1", 7001, **login(site))
+    rounds, errors, done = [0], [], threading.Event()
+
+    def count() -> None:
+        try:
+            while not done.wait(0.01):
+                replies = [client.incr(key) for key in KEYS]
+                assert replies == [rounds[0] + 1] * len(KEYS), f"{replies} after {rounds[0]}"
+                rounds[0] += 1
+        except (redis.RedisError, AssertionError) as error:
+            errors.append(error)
+
+    for key in KEYS:
+        client.delete(key)
+    thread = threading.Thread(target=count, daemon=True)
+    thread.start()
+    yield
+    before = rounds[0]
+    until("the counters advance", lambda: errors or rounds[0] > before + 1)
+    done.set()
+    thread.join()
+    assert not errors, errors
+
+
+def set_up(site) -> None:
+    site.admin(guide(SECRETS) + guide(SECRETS, 1))
+    site.each(guide(START) + guide(START, 1))
+    site.admin(guide(START, 2).splitlines()[0])
+    wait_until_healthy(site)
+    expect("all 3 shards have a leader", site.admin(guide(START, 2)))
+
+
+def connect_applications(site) -> None:
+    site.admin(guide(CONNECT))
+    expect("b'paid'", site.admin(f"{sys.executable} <<'END'\n{guide(CONNECT, 1)}END"))
+    cluster = redis.RedisCluster("10.0.0.3", 7303, **login(site))
+    assert len({cluster.get_node_from_key(key).port for key in KEYS}) == 3
+    for port in (7001, 7002, 7003):
+        plain = redis.Redis("10.0.0.2", port, **login(site))
+        for key in KEYS:
+            assert plain.set(key, port) and cluster.incr(key) == port + 1 and int(plain.get(key)) == port + 1
+            # Only the shard that runs the script sees the second key.
+            other = key.replace("invoice", "price")
+            for command in (["SET", other, 1], ["EVAL", f"return redis.call('SET', '{other}', 1)", 1, key]):
+                try:
+                    plain.execute_command(*command)
+                except redis.ResponseError as error:
+                    expect("permissions", str(error))
+                assert site.kvctl(f"exists '{other}'") == "0"
+        expect("NOAUTH", site.admin(f"redis-cli -h 10.0.0.2 -p {port} --tls --cacert ca.crt get {KEYS[0]}"))
+
+
+def use_kvctl(site) -> None:
+    status = json.loads(site.kvctl("status --json"))
+    assert [shard["keys"] > 0 for shard in status["shards"]] == [True] * 3, status
+    top = json.loads(site.kvctl("top --count 1 --interval 0.1 --json"))
+    assert len(top["nodes"]) == 9 and not top["commands"], top
+    assert json.loads(site.kvctl("export all.rdb --json"))["keys"] == 4
+    site.kvctl("flushall")
+    for command in ("export part.rdb", "import all.rdb"):
+        expect("is a cluster port", site.admin(f"kvctl --server 10.0.0.1:7301 {command}", code=1))
+    site.kvctl("acl setuser reader on nopass '~*' +@read +function")
+    expect("NOPERM", site.kvctl("--user reader export empty.rdb", code=1))
+    assert json.loads(site.kvctl("import all.rdb --json"))["imported"] == 4
+    assert site.kvctl("get invoice:17") == "paid"
+
+
+def refuse_misconfigured_nodes(site) -> None:
+    """Starts node 20003 with one mistake at a time. The other shards must log why they refuse it."""
+    site.admin("""mkdir other-ca other-cluster; cp cluster-id other-ca; cp ca.* other-cluster
+        openssl rand -hex 16 | tee other-cluster/cluster-id >other-secret""")
+    certify(site, "node_certificate 20003 10.0.0.3; cat ../ca.crt >>ca.crt", "other-ca")
+    certify(site, "node_certificate 20003 10.0.0.3", "other-cluster")
+    admin = site.work / "admin"
+
+    def certificate(directory: str) -> str:
+        files = (("CERT", "node20003.crt"), ("KEY", "node20003.key"), ("CA", "ca.crt"))
+        return " ".join(f"KVD_TLS_{kind}_FILE={admin}/{directory}/{name}" for kind, name in files)
+
+    def restart(settings: str) -> None:
+        site.host(3, f"{guide(START)}systemctl stop coracle@20003; {settings} systemctl start coracle@20003")
+
+    def is_refused(settings: str, reason: str) -> None:
+        before = len(site.log(1, 1))
+        restart(settings)
+        until(f"node 1 logs '{reason}'", lambda: reason in site.log(1, 1)[before:])
+        assert not is_linked()
+
+    def is_linked() -> bool:
+        client = redis.Redis("10.0.0.1", 7001, **login(site, "admin"), protocol=3)
+        return client.execute_command("KV.SHARDS")[2][b"nodes"][2][b"linked"] == 1
+
+    is_refused(certificate("other-ca"), "its certificate is not accepted")
+    is_refused(f"KVD_CLUSTER_ID=$(cat {admin}/other-cluster/cluster-id) KVD_DATA=other {certificate('other-cluster')}",
+               "the certificate of node 20003 is for another cluster")
+    expect("10.0.0.3:7003 leads to a node of another cluster", site.kvctl("status"))
+    is_refused("KVD_PEER_TLS=off", "this port requires TLS")
+    # Only a link without TLS uses the secret.
+    site.host(1, "KVD_PEER_TLS=optional systemctl restart coracle@1")
+    until("the secret admits node 20003", lambda: site.kvctl("ping", code=None) == "PONG" and is_linked())
+    is_refused(f"KVD_PEER_TLS=off KVD_PEER_SECRET_FILE={admin}/other-secret", "the two nodes have different secrets")
+    site.host(1, "systemctl restart coracle@1")
+    # With an empty directory, the node learns the number of shards from its own shard's log.
+    restart("KVD_SHARDS=4 KVD_PEERS=$PEERS,30001=10.0.0.3:7104 KVD_DATA=four")
+    until("node 20003 exits", lambda: "created with --shards 3, but this node has --shards 4: exiting" in site.log(3, 20003))
+    until("another shard logs it", lambda: any("a node of shard 2 has --shards 4" in site.log(node % 10_000, node)
+                                               for node in (1, 2, 3, 10001, 10002, 10003)))
+    # The node has run on another directory, so its own is outdated.
+    site.host(3, """pid=$(cat pid20003); while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.05; done
+        rm -r /var/lib/coracle-20003/*; systemctl start coracle@20003""")
+    wait_until_healthy(site)
+
+
+def lose_a_host(site) -> None:
+    for node in (3, 10003, 20003):
+        site.kvctl(f"transfer-leader --to {node}")
+    with counting(site):
+        site.network.cut(3)
+    expect("degraded: 6 of 9", site.kvctl("health"))
+    cluster = redis.RedisCluster("10.0.0.2", 7302, **login(site))
+    assert all(cluster.incr(key) > 1 for key in KEYS)
+    site.network.join(3)
+    wait_until_healthy(site)
+
+
+def replace_a_whole_shard(site) -> None:
+    transfer, replace = guide(MAINTAIN).splitlines()
+    with counting(site):
+        site.admin(transfer)
+        for old, host in ((10003, 4), (10002, 5), (10001, 6)):
+            output = site.work / f"admin/replace{old}"
+            site.admin(f"{replace.replace('10003', str(old)).replace('10.0.0.4', f'10.0.0.{host}')} >{output} 2>&1 &")
+            until("kvctl prints the new node's options", lambda path=output: path.exists() and "--shards 3" in path.read_text())
+            new, peers = re.search(r"kvd --id (\d+) .* --peers (\S+)", output.read_text()).groups()
+            certify(site, f"node_certificate {new} 10.0.0.{host}; scp cluster-id peer-secret users ca.crt node{new}.* root@10.0.0.{host}:")
+            site.host(host, f"HOST=10.0.0.{host} MEMORY=4gb IDS={new} PEERS={peers}\n" + guide(START, 1))
+            until(f"node {old} is replaced", lambda path=output: "has replaced" in path.read_text())
+    # These nodes' `peers` name no current member of shard 1. One of them also loses its disk.
+    site.host(1, "systemctl restart coracle@1")
+    site.host(2, "systemctl stop coracle@20002; rm -r /var/lib/coracle-20002/*; systemctl start coracle@20002")
+    wait_until_healthy(site)
+    members = [member["id"] for member in json.loads(site.kvctl("member list --json"))["members"]]
+    assert members == [1, 2, 3, 10004, 10005, 10006, 20001, 20002, 20003], members
+    assert len({redis.Redis(*address, **login(site)).get(KEYS[1]) for address in (("10.0.0.1", 7001), ("10.0.0.2", 7003))} - {None}) == 1
+
+
+def lose_a_shard(site) -> None:
+    for host in (4, 5, 6):
+        site.host(host, f"systemctl stop coracle@1000{host}")
+    output = site.kvctl("member list", code=1)
+    expect("20003 ", output)
+    expect("the members of shard 1 are not listed", output)
+    expect("shard 1 has no leader", site.kvctl("health", code=1))
+    assert all(redis.Redis("10.0.0.1", 7001, **login(site)).incr(key) > 1 for key in (KEYS[0], KEYS[2]))
+
+
+STEPS: tuple = (set_up, connect_applications, refuse_misconfigured_nodes, lose_a_host, replace_a_whole_shard, use_kvctl, lose_a_shard)
