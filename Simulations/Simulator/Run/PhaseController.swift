@@ -118,6 +118,7 @@ final class PhaseController: Component {
         }
         if try !workloads.composed.isSettled() { return false }
         if !checkers.groups.allSatisfy(\.budgets.hasNoLeaks) || !workloads.sharded.isSettled() { return false }
+        if !workloads.sharded.allNodesKnow(checkers.groups.map(\.members.membership.configuration)) { return false }
         if !checkers.inspector.hasMadeFinalVisits() { return false }
         try checkers.snapshots.checkParts()
         for group in checkers.groups {

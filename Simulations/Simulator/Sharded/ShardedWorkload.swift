@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Database
 import Node
 
@@ -132,6 +133,21 @@ final class ShardedWorkload: Component {
             world.unsettledReason =
                 "shard \(shard) has a waiter, delivery, watch or subscription of a closed client of node \(origin.id)"
             return false
+        }
+        return true
+    }
+
+    /// Whether every node has stored the current members of all other shards.
+    ///
+    /// - Parameter configurations: the committed configuration of each shard.
+    func allNodesKnow(_ configurations: [Configuration]) -> Bool {
+        for node in machines.compactMap(\.node) where options.isSharded {
+            for (shard, configuration) in zip(options.shards, configurations) where shard != node.id.shard {
+                let stored: [NodeID] = node.machine.shard?.members(of: shard)?.members.map(\.id) ?? []
+                if stored == configuration.members.ordered() { continue }
+                world.unsettledReason = "node \(node.id) has stored \(stored) as the members of shard \(shard)"
+                return false
+            }
         }
         return true
     }
