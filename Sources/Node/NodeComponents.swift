@@ -95,7 +95,7 @@ final class NodeComponents {
         absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)
         membership = Membership(context, disk, transport, replica, absentNodes)
         store = StateFileStore(context, disk, replica, proposer)
-        space = DiskSpace(context, disk, transport, replica, store, archive)
+        space = DiskSpace(context, disk, transport, replica, store, archive, otherShards: shardLinks)
         clients = ClientTable(context)
         gate = ReplyGate(context, clients)
         let monitors = MonitorFeed(context, replica, clients, gate)
@@ -140,7 +140,7 @@ final class NodeComponents {
         }
         transactions = Transactions(
             context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding?.router)
-        memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions)
+        memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions, sharding)
         rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(

@@ -25,7 +25,7 @@ final class ClientConnection {
         case shards
     }
 
-    private static let largeReplyBytes: Int = 16 << 10
+    static let largeReplyBytes: Int = 16 << 10
 
     let id: ConnectionID
     let address: String

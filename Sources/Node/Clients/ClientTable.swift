@@ -189,6 +189,14 @@ final class ClientTable: NodeComponent {
         return true
     }
 
+    /// Whether there is memory for a reply from another shard. Such replies keep arriving for a slow reader, so its output counts.
+    @inline(__always)
+    func admitsForwardedReply(bytes: Int, for connection: ClientConnection) -> Bool {
+        if bytes < ClientConnection.largeReplyBytes { return true }
+        if connection.isSlowReader { noteUnsent(connection.output.count, of: connection.id) }
+        return connection.output.count + bytes <= memoryLimit
+    }
+
     private func noteLargeInput(_ bytes: Int?, of client: ConnectionID) {
         largeInputBytes += (bytes ?? 0) - (largeInputs[client] ?? 0)
         largeInputs[client] = bytes

@@ -14,6 +14,7 @@ final class MemoryManager: NodeComponent {
     private let clients: ClientTable
     private let pause: ClientPause
     private let transactions: Transactions
+    private let sharding: ShardComponents?
     private var gauge: MemoryGauge = MemoryGauge()
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
@@ -29,7 +30,7 @@ final class MemoryManager: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ pause: ClientPause, _ transactions: Transactions
+        _ pause: ClientPause, _ transactions: Transactions, _ sharding: ShardComponents?
     ) {
         self.context = context
         self.transport = transport
@@ -38,6 +39,7 @@ final class MemoryManager: NodeComponent {
         self.clients = clients
         self.pause = pause
         self.transactions = transactions
+        self.sharding = sharding
     }
 
     var report: MemoryReport { gauge.report }
@@ -61,13 +63,18 @@ final class MemoryManager: NodeComponent {
         }
         for link in transport.links.values { buffers += link.output.count }
         if report.limitBytes > 0 { context.payloads.unusedBytesMax = min(PayloadPool.unusedBytesCeiling, report.limitBytes / 64) }
-        buffers += context.payloads.overheadBytes
+        buffers += context.payloads.overheadBytes + (sharding?.bufferedBytes ?? 0)
         let data: Int = machine.dataBytes
-        gauge.take(
-            sample, data: data, buffers: buffers + machine.usedMemory - data,
-            nodesInPool: 1 + linked.count { sample.pool != 0 && $0.health?.memory.pool == sample.pool })
+        var nodesInPool: Int = 1
+        if sample.pool != 0 {
+            nodesInPool += linked.count { $0.health?.memory.pool == sample.pool }
+            nodesInPool += sharding?.links.sum { $0.memoryPool == sample.pool ? 1 : 0 } ?? 0
+        }
+        gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data, nodesInPool: nodesInPool)
         let own: MemoryReport = gauge.report
         clients.setMemoryLimit(own.limitBytes == 0 ? MemoryBudget.unlimited : own.workBytes(data: data))
+        sharding?.links.ownResources.memoryPool = sample.pool
+        sharding?.links.ownResources.replyBytes = clients.memoryLimit
         // A peer that has not reported yet is assumed to be like this node.
         let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.health?.memory ?? own) }
         limitingNode = MemoryGovernor.limitingNode(reports) { replica.raft.configuration.isQuorum($0) }

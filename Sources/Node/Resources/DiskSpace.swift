@@ -20,6 +20,9 @@ final class DiskSpace: NodeComponent {
     private let replica: Replica
     private let store: StateFileStore
     private let archive: SnapshotArchive
+    private let otherShards: ShardLinks?
+    /// The reserves of other shards' nodes on this node's file system, at the last measurement.
+    private var otherShardsReserve: UInt64 = 0
     /// This node's free space and reserve.
     private(set) var own: DiskSpaceReport = DiskSpaceReport()
     private(set) var refused: RefusedWrites = .nothing
@@ -37,7 +40,7 @@ final class DiskSpace: NodeComponent {
 
     init(
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ store: StateFileStore,
-        _ archive: SnapshotArchive
+        _ archive: SnapshotArchive, otherShards: ShardLinks? = nil
     ) {
         self.context = context
         self.disk = disk
@@ -45,6 +48,7 @@ final class DiskSpace: NodeComponent {
         self.replica = replica
         self.store = store
         self.archive = archive
+        self.otherShards = otherShards
     }
 
     var deadline: Instant { checkAt ?? .never }
@@ -57,6 +61,9 @@ final class DiskSpace: NodeComponent {
         let growth: Int = disk.log.writtenBytes - writtenAtMeasurement
         writtenAtMeasurement = disk.log.writtenBytes
         own.needed = DiskSpace.reserveMin + UInt64(stateFileReserve + min(replica.machine.usedMemory, segmentBytes) + 4 * growth)
+        otherShards?.ownResources.disk = own
+        otherShardsReserve = UInt64(
+            clamping: otherShards?.sum { $0.disk.fileSystem == fileSystem ? Int(clamping: $0.disk.needed) : 0 } ?? 0)
         if lacksSegment && free > own.needed + UInt64(segmentBytes) { checkAt = context.now.instant }
         dropSnapshotPartsForReserve()
         evaluate()
@@ -71,7 +78,9 @@ final class DiskSpace: NodeComponent {
 
     /// The sum of the reserves of all nodes on a file system.
     func reserve(on report: DiskSpaceReport) -> UInt64 {
-        ([own] + transport.peers.map(\.diskSpace)).reduce(0) { $0 + ($1.fileSystem == report.fileSystem ? $1.needed : 0) }
+        ([own] + transport.peers.map(\.diskSpace)).reduce(report.fileSystem == own.fileSystem ? otherShardsReserve : 0) {
+            $0 + ($1.fileSystem == report.fileSystem ? $1.needed : 0)
+        }
     }
 
     /// Handles the failure to create a log segment. Returns false if the operation was something else.

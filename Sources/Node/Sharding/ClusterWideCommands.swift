@@ -97,11 +97,12 @@ final class ClusterWideCommands: NodeComponent {
         connection.waiting = .shards
         let id: ConnectionID = connection.id
         var replies: [[UInt8]] = Array(repeating: [], count: links.slots.shardCount)
-        var missing: Int = replies.count
+        var (missing, bytes): (Int, Int) = (replies.count, 0)
         for shard in links.slots.shards {
             let completion: (ByteView?) -> Void = { [unowned self] reply in
                 guard let reply else { return giveUp(on: id) }
-                replies[shard.rawValue] = reply.array
+                bytes += reply.count
+                replies[shard.rawValue] = bytes <= clients.memoryLimit ? reply.array : tooLargeError
                 missing -= 1
                 if missing > 0 { return }
                 let (merge, isExecuted): (ReplyMerge, Bool) = (
@@ -119,6 +120,11 @@ final class ClusterWideCommands: NodeComponent {
         }
     }
 
+    /// Only a read's replies can be that large.
+    private var tooLargeError: [UInt8] {
+        Array("-\(Execution.replyTooLarge(limit: clients.memoryLimit, wasExecuted: false))\r\n".utf8)
+    }
+
     private func read(
         _ command: Command, _ arguments: Arguments, in shard: ShardID, for connection: ClientConnection,
         _ completion: @escaping (ByteView?) -> Void
@@ -131,7 +137,8 @@ final class ClusterWideCommands: NodeComponent {
         GuestReads.appendItem(arguments, of: connection, version: .two, options: [], to: item)
         withExtendedLifetime(item) {
             reads.submit(
-                item.view.array, of: context.id, unsentBytes: { 0 }, answer: { reply, _ in completion(reply.dropFirst(4)) })
+                item.view.array, of: context.id, replyBytesMax: clients.memoryLimit, unsentBytes: { 0 },
+                answer: { reply, _ in completion(reply.dropFirst(4)) })
         }
     }
 

@@ -115,10 +115,10 @@ final class ForwardedReplies {
         defer { if !item.isEmpty { item.removeAll() } }
         guard let request = session.takeRead() else { return }
         if request.completion == nil { clients[request.connection]?.routing?.readsInFlight -= 1 }
-        answer(request, reply, delivery: 0)
+        answer(request, reply, isRead: true)
     }
 
-    private func answer(_ request: ShardSession.Request, _ reply: ByteView, delivery: UInt64) {
+    private func answer(_ request: ShardSession.Request, _ reply: ByteView, delivery: UInt64 = 0, isRead: Bool = false) {
         if let completion = request.completion { return completion(reply) }
         guard let connection = clients[request.connection] else { return }
         // The delivery stays unconfirmed, so the shard puts the element back when the connection has closed.
@@ -127,7 +127,14 @@ final class ForwardedReplies {
         let start: Int = connection.output.count
         // The replies of SUBSCRIBE and its like are messages, which CLIENT REPLY does not turn off.
         if !request.discards && !connection.repliesAreOff || command.changesSubscriptions && !connection.isClosing {
-            connection.output.append(reply)
+            // As in this shard, a write's reply is never refused: it may hold the only copy of removed data.
+            if clients.admitsForwardedReply(bytes: reply.count, for: connection) || delivery != 0
+                || !isRead && command.flags.contains(.write)
+            {
+                connection.output.append(reply)
+            } else {
+                connection.writer.error(text: Execution.replyTooLarge(limit: clients.memoryLimit, wasExecuted: !isRead))
+            }
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }

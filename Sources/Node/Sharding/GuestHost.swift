@@ -64,7 +64,8 @@ final class GuestHost: NodeComponent {
         var reader: ByteReader = ByteReader(payload)
         guard var number = reader.integer(UInt64.self), GuestReads.areWellFormed(payload.dropFirst(8)) else { return false }
         if node.attachment == nil { return true }
-        reads.submit(payload.dropFirst(8).array, of: node.id, unsentBytes: { link.output.count }) {
+        let replyBytesMax: Int = node.status?.resources.replyBytes ?? 0
+        reads.submit(payload.dropFirst(8).array, of: node.id, replyBytesMax: replyBytesMax, unsentBytes: { link.output.count }) {
             [unowned self] replies, count in
             defer { number &+= UInt64(count) }
             guard node.link === link else { return }

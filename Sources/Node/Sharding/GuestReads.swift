@@ -47,14 +47,18 @@ final class GuestReads {
     /// Executes well-formed reads once the read index is applied.
     ///
     /// - Parameters:
+    ///   - replyBytesMax: the largest reply that the guest has memory for.
     ///   - unsentBytes: the size of the earlier replies that still take memory.
     ///   - answer: gets the next replies, each after its length as a UInt32, and their number. Every read is answered.
-    func submit(_ items: [UInt8], of guest: NodeID, unsentBytes: @escaping () -> Int, answer: @escaping (ByteView, Int) -> Void) {
+    func submit(
+        _ items: [UInt8], of guest: NodeID, replyBytesMax: Int, unsentBytes: @escaping () -> Int,
+        answer: @escaping (ByteView, Int) -> Void
+    ) {
         queue.open().tasks.append { [unowned self] outcome in
             items.withView { items in
                 var (reader, count): (ByteReader, Int) = (ByteReader(items), 0)
                 while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
-                    let limit: Int = max(MemoryReport.workBytesMin, clients.memoryLimit - unsentBytes())
+                    let limit: Int = max(MemoryReport.workBytesMin, min(replyBytesMax, clients.memoryLimit - unsentBytes()))
                     replies.appendWithLength {
                         execute(item, of: guest, outcome, limit: min(limit, StateMachine.guestReplyBytesMax))
                     }

@@ -50,6 +50,12 @@ final class ShardComponents {
         visitor.visit(clusterWide)
     }
 
+    /// The bytes of the unanswered commands, and of the links' buffers.
+    var bufferedBytes: Int {
+        forwarder.sessions.reduce(0) { $0 + $1.bytes + $1.partialRecords.count }
+            + links.transport.links.values.reduce(0) { $0 + $1.input.count + $1.output.count }
+    }
+
     /// Whether a stopping node has nothing more to wait for from other shards.
     var isDrained: Bool { forwarder.isDrained && clusterWide.isIdle }
 }

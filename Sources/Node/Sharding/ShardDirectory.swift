@@ -7,6 +7,8 @@ import Database
 final class ShardDirectory: NodeComponent {
     /// After this many rounds of keepalives without a shard's leader, its stored members may be out of date. An election is shorter.
     private static let leaderlessRoundsMax: UInt64 = 3
+    /// How much longer than a link within a shard these links may be silent, because their keepalives are rarer.
+    private static let addedSilence: Nanoseconds = .milliseconds(2_000)
 
     private let context: NodeContext
     private let replica: Replica
@@ -162,6 +164,7 @@ final class ShardDirectory: NodeComponent {
     private var status: ShardStatus {
         var status: ShardStatus = ShardStatus()
         (status.role, status.shardCount, status.appliedIndex) = (role, links.slots.shardCount, replica.machine.appliedIndex)
+        status.resources = links.ownResources
         if !role.leads { return status }
         status.workBytes = replica.machine.execution.budget.workBytes
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
@@ -193,8 +196,7 @@ final class ShardDirectory: NodeComponent {
         let now: Instant = context.now.instant
         // If this node was paused, the silence on its links is not the other nodes' fault.
         let wasPaused: Bool = now - activeDeadline > ShardLinks.keepaliveInterval
-        let silenceMax: Nanoseconds = Nanoseconds(
-            2 * ShardLinks.keepaliveInterval.rawValue + context.options.linkSilenceMax.rawValue)
+        let silenceMax: Nanoseconds = Nanoseconds(ShardDirectory.addedSilence.rawValue + context.options.linkSilenceMax.rawValue)
         activeDeadline = now + ShardLinks.keepaliveInterval
         keepalives += 1
         for link in links.all.compactMap(\.link) {

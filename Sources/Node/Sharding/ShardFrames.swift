@@ -23,6 +23,15 @@ package struct ShardStatus: Equatable {
         var quorumReplicas: Int = 0
     }
 
+    /// The node's own memory and disk. Nodes of several shards may share a machine.
+    struct Resources: Equatable {
+        /// `MemoryReport.pool`; 0 if unknown.
+        var memoryPool: UInt64 = 0
+        /// The largest reply that it has memory for.
+        var replyBytes: Int = MemoryBudget.unlimited
+        var disk: DiskSpaceReport = DiskSpaceReport()
+    }
+
     private static let refusals: [RefusedWrites] = [.nothing, .growing, .all]
     private static let errorBytesMax: Int = 4096
 
@@ -37,6 +46,7 @@ package struct ShardStatus: Equatable {
     var diskError: String = ""
     /// Only a leader reports them.
     var members: ShardMembers?
+    var resources: Resources = Resources()
 
     init() {}
 
@@ -46,8 +56,10 @@ package struct ShardStatus: Equatable {
             let identity = reader.integer(UInt64.self), let settingsVersion = reader.integer(UInt64.self),
             let receiverIdentity = reader.integer(UInt64.self), let applied = reader.integer(UInt64.self),
             let workBytes = reader.integer(UInt64.self), let error = ShardStatus.field(&reader),
-            let members = ShardStatus.field(&reader)
+            let members = ShardStatus.field(&reader), let pool = reader.integer(UInt64.self),
+            let replyBytes = reader.integer(UInt64.self), let disk = DiskSpaceReport(&reader)
         else { return nil }
+        resources = Resources(memoryPool: pool, replyBytes: Int(clamping: replyBytes), disk: disk)
         role = Role(
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
@@ -73,6 +85,9 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: workBytes))
         output.appendWithLength { output.append(Array(diskError.utf8.prefix(ShardStatus.errorBytesMax))) }
         output.appendWithLength { members?.encode(into: output) }
+        output.append(integer: resources.memoryPool)
+        output.append(integer: UInt64(clamping: resources.replyBytes))
+        resources.disk.encode(into: output)
     }
 }
 

@@ -59,7 +59,7 @@ final class ShardLinks: NodeComponent {
         fileprivate(set) var problem: String?
     }
 
-    static let keepaliveInterval: Nanoseconds = .milliseconds(1_000)
+    static let keepaliveInterval: Nanoseconds = .milliseconds(1_500)
     /// The most nodes of one shard: its members, and some that have just joined or left.
     private static let nodesOfShardMax: Int = 32
 
@@ -74,6 +74,8 @@ final class ShardLinks: NodeComponent {
     /// Counts the changes of nodes, links and roles, so that other components know when to look again.
     private(set) var changes: UInt64 = 0
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
+    /// This node's latest measurements, for its next status.
+    var ownResources: ShardStatus.Resources = ShardStatus.Resources()
 
     init(_ context: NodeContext, _ replica: Replica, slots: SlotMap) {
         (self.context, self.replica, self.slots) = (context, replica, slots)
@@ -86,6 +88,11 @@ final class ShardLinks: NodeComponent {
 
     /// In order of id.
     var all: [RemoteNode] { shards.flatMap(\.nodes) }
+
+    /// The sum of a value over the linked nodes' reports.
+    func sum(_ value: (ShardStatus.Resources) -> Int) -> Int {
+        nodes.values.reduce(0) { $0 &+ ($1.status.map { value($0.resources) } ?? 0) }
+    }
 
     // MARK: nodes
 

@@ -1,0 +1,77 @@
+import Base
+import Commands
+import Testing
+
+@testable import Database
+@testable import Node
+
+/// Two shards of one node each. The key `b` belongs to shard 0, and the key `a` to shard 1.
+@Suite struct ShardResourceTests {
+    private let cluster: MiniCluster
+    private var origin: MiniCluster.Machine { cluster.machines[0] }
+
+    init() throws {
+        cluster = try MiniCluster(1, shards: 2)
+        cluster.run(milliseconds: 2_000)
+    }
+
+    private func report(_ event: NodeEvent, to machines: [MiniCluster.Machine]) {
+        // The second measurement follows the exchange of the first.
+        for _ in 0..<2 {
+            for machine in machines { machine.node?.handle(event, now: cluster.now, into: &machine.effects) }
+            cluster.run(milliseconds: 1_600)
+        }
+    }
+
+    /// Leaves the origin about 2 MiB for replies.
+    private func limitOrigin() {
+        var sample = MemorySample()
+        sample.privateFreeBytes = 8 << 20
+        report(.memory(sample), to: [origin])
+    }
+
+    @Test func ownerBuildsNoReplyThatTheOriginHasNoMemoryFor() throws {
+        #expect(cluster.ask("SETRANGE a 3000000 x", origin) == ":3000001\r\n")
+        limitOrigin()
+        let link = try #require(cluster.machines[1].node?.components.sharding?.links[origin.id]?.link)
+        let sent = link.output.buffer.passed
+        let reply = cluster.ask("GET a", origin).prefix(200)
+        #expect(reply.hasPrefix("-OOM the reply is larger") && reply.hasSuffix("smaller parts\r\n"))
+        #expect((1..<10_000).contains(link.output.buffer.passed - sent))
+        #expect(cluster.ask("EVAL \"return redis.call('get', KEYS[1])\" 1 a", origin).suffix(200).hasSuffix("was executed\r\n"))
+        #expect(cluster.ask("GETDEL a", origin).utf8.count > 3_000_000, "the only copy of the value is not dropped")
+    }
+
+    @Test func pipelineOfLargeReadsStaysWithinTheOriginsMemory() throws {
+        #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
+        limitOrigin()
+        let replies = cluster.ask(Array(repeating: "GET a", count: 30).joined(separator: "\r\n"), origin).utf8
+        #expect(replies.count < 2 << 20)
+        #expect(
+            replies.starts(with: "$500001".utf8) && replies.count { $0 == UInt8(ascii: "$") || $0 == UInt8(ascii: "-") } == 30)
+    }
+
+    @Test func keysOfAllShardsTogetherAreLimited() throws {
+        for tag in ["a", "b"] {
+            let script = "redis.call('set', KEYS[1] .. string.rep('k', 1000000), 1)"
+            #expect(cluster.ask("EVAL \"\(script)\" 1 {\(tag)}", origin) == "$-1\r\n")
+        }
+        #expect(cluster.ask("KEYS *", origin).utf8.count > 2_000_000)
+        limitOrigin()
+        #expect(cluster.ask("KEYS *", origin).prefix(200).hasPrefix("-OOM the reply is larger"))
+        #expect(cluster.ask("KEYS {a}*", origin).utf8.count > 1_000_000)
+    }
+
+    @Test func nodesOfDifferentShardsSplitTheirMachinesMemory() throws {
+        var sample = MemorySample()
+        (sample.sharedFreeBytes, sample.pool) = (1 << 30, 7)
+        report(.memory(sample), to: cluster.machines)
+        #expect(origin.node?.components.memory.report.limitBytes == 1 << 29)
+    }
+
+    @Test func nodesOfDifferentShardsAddTheirDiskReserves() throws {
+        report(.diskSpace(free: 1 << 30, fileSystem: 7), to: cluster.machines)
+        let spaces = cluster.machines.compactMap { $0.node?.components.space }
+        #expect(spaces[0].reserve(on: spaces[0].own) >= spaces[0].own.needed + DiskSpace.reserveMin)
+    }
+}
