@@ -43,6 +43,13 @@ import Testing
         cluster.run(milliseconds: 10)
     }
 
+    @Test(arguments: [("ioredis-cluster(subscriber)", [Int]()), ("ioredis-cluster(subscriber):mailer", [1])])
+    func onlyANameThatTheApplicationChoseResumes(name: String, missed: [Int]) {
+        close(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1))
+        publish(1...1, client(at: 0))
+        #expect(numbers(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1)) == missed)
+    }
+
     /// The node crashes, and 70 ms later the client connects to another. The cluster knows only that the old node's link broke.
     @Test(arguments: [0, 1]) func aSubscriberResumesAfterItsNodeCrashes(_ killed: Int) throws {
         let publisher = client(at: 2)

@@ -58,12 +58,17 @@ final class Subscribers: NodeComponent {
         registerName(of: connection)
     }
 
+    /// Names that a library gives to the subscribers of every application, so they identify no subscriber.
+    private static let libraryNames: [[UInt8]] = ["ioredis-cluster(subscriber)", "ioredis-cluster(ssubscriber)"].map {
+        Array($0.utf8)
+    }
+
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
         if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.isHistoryEnabled {
             return
         }
-        if connection.listener == .sentinel { return }
+        if connection.listener == .sentinel || Subscribers.libraryNames.contains(connection.name) { return }
         connection.registeredName = connection.name
         if connection.receipts == nil { connection.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)
@@ -106,10 +111,8 @@ final class Subscribers: NodeComponent {
         if !connection.isClosing { pushUnmuted(message, to: connection) }
     }
 
-    func pushFromOtherShard(_ message: ByteView, to connection: ClientConnection) { pushUnmuted(message, to: connection) }
-
     @inline(__always)
-    private func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
+    func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
         let start: Int = connection.output.count
         if start == 0 || connection.sentThrough == nil { connection.sentThrough = sequenceBeforeTurn }
         if !clients.admitsPush(bytes: message.count) { return closeForMemory(connection, messageBytes: message.count) }

@@ -83,7 +83,7 @@ final class ForwardedReplies {
                 guard let connection = clients.open(record.bytes.integer(at: position * 8, as: UInt64.self)),
                     connection.routing?.subscriptions(in: session).isEmpty == false
                 else { continue }
-                subscribers.pushFromOtherShard(message, to: connection)
+                subscribers.pushUnmuted(message, to: connection)
             }
         case .subscriptions:
             clients[record.subject]?.routing?.setSubscriptions(SubscriptionCounts(packed: record.detail), in: session)
