@@ -51,6 +51,44 @@ import Testing
             replies.starts(with: "$500001".utf8) && replies.count { $0 == UInt8(ascii: "$") || $0 == UInt8(ascii: "-") } == 30)
     }
 
+    @Test func ownerServesLargeReadsAsItsLinkDrains() throws {
+        #expect(cluster.ask("SETRANGE a 1999999 x", origin) == ":2000000\r\n")
+        let owner = try #require(cluster.machines[1].node)
+        let client = cluster.connect(origin)
+        cluster.send(String(repeating: "GET a\r\n", count: 8) + "STRLEN a\r\n", client, origin)
+        let before = owner.context.statistics.reads
+        for _ in 0..<10 where owner.context.statistics.reads == before { cluster.settle(rounds: 1) }
+        #expect(owner.context.statistics.reads - before == 3)
+        cluster.run(milliseconds: 50)
+        let replies = cluster.take(client, origin).utf8
+        #expect(replies.count == 8 * 2_000_012 + 10 && replies.suffix(10).elementsEqual(":2000000\r\n".utf8))
+    }
+
+    @Test func pipelineWhoseRepliesMayBeLargeStartsSlowly() throws {
+        let client = cluster.connect(origin)
+        let connection = try #require(origin.node?.components.clients[client])
+        for _ in 0..<2 {
+            cluster.send(String(repeating: "LPOP a\r\n", count: 500), client, origin)
+            var rounds: Set<Int> = []
+            for _ in 0..<100 {
+                rounds.insert(connection.proposalsInFlight)
+                cluster.settle(rounds: 1)
+            }
+            #expect(rounds == [16, 32, 64, 128, 4, 0])
+            #expect(cluster.take(client, origin) == String(repeating: "$-1\r\n", count: 500))
+        }
+    }
+
+    @Test func repliesOfOneEntryShareTheWorkingMemory() throws {
+        #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
+        var sample = MemorySample()
+        sample.privateFreeBytes = 8 << 20
+        report(.memory(sample), to: [cluster.machines[1]])
+        // The reads follow the write through the log.
+        let replies = cluster.ask("SET {a}1 1" + String(repeating: "\r\nGET a", count: 15) + "\r\nGET {a}1", origin).utf8
+        #expect((1_000_000..<2 << 20).contains(replies.count) && replies.suffix(7).elementsEqual("$1\r\n1\r\n".utf8))
+    }
+
     @Test func keysOfAllShardsTogetherAreLimited() throws {
         for tag in ["a", "b"] {
             let script = "redis.call('set', KEYS[1] .. string.rep('k', 1000000), 1)"
@@ -72,6 +110,6 @@ import Testing
     @Test func nodesOfDifferentShardsAddTheirDiskReserves() throws {
         report(.diskSpace(free: 1 << 30, fileSystem: 7), to: cluster.machines)
         let spaces = cluster.machines.compactMap { $0.node?.components.space }
-        #expect(spaces[0].reserve(on: spaces[0].own) >= spaces[0].own.needed + DiskSpace.reserveMin)
+        #expect(spaces[0].reserve(on: spaces[0].own) >= spaces[0].own.needed + 1 << 20)
     }
 }

@@ -38,7 +38,7 @@ package struct MemoryBudget: Equatable, Sendable {
     package var refusal: String { charged >= maxmemoryCeiling ? MemoryBudget.maxmemoryError : nodeError(needed: nil) }
 
     /// Redis's text, which clients match.
-    static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
+    package static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
 
     func nodeError(needed: Int?) -> String {
         let need: String =

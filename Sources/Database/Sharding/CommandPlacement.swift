@@ -84,6 +84,7 @@ extension Command {
 }
 
 // What a script or a SORT pattern may reach depends on hash tags only. So it doesn't change with the number of shards.
+// The errors are not CROSSSLOT, which promises that nothing was executed: a script may have written before.
 extension Execution {
     /// Call when a script begins, with the number of keys that follow its count in `arguments`.
     package func noteDeclaredKeys(_ count: Int) {
@@ -101,10 +102,10 @@ extension Execution {
         case .firstKey, .keys:
             if command.routingKeys(in: arguments).allSatisfy({ isDeclared(arguments[$0], in: shard) }) { return nil }
             return """
-                CROSSSLOT in a sharded cluster a script may only use the keys that it declares, and keys with the hash tag of a \
+                ERR in a sharded cluster a script may only use the keys that it declares, and keys with the hash tag of a \
                 declared key
                 """
-        default: return "CROSSSLOT in a sharded cluster a script can't call a command that involves other shards"
+        default: return "ERR in a sharded cluster a script can't call a command that involves other shards"
         }
     }
 
@@ -125,7 +126,7 @@ extension Execution {
         let prefix: ByteView = pattern.slice(0, star)
         let tag: ByteView = KeySlot.tag(of: prefix)
         if tag.count < prefix.count && tag.equals(KeySlot.tag(of: arguments[1])) { return false }
-        reply.error(text: "CROSSSLOT in a sharded cluster, the \(option) pattern of SORT needs the key's hash tag before its '*'")
+        reply.error(text: "ERR in a sharded cluster, the \(option) pattern of SORT needs the key's hash tag before its '*'")
         return true
     }
 }

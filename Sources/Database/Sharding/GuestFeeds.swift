@@ -58,6 +58,8 @@ package final class GuestFeeds {
     package private(set) var byteCount: Int = 0
     /// The size of the records that `append` has made in the open entry.
     private(set) var openBytes: Int = 0
+    /// The size of the replies in the open entry.
+    var openReplyBytes: Int = 0
     private var feeds: NumberMap<GuestFeed> = NumberMap()
     private var inOpenEntry: [GuestFeed] = []
     private var changed: [GuestFeed] = []
@@ -150,7 +152,7 @@ package final class GuestFeeds {
 
     /// Completes the open entry's records, and enforces the limits. An entry's own records are never dropped at its end.
     func endEntry(_ index: LogIndex, _ machine: StateMachine) {
-        openBytes = 0
+        (openBytes, openReplyBytes) = (0, 0)
         if inOpenEntry.isEmpty { return }
         for feed in inOpenEntry {
             feed.isInOpenEntry = false

@@ -27,11 +27,11 @@ package final class Outboxes {
 
     package subscript(shard: ShardID) -> Box { boxes[shard.rawValue] }
 
-    /// The error if a message of this size does not fit into an outbox; otherwise nil.
-    func refusal(ofBytes bytes: Int, to shard: ShardID) -> String? {
+    /// The reason if a message of this size does not fit into an outbox; otherwise nil.
+    func excess(ofBytes bytes: Int, to shard: ShardID) -> String? {
         if self[shard].byteCount + bytes <= Outboxes.bytesMax { return nil }
-        return "CLUSTERDOWN \(self[shard].byteCount) bytes of messages are waiting for shard \(shard), and the limit is "
-            + "\(Outboxes.bytesMax); the command was not executed"
+        return
+            "\(self[shard].byteCount + bytes) bytes of messages would wait for shard \(shard), and the limit is \(Outboxes.bytesMax)"
     }
 
     /// A message's system key: the shard, then its number. The key with the number 0 holds `Box.acknowledged`.

@@ -51,7 +51,10 @@ extension StateMachine {
         execution.afterScriptEnds { [unowned self] in endReply(to: item, at: start, in: feed, subscriptions) }
     }
 
-    private var guestReplyLimit: Int { min(execution.budget.workBytes, StateMachine.guestReplyBytesMax) }
+    /// Every replica holds all replies of an entry at once, so they share the working memory. Small replies always fit.
+    private var guestReplyLimit: Int {
+        min(max(64 << 10, execution.budget.workBytes - (feeds?.openReplyBytes ?? 0)), StateMachine.guestReplyBytesMax)
+    }
 
     private func subscriptionCountsIfAny(of client: ClientReference) -> SubscriptionCounts {
         execution.pubSub.subscriptions.count == 0 ? SubscriptionCounts() : subscriptionCounts(of: client)
@@ -67,6 +70,7 @@ extension StateMachine {
             FeedRecord.rewrite(start, kind: isWaiting ? .blocked : .reply, detail: pendingDelivery, in: output)
         }
         FeedRecord.end(start, in: output)
+        feeds?.openReplyBytes += output.count - start
         let subscriptions: SubscriptionCounts = subscriptionCountsIfAny(of: item.client)
         if subscriptions != subscriptionsBefore {
             FeedRecord.begin(.subscriptions, item.connection, subscriptions.packed, in: output)

@@ -48,9 +48,9 @@ extension StateMachine {
             || execution.refuses(command, innerArguments.views, forMemory: writer)
         if !isRefused, let shard {
             let full = shard.record.slots.shards.lazy.compactMap {
-                shard.outboxes.refusal(ofBytes: self.arguments.byteCount, to: $0)
+                shard.outboxes.excess(ofBytes: self.arguments.byteCount, to: $0)
             }
-            if let text = full.first { writer.error(text: text) }
+            if let excess = full.first { writer.error(text: "CLUSTERDOWN \(excess); the command was not executed") }
         }
         if error.isEmpty { return false }
         reply.integer(0)
@@ -82,9 +82,11 @@ extension Execution {
     /// Whether this is a shard that sends its messages to shard 0, which has the subscribers.
     var relaysMessages: Bool { shard.map { $0.record.shard != .first } ?? false }
 
-    /// The error if PUBLISH can't pass its message to shard 0; otherwise nil.
+    /// The error if PUBLISH can't pass its message to shard 0; otherwise nil. It is not CLUSTERDOWN, because clients would
+    /// repeat the script, which may have written already.
     package func refusalOfMessage(bytes: Int) -> String? {
-        relaysMessages ? shard?.outboxes.refusal(ofBytes: bytes, to: .first) : nil
+        guard relaysMessages, let excess = shard?.outboxes.excess(ofBytes: bytes, to: .first) else { return nil }
+        return "ERR \(excess); the message was not published"
     }
 
     /// A keyspace event that does not fit into the outbox is dropped, because its command has already run.

@@ -115,7 +115,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         writer.bulk("replication-offset")
         writer.integer(Int64(clamping: (node.offset ?? .zero).rawValue))
         writer.bulk("health")
-        writer.bulk(group.hasFailed ? "fail" : "online")
+        writer.bulk(group.hasFailed || !group.isAvailable ? "fail" : "online")
     }
 
     /// A line of CLUSTER NODES: name, address@peer port, flags, master, last ping and pong, epoch, link state, slots.

@@ -56,6 +56,10 @@ final class ClusterWideCommands: NodeComponent {
         if let error = refusal(of: command, arguments, in: isSetting ? [.first] : links.slots.shards) {
             return clients.refuseInOrder(connection, error)
         }
+        // A shard that is missing would execute the write whenever it returns, long after the others.
+        if !isSetting && command.scope == .write && forwarder.sessions.contains(where: { $0.unavailableSince != nil }) {
+            return .noCapacity
+        }
         connection.beginReply()
         recorder.noteDispatched(command, arguments, from: connection)
         recorder.deferReply(command.index, arguments, connection)
@@ -135,11 +139,10 @@ final class ClusterWideCommands: NodeComponent {
         }
         let item: ByteBuffer = ByteBuffer()
         GuestReads.appendItem(arguments, of: connection, version: .two, options: [], to: item)
-        withExtendedLifetime(item) {
-            reads.submit(
-                item.view.array, of: context.id, replyBytesMax: clients.memoryLimit, unsentBytes: { 0 },
-                answer: { reply, _ in completion(reply.dropFirst(4)) })
-        }
+        let request: GuestReads.Request = GuestReads.Request(
+            items: withExtendedLifetime(item) { item.view.array }, replyBytesMax: clients.memoryLimit, unsentBytes: { 0 },
+            answer: { reply, _ in completion(reply.dropFirst(4)) })
+        reads.submit(request, of: context.id)
     }
 
     private func write(

@@ -8,6 +8,7 @@ final class ConnectionRouting {
     var session: ShardSession?
     /// How many of those are reads outside the log. They count in `ClientConnection.proposalsInFlight` too.
     var readsInFlight: Int = 0
+    var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
     /// The shard of the watched keys, and its session unless it is the node's own. Valid while `ClientConnection.isWatching`.

@@ -133,6 +133,6 @@ final class Destinations {
     }
 
     private static func namesKeyspaceEvents(_ channel: ByteView) -> Bool {
-        channel.count >= 5 && channel.slice(0, 5).equals(ByteView("__key"))
+        ["__keyspace@", "__keyevent@", "__key*", "__key?"].contains { channel.rawBuffer.starts(with: $0.utf8) }
     }
 }

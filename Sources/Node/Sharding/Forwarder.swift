@@ -4,9 +4,6 @@ import RESP
 
 /// Sends this node's commands to the other shards, with backpressure, and keeps each `ShardSession` attached to its leader.
 final class Forwarder: NodeComponent {
-    /// The size of a forwarded reply can't be estimated, so only this many that may be large are in flight for one connection.
-    private static let uncheckedMax: Int = 128
-
     private let context: NodeContext
     private let replica: Replica
     private let links: ShardLinks
@@ -80,14 +77,16 @@ final class Forwarder: NodeComponent {
 
     /// Nil if the connection's next command may go to the shard now.
     func wait(for session: ShardSession, _ connection: ClientConnection, isRead: Bool, mayReplyLarge: Bool) -> Dispatch? {
-        if !connection.isIdle {
+        if connection.isIdle {
+            connection.shardRouting.window.beginRound()
+        } else {
             guard let routing = connection.routing, routing.session === session, isRead || routing.readsInFlight == 0,
                 connection.proposalsInFlight < context.options.limits.clientProposalsMax
             else { return .mustWait }
             let ahead: Int = connection.proposalsInFlight
             if mayReplyLarge,
-                ahead >= Forwarder.uncheckedMax
-                    || ahead * connection.recentReplyBytesMax > context.options.limits.clientAheadBytesMax
+                ahead * connection.recentReplyBytesMax > context.options.limits.clientAheadBytesMax
+                    || !routing.window.admits(ahead)
             {
                 return .mustWait
             }
@@ -175,6 +174,8 @@ final class Forwarder: NodeComponent {
     func receiveFeed(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
         guard let session = self[shard], session.attachment?.link === link else { return true }
         let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
+        // A write for all shards waits until each has answered.
+        if session.unavailableSince != nil { clients.capacityIsFree() }
         defer { noteProgress(of: session, wasFull: wasFull) }
         return replies.takeFeed(payload, of: session)
     }

@@ -64,16 +64,17 @@ final class GuestHost: NodeComponent {
         var reader: ByteReader = ByteReader(payload)
         guard var number = reader.integer(UInt64.self), GuestReads.areWellFormed(payload.dropFirst(8)) else { return false }
         if node.attachment == nil { return true }
-        let replyBytesMax: Int = node.status?.resources.replyBytes ?? 0
-        reads.submit(payload.dropFirst(8).array, of: node.id, replyBytesMax: replyBytesMax, unsentBytes: { link.output.count }) {
-            [unowned self] replies, count in
-            defer { number &+= UInt64(count) }
-            guard node.link === link else { return }
-            links.transport.send(.guestReplies, on: link) { output in
-                output.append(integer: number)
-                output.append(replies)
-            }
-        }
+        let request: GuestReads.Request = GuestReads.Request(
+            items: payload.dropFirst(8).array, replyBytesMax: node.status?.resources.replyBytes ?? MemoryReport.workBytesMin,
+            unsentBytes: { node.link === link ? link.output.count : nil },
+            answer: { [unowned self] replies, count in
+                links.transport.send(.guestReplies, on: link) { output in
+                    output.append(integer: number)
+                    output.append(replies)
+                }
+                number &+= UInt64(count)
+            })
+        reads.submit(request, of: node.id)
         return true
     }
 

@@ -4,9 +4,33 @@ import RESP
 
 /// Serves reads that have no connection on this node: those of guests, and this shard's part of a command for all shards. They share
 /// the read index of the node's own reads, and are linearizable.
-final class GuestReads {
-    /// Replies are passed on whenever they reach this size.
-    private static let flushBytes: Int = 1 << 20
+final class GuestReads: NodeComponent {
+    /// Consecutive reads of one guest.
+    struct Request {
+        let items: [UInt8]
+        /// The largest reply that the guest has memory for.
+        let replyBytesMax: Int
+        /// The size of the guest's unsent replies; nil if its link is gone, and the reads need no answer.
+        let unsentBytes: () -> Int?
+        /// Gets the next replies, each after its length as a UInt32, and their number.
+        let answer: (ByteView, Int) -> Void
+    }
+
+    /// A guest's unanswered requests.
+    private final class Backlog {
+        let guest: NodeID
+        var requests: RingBuffer<Request> = RingBuffer()
+        /// The first request's next item.
+        var offset: Int = 0
+        var finished: Int = 0
+        /// It waits until the guest has taken its replies.
+        var isPaused: Bool = false
+
+        init(_ guest: NodeID) { self.guest = guest }
+    }
+
+    /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
+    private static let windowBytes: Int = 4 << 20
 
     private let context: NodeContext
     private let replica: Replica
@@ -16,6 +40,7 @@ final class GuestReads {
     private let deliveries: DeliveryRouter
     private let arguments: Arguments = Arguments()
     private let replies: ByteBuffer = ByteBuffer()
+    private var backlogs: [Backlog] = []
 
     init(
         _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ clients: ClientTable, _ misses: MissedKeys,
@@ -44,33 +69,58 @@ final class GuestReads {
         return true
     }
 
-    /// Executes well-formed reads once the read index is applied.
-    ///
-    /// - Parameters:
-    ///   - replyBytesMax: the largest reply that the guest has memory for.
-    ///   - unsentBytes: the size of the earlier replies that still take memory.
-    ///   - answer: gets the next replies, each after its length as a UInt32, and their number. Every read is answered.
-    func submit(
-        _ items: [UInt8], of guest: NodeID, replyBytesMax: Int, unsentBytes: @escaping () -> Int,
-        answer: @escaping (ByteView, Int) -> Void
-    ) {
+    /// Executes well-formed reads once the read index is applied, after the guest's earlier reads.
+    func submit(_ request: Request, of guest: NodeID) {
+        let backlog: Backlog = backlogs.first { $0.guest == guest } ?? Backlog(guest)
+        if backlog.requests.isEmpty { backlogs.append(backlog) }
+        backlog.requests.append(request)
+        if !backlog.isPaused { awaitReadIndex(for: backlog) }
+    }
+
+    private func awaitReadIndex(for backlog: Backlog) {
+        let end: Int = backlog.finished + backlog.requests.count
         queue.open().tasks.append { [unowned self] outcome in
-            items.withView { items in
-                var (reader, count): (ByteReader, Int) = (ByteReader(items), 0)
-                while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
-                    let limit: Int = max(MemoryReport.workBytesMin, min(replyBytesMax, clients.memoryLimit - unsentBytes()))
-                    replies.appendWithLength {
-                        execute(item, of: guest, outcome, limit: min(limit, StateMachine.guestReplyBytesMax))
-                    }
-                    count += 1
-                    if replies.count < GuestReads.flushBytes && reader.remaining > 0 { continue }
-                    answer(replies.view, count)
-                    replies.removeAll()
-                    count = 0
-                }
-            }
+            while backlog.finished < end && !backlog.isPaused { serveFirstRequest(of: backlog, outcome) }
         }
     }
+
+    /// Serves the request until it is finished or its backlog pauses.
+    private func serveFirstRequest(of backlog: Backlog, _ outcome: ReadQueue.Outcome) {
+        let request: Request = backlog.requests[0]
+        request.items.withView { items in
+            var reader: ByteReader = ByteReader(items.dropFirst(backlog.offset))
+            let (start, end): (Int, Int) = (backlog.offset, items.count - backlog.offset)
+            var count: Int = 0
+            let unsent: Int? = request.unsentBytes()
+            while let unsent, reader.remaining > 0 {
+                backlog.isPaused = unsent + replies.count >= GuestReads.windowBytes
+                guard !backlog.isPaused, let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { break }
+                let limit: Int = min(request.replyBytesMax, clients.memoryLimit, StateMachine.guestReplyBytesMax)
+                replies.appendWithLength { execute(item, of: backlog.guest, outcome, limit: limit) }
+                count += 1
+            }
+            backlog.offset = start + reader.offset
+            if count > 0 { request.answer(replies.view, count) }
+            replies.removeAll()
+        }
+        if backlog.isPaused { return }
+        _ = backlog.requests.popFirst()
+        (backlog.offset, backlog.finished) = (0, backlog.finished + 1)
+        if backlog.requests.isEmpty { backlogs.removeAll { $0 === backlog } }
+    }
+
+    /// A paused backlog needs a new read index, because the state may have been replaced since the last one.
+    func beforeProposing() {
+        for backlog in backlogs where backlog.isPaused && backlog.requests[0].unsentBytes() ?? 0 < GuestReads.windowBytes / 2 {
+            backlog.isPaused = false
+            awaitReadIndex(for: backlog)
+        }
+    }
+
+    /// No event reports that a link has drained.
+    var activeDeadline: Instant { backlogs.contains(where: \.isPaused) ? context.now.instant + .milliseconds(1) : .never }
+
+    var leak: String? { backlogs.first.map { "reads of node \($0.guest)" } }
 
     private func execute(_ item: CommandBatch.Item, of guest: NodeID, _ outcome: ReadQueue.Outcome, limit: Int) {
         let (machine, writer): (StateMachine, ReplyWriter) = (replica.machine, ReplyWriter(replies, version: item.version))

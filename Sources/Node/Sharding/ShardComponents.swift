@@ -6,6 +6,7 @@ final class ShardComponents {
     let links: ShardLinks
     let directory: ShardDirectory
     let forwarder: Forwarder
+    let reads: GuestReads
     let host: GuestHost
     let outbox: OutboxSender
     let clusterWide: ClusterWideCommands
@@ -24,7 +25,7 @@ final class ShardComponents {
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
         let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked)
         forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
-        let reads: GuestReads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
+        reads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
         clusterWide = ClusterWideCommands(context, replica, proposer, space, clients, recorder, links, forwarder, reads)
@@ -42,6 +43,7 @@ final class ShardComponents {
     func forEach(_ visitor: inout some ComponentVisitor) {
         visitor.visit(directory)
         visitor.visit(links)
+        visitor.visit(reads)
         visitor.visit(host)
         visitor.visit(forwarder)
         visitor.visit(outbox)

@@ -42,6 +42,7 @@ final class ShardRouter {
     /// Nil if the command is for this shard or this node, and may proceed.
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
         var shard: ShardID = own
+        if command.placement == .unwatch { releaseWatchInMissingShard(connection) }
         switch destinations.of(command, arguments, from: connection) {
         case .refused(let error): return refuse(command, connection, error)
         case .cluster: return clusterWide.take(command, arguments, from: connection)
@@ -52,7 +53,9 @@ final class ShardRouter {
             if command.kind == .scriptKill || command.kind == .functionKill, connection.listener != .cluster {
                 return kills.take(command, arguments, from: connection)
             }
-            if command.placement == .shardChannels { shard = connection.shardRouting.shardChannelOwner ?? own }
+            if command.placement == .shardChannels && (!connection.isIdle || subscribers.counts(of: connection).shards > 0) {
+                shard = connection.shardRouting.shardChannelOwner ?? own
+            }
         }
         let session: ShardSession? = forwarder[shard]
         if connection.routing?.session !== session {
@@ -72,6 +75,15 @@ final class ShardRouter {
         case .shard(let shard): shard != own
         case .anyShard, .cluster: false
         }
+    }
+
+    /// UNWATCH can't fail, and the watch would keep the connection's transactions from all other shards.
+    private func releaseWatchInMissingShard(_ connection: ClientConnection) {
+        guard connection.isWatching, connection.isIdle, let session = connection.routing?.watch.session,
+            session.unavailableSince != nil
+        else { return }
+        session.propose(.unwatched, [connection.id.rawValue])
+        connection.isWatching = false
     }
 
     /// Nil if the command may go to the shard.
@@ -138,7 +150,7 @@ final class ShardRouter {
             if command.growthFactor != 0, connection.proposalsInFlight == 0,
                 forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
             {
-                return "OOM command not allowed when used memory > 'maxmemory'."
+                return MemoryBudget.maxmemoryError
             }
         case .anyShard:
             if command.scope == .local, ![.select, .ping, .echo].contains(command.kind) {

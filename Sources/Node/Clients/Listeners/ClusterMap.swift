@@ -17,6 +17,8 @@ struct ClusterMap {
         let epoch: UInt64
         /// This node has a link to none of the shard's nodes.
         var hasFailed: Bool = false
+        /// The shard takes commands, as far as this node knows.
+        let isAvailable: Bool
     }
 
     /// In order of shard, but those that have failed come last: libraries send their first commands to the first master.
@@ -51,7 +53,10 @@ struct ClusterMap {
         }
         // Only this node knows that it announces another shard's slots, so it lists itself as the master.
         if ownSlots.count > 1 { own = own.filter { $0.id == node.id } + own.filter { $0.id != node.id } }
-        groups.append(Group(shard: node.ownShard, slots: ownSlots, nodes: own, epoch: node.epoch(of: node.ownShard)))
+        groups.append(
+            Group(
+                shard: node.ownShard, slots: ownSlots, nodes: own, epoch: node.epoch(of: node.ownShard),
+                isAvailable: !node.replica.isRefusingCommands))
         groups = groups.ordered { ($0.hasFailed ? 1 : 0, $0.shard) < ($1.hasFailed ? 1 : 0, $1.shard) }
     }
 
@@ -61,11 +66,12 @@ struct ClusterMap {
         let ports: [ShardLinks.Shard.Port] = known.clusterPorts(node.addresses(in: shard.shard), for: connection)
         guard let master = ports.first else { return nil }
         let hasFailed: Bool = master.node.status == nil
-        let nodes: [NodeView.ServingNode] = (hasFailed ? [master] : ports.filter { $0.node.status != nil }).map {
+        let nodes: [NodeView.ServingNode] = ([master] + ports.dropFirst().filter { $0.node.status?.role.serves == true }).map {
             NodeView.ServingNode(id: $0.node.id, address: $0.address, offset: $0.node.status?.appliedIndex)
         }
         return Group(
-            shard: shard.shard, slots: [shard.slots], nodes: nodes, epoch: node.epoch(of: shard.shard), hasFailed: hasFailed)
+            shard: shard.shard, slots: [shard.slots], nodes: nodes, epoch: node.epoch(of: shard.shard), hasFailed: hasFailed,
+            isAvailable: shard.isAvailable)
     }
 }
 

@@ -1,0 +1,19 @@
+/// Limits a connection's forwarded commands whose replies may be large. Their size can't be estimated, so each pipeline starts with
+/// a few, and the limit doubles with every round trip.
+struct ForwardingWindow {
+    private static let sizes: ClosedRange<Int> = 16...128
+
+    private var size: Int = ForwardingWindow.sizes.lowerBound
+    private var wasFilled: Bool = false
+
+    /// Call before the first command of a connection that has none in flight.
+    mutating func beginRound() {
+        size = wasFilled ? min(2 * size, ForwardingWindow.sizes.upperBound) : ForwardingWindow.sizes.lowerBound
+        wasFilled = false
+    }
+
+    mutating func admits(_ inFlight: Int) -> Bool {
+        if inFlight >= size { wasFilled = true }
+        return inFlight < size
+    }
+}
