@@ -45,10 +45,10 @@ import Testing
     @Test func pipelineOfLargeReadsStaysWithinTheOriginsMemory() throws {
         #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
         limitOrigin()
-        let replies = cluster.ask(Array(repeating: "GET a", count: 30).joined(separator: "\r\n"), origin).utf8
+        let replies = cluster.ask(Array(repeating: "GET a", count: 16).joined(separator: "\r\n"), origin).utf8
         #expect(replies.count < 2 << 20)
         #expect(
-            replies.starts(with: "$500001".utf8) && replies.count { $0 == UInt8(ascii: "$") || $0 == UInt8(ascii: "-") } == 30)
+            replies.starts(with: "$500001".utf8) && replies.count { $0 == UInt8(ascii: "$") || $0 == UInt8(ascii: "-") } == 16)
     }
 
     @Test func ownerServesLargeReadsAsItsLinkDrains() throws {

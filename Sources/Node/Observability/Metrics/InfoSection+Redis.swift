@@ -54,7 +54,9 @@ extension InfoSection {
                 source.node.clients.all.count(where: \.isInBlockingCommand)
                     + source.node.pause.paused.count { source.node.clients[$0.rawValue] != nil }
             },
-            .gauge("total_blocking_keys", "Keys that clients are blocked on, cluster-wide.") { $0.machine.blockingKeyCount },
+            .gauge("total_blocking_keys", "Keys that clients of any node are blocked on, in this shard.") {
+                $0.machine.blockingKeyCount
+            },
             .gauge("tracking_clients", "Clients with client-side caching (CLIENT TRACKING) enabled.") {
                 $0.node.tracker.clientCount
             },
@@ -62,7 +64,7 @@ extension InfoSection {
             .gauge("watching_clients", "Clients of this node that watch keys.") {
                 $0.node.clients.all.count(where: \.isWatching)
             },
-            .gauge("total_watched_keys", "Keys that clients watch, cluster-wide.") { $0.machine.watchedKeyCount },
+            .gauge("total_watched_keys", "Keys that clients of any node watch, in this shard.") { $0.machine.watchedKeyCount },
             .gauge("clients_in_timeout_table", "Clients of this node that are blocked with a timeout.") {
                 $0.node.pause.sleeping.count + $0.machine.blockedWithTimeoutCount(at: $0.node.id)
             },
