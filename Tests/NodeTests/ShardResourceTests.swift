@@ -42,10 +42,14 @@ import Testing
         #expect(cluster.ask("GETDEL a", origin).utf8.count > 3_000_000, "the only copy of the value is not dropped")
     }
 
-    @Test func pipelineOfLargeReadsStaysWithinTheOriginsMemory() throws {
+    @Test func unreadRepliesStayWithinTheOriginsMemory() throws {
         #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
         limitOrigin()
-        let replies = cluster.ask(Array(repeating: "GET a", count: 16).joined(separator: "\r\n"), origin).utf8
+        let client = cluster.connect(origin)
+        cluster.deaf = [client.rawValue]
+        cluster.send(String(repeating: "GET a\r\n", count: 16), client, origin)
+        cluster.run(milliseconds: 20)
+        let replies = try #require(origin.node?.output(of: client)).view.array
         #expect(replies.count < 2 << 20)
         #expect(
             replies.starts(with: "$500001".utf8) && replies.count { $0 == UInt8(ascii: "$") || $0 == UInt8(ascii: "-") } == 16)
