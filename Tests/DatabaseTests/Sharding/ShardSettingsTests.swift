@@ -1,0 +1,87 @@
+import Base
+import Commands
+import RESP
+import Testing
+
+@testable import Database
+
+@Suite struct ShardSettingsTests {
+    private let first: ShardDriver = ShardDriver(0)
+    private let other: ShardDriver = ShardDriver(1)
+    private let library: [[UInt8]] =
+        [[InternalCommand.changeSetting.rawValue]] + LogDriver.words("function load")
+        + [Array("#!lua name=lib\nredis.register_function('f', function() return 7 end)".utf8)]
+
+    @Test func shardsEndWithTheSameSettings() throws {
+        // The shards' counts of changes differ, so user ids can't come from those.
+        for _ in 0..<5 { other.run("incr c") }
+        #expect(first.changeSetting("acl setuser one on nopass") == ":1|+OK")
+        #expect(first.changeSetting("acl setuser two") == ":2|+OK")
+        #expect(first.changeSetting("acl deluser two") == ":3|:1")
+        try first.reload()
+        #expect(first.changeSetting("acl setuser three") == ":4|+OK")
+        #expect(first.changeSetting("acl setuser four bad-rule").hasPrefix(":5|-ERR"))
+        #expect(first.changeSetting("kv.set-parameter maxmemory-policy allkeys-lru") == ":6|+OK")
+        #expect(first.send(.internalCommand, library, from: nil, connection: 1) == ":7|$3|lib")
+        other.receiveAll(from: first)
+        for shard in [first, other] {
+            #expect(shard.machine.users.all.map { "\($0.name.text) \($0.id)" } == ["default 0", "one 1", "three 3"])
+            #expect(shard.state.record.settingsVersion == 7)
+            #expect(shard.execution.memory.policy == .allKeysLRU)
+            #expect(shard.run("fcall f 0") == ":7")
+        }
+        #expect(first.state.record.slots.shards.map { first.state.outboxes[$0].last } == [0, 7, 7])
+        #expect(other.state.outboxes.messageCount == 0)
+    }
+
+    @Test func replacedUsersGetNewIDsInEveryShard() {
+        first.changeSetting("acl setuser one")
+        let words: [[UInt8]] = [[InternalCommand.changeSetting.rawValue], [InternalCommand.usersLoaded.rawValue]]
+        #expect(first.send(.internalCommand, words + [Array("user one on\n".utf8)], from: nil, connection: 1) == ":2|+OK")
+        other.receiveAll(from: first)
+        for shard in [first, other] { #expect(shard.machine.users.all.map(\.id) == [0, 2]) }
+    }
+
+    @Test func onlyShardZeroChecksPermissions() {
+        first.changeSetting("acl setuser admin on +@all")
+        first.changeSetting("acl setuser default -@all")
+        #expect(first.changeSetting("acl setuser intruder").hasPrefix(":0|-NOPERM"))
+        first.user = 1
+        #expect(first.changeSetting("acl setuser one") == ":3|+OK")
+        // Messages run as `default`, which may no longer run anything.
+        other.receiveAll(from: first)
+        #expect(other.machine.users.all.map(\.name.text) == ["admin", "default", "one"])
+    }
+
+    @Test func onlyShardZeroChecksMemory() {
+        other.execution.budget.maxmemoryCeiling = -1
+        #expect(other.run("set c 1").hasPrefix("-OOM"))
+        #expect(first.send(.internalCommand, library, from: nil, connection: 1) == ":1|$3|lib")
+        first.changeSetting("script load return(1)")
+        other.receiveAll(from: first)
+        #expect(other.run("function list").contains("lib"))
+        #expect(other.execution.isScriptLoaded(SHA1.hash(ByteView("return(1)"))))
+        first.execution.budget.maxmemoryCeiling = -1
+        #expect(first.send(.internalCommand, library, from: nil, connection: 1).hasPrefix(":0|-OOM"))
+        #expect(first.state.outboxes[other.id].last == 2)
+    }
+
+    @Test func scriptThatIsLoadedAgainIsNotPassedOn() {
+        let reply: String = first.changeSetting("script load return(1)")
+        #expect(first.changeSetting("script load return(1)") == reply)
+        // EVAL caches a script only in this shard.
+        first.run("eval return(2) 0")
+        #expect(first.changeSetting("script load return(2)").hasPrefix(":2|$40"))
+        #expect(first.state.outboxes[other.id].last == 2)
+    }
+
+    @Test func otherCommandsAndOtherSendersChangeNothing() {
+        for command in ["set b 1", "flushall", "acl", "script load", "nonsense"] {
+            #expect(first.changeSetting(command) == ":0|-ERR this command is not a setting of the cluster")
+        }
+        for node in [NodeID(1), NodeID(10_001), ShardID(2).sender] { other.changeSetting("acl setuser one", from: node) }
+        for shard in [first, other] {
+            #expect(shard.state.record.settingsVersion == 0 && shard.machine.users.count == 1 && shard.machine.keyCount(0) == 0)
+        }
+    }
+}
