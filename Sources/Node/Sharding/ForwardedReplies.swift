@@ -73,7 +73,8 @@ final class ForwardedReplies {
             session.noteApplied(through: record.subject)
             if record.kind == .reply { answer(request, record.bytes, delivery: record.detail) } else { block(request) }
         case .unblocked:
-            if isWaiting(record.subject, in: session) { blocked.answer(record.subject, record.bytes, delivery: record.detail) }
+            guard isWaiting(record.subject, in: session), clients[record.subject]?.claimed == nil else { return }
+            blocked.answer(record.subject, record.bytes, delivery: record.detail)
         case .claimed:
             if isWaiting(record.subject, in: session) { blocked.claimAnswered(record.subject, isGranted: record.detail == 1) }
         case .message:
@@ -146,7 +147,13 @@ final class ForwardedReplies {
     }
 
     private func block(_ request: ShardSession.Request) {
+        // No correct leader blocks a command for all shards, or two commands of one connection.
+        if let completion = request.completion { return completion(nil) }
         guard let connection = clients[request.connection] else { return }
+        if connection.isBlocked {
+            if !connection.isClosing { clients.closeForUnknownOutcome(connection) }
+            return
+        }
         let command: Command = request.command.takeUnretainedValue()
         if request.discards { connection.skippedProposal = request.number }
         blocked.block(connection, command.index, arguments(of: command))
