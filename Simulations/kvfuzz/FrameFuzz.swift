@@ -95,16 +95,19 @@ struct FrameFuzz: FuzzTarget {
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
             return nil
         case .shardStatus:
-            ShardStatus(frame.payload)?.encode(into: reencoded)
-            return reencoded.isEmpty || ShardStatus(reencoded.view) != nil
-                ? nil : "a shard's status can't be read after a round trip"
+            guard let status = ShardStatus(frame.payload) else { return nil }
+            status.encode(into: reencoded)
+            return ShardStatus(reencoded.view) == status ? nil : "a shard's status changed in a round trip"
         case .guestAttach:
             GuestAttach(frame.payload)?.encode(into: reencoded)
             return frame.payload.slice(0, reencoded.count).equals(reencoded.view)
                 ? nil : "an attach request re-encodes to different bytes"
         case .guestFeed:
             var reader = ByteReader(frame.payload)
-            if FeedHeader(&reader) != nil { while FeedRecord(&reader) != nil {} }
+            if FeedHeader(&reader) == nil { return nil }
+            while let record = FeedRecord(&reader) {
+                if record.kind == .message && record.subject >= (record.bytes.count + 7) / 8 { return "a message has no bytes" }
+            }
             return nil
         case .scriptKillOutcome:
             _ = KillOutcome(frame.payload)
@@ -118,7 +121,8 @@ struct FrameFuzz: FuzzTarget {
     // MARK: generating frames
 
     private func appendFrame(_ random: inout RandomGenerator, to stream: ByteBuffer) {
-        switch random.index(below: 4) {
+        switch random.index(below: 5) {
+        case 4: appendShardFrame(&random, to: stream)
         case 0:
             PeerHello(
                 version: UInt32(1 + random.index(below: 4)), clusterID: ClusterID(high: random.next(), low: 1), sender: NodeID(1),
@@ -134,6 +138,41 @@ struct FrameFuzz: FuzzTarget {
             MessageCodec.encode(message(&random), into: payload)
             PeerFrame.encode(.raft, payload: payload.view, into: stream)
         }
+    }
+
+    /// Only decoding is checked here. `ShardFrameTests` sends such frames to a running node.
+    private func appendShardFrame(_ random: inout RandomGenerator, to stream: ByteBuffer) {
+        let payload: ByteBuffer = ByteBuffer()
+        let type: PeerFrameType = [.shardStatus, .guestAttach, .guestFeed][random.index(below: 3)]
+        switch type {
+        case .shardStatus:
+            payload.append([UInt8(random.index(below: 256)), 3, UInt8(random.index(below: 3))])
+            for number in [random.next(), 7, random.next(), 8, random.next(), random.next()] { payload.append(integer: number) }
+            let (error, members): (Int, ByteBuffer) = (random.index(below: 20), ByteBuffer())
+            let nodes: [ShardMembers.Member] = (0..<random.index(below: 4)).map {
+                ShardMembers.Member(id: ShardID(1).node($0 + 1), address: "host:7000")
+            }
+            if !nodes.isEmpty { ShardMembers(shard: ShardID(1), identity: 7, index: .zero, members: nodes).encode(into: members) }
+            payload.append(integer: UInt32(error))
+            payload.append([UInt8](repeating: 0x78, count: error))
+            payload.append(integer: UInt32(members.count))
+            payload.append(members.view)
+            // The resources: two numbers for the memory, then the disk's level and three numbers.
+            for _ in 0..<2 { payload.append(integer: random.next()) }
+            payload.append(byte: 0)
+            for _ in 0..<3 { payload.append(integer: random.next()) }
+        case .guestAttach: for _ in 0..<3 { payload.append(integer: random.next()) }
+        default:
+            for _ in 0..<4 { payload.append(integer: random.next()) }
+            payload.append(byte: UInt8(random.index(below: 4)))
+            for _ in 0..<random.index(below: 4) {
+                let kind: FeedRecord.Kind = FeedRecord.Kind(rawValue: UInt8(1 + random.index(below: 7))) ?? .reply
+                let start: Int = FeedRecord.begin(kind, random.next(below: 3), random.next(below: 17), in: payload)
+                payload.append([UInt8](repeating: 0x78, count: random.index(below: 40)))
+                FeedRecord.end(start, in: payload)
+            }
+        }
+        PeerFrame.encode(type, payload: payload.view, into: stream)
     }
 
     private func appendBatch(_ random: inout RandomGenerator, to buffer: ByteBuffer) {
