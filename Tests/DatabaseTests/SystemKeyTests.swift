@@ -95,6 +95,8 @@ import Testing
         }
         #expect(shard.outboxes.messageCount == 0)
         #expect(shard.knowsAllShards)
+        let ids: [UInt64] = clients.machine.users.all.map(\.id)
+        #expect(Set(ids).count == ids.count)
     }
 
     @Test func everyKindHasItsTable() {

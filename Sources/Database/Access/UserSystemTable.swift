@@ -10,7 +10,9 @@ struct UserSystemTable: SystemTable {
 
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         guard let user = UserSystemTable.user(key, value, state.table) else { return false }
-        return user.id <= state.changes && (user.id == 0) == (user.name == User.defaultName) && ids.insert(user.id).inserted
+        // A higher id would be given to a later user again.
+        let lastID: UInt64 = state.shard?.lastUserID ?? state.changes
+        return user.id <= lastID && (user.id == 0) == (user.name == User.defaultName) && ids.insert(user.id).inserted
     }
 
     var fits: Bool { ids.isEmpty || ids.contains(0) }

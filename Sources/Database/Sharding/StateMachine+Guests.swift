@@ -35,8 +35,9 @@ extension StateMachine {
     @inline(never)
     private func executeForGuest(discarding writer: ReplyWriter) {
         let item: Item = current
-        // The guest's own internal commands have no connection and get no reply.
-        guard item.connection != 0, let feeds, let feed = feeds.feed(of: item.owner, item.incarnation) else {
+        // Of the internal commands only a setting gets a reply. Others may trim or remove the feed while it is being written.
+        let isAnswered: Bool = item.kind != .internalCommand || arguments[0].array == [InternalCommand.changeSetting.rawValue]
+        guard isAnswered, item.connection != 0, let feeds, let feed = feeds.feed(of: item.owner, item.incarnation) else {
             return execute(reply: writer)
         }
         let subscriptions: SubscriptionCounts = subscriptionCountsIfAny(of: item.client)
