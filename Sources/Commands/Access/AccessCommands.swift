@@ -47,7 +47,8 @@ enum AccessCommands {
                     summary: "Lists recent authentication and permission failures on this node."),
                 CommandDefinition(
                     "save", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Writes the users to this node's ACL file.", kind: .aclSave),
+                    summary: "Writes the users to this node's ACL file.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .aclSave),
                 CommandDefinition(
                     "setuser", "username [rule...]", arity: -3, admin, group: .server, since: "6.0.0",
                     complexity: "O(N) for N rules",

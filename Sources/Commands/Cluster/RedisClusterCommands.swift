@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-// Redis Cluster's commands. Clients see one shard with all slots, and each node answers from its own view of the cluster. There is no
-// index of slots: the two subcommands about the keys in a slot scan the whole database, as KEYS does.
+// Redis Cluster's commands. Each node answers from its own view of the cluster, and an unsharded cluster is one shard with all slots.
+// There is no index of slots: the two subcommands about the keys in a slot scan the whole database, as KEYS does.
 enum RedisClusterCommands {
     private static let sharedFlags: CommandFlags = [.loading, .stale]
 
@@ -45,7 +45,7 @@ enum RedisClusterCommands {
                     summary: "Returns this node's Redis Cluster ID."),
                 CommandDefinition(
                     "myshardid", arity: 2, sharedFlags, group: .cluster, since: "7.2.0", complexity: "O(1)",
-                    summary: "Returns the ID of the only shard.", tips: ["nondeterministic_output"]),
+                    summary: "Returns the ID of this node's shard.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "nodes", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists the nodes that serve clients, one per line.", tips: ["nondeterministic_output"]),
@@ -55,14 +55,14 @@ enum RedisClusterCommands {
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "shards", arity: 2, sharedFlags, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the only shard and its nodes.", tips: ["nondeterministic_output"]),
+                    summary: "Lists the shards with their slots and nodes.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "slaves", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N nodes", summary: "An alias of `CLUSTER REPLICAS`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "slots", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the only slot range and its nodes.", tips: ["nondeterministic_output"]),
+                    summary: "Lists the slot ranges with their nodes.", tips: ["nondeterministic_output"]),
             ]),
         CommandDefinition(
             "readonly", arity: 1, [.loading, .stale, .fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",

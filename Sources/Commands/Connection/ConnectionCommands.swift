@@ -64,11 +64,13 @@ enum ConnectionCommands {
                 CommandDefinition(
                     "setinfo", "(LIB-NAME libname | LIB-VER libver)",
                     arity: 4, [.noScript, .loading, .stale], [.connection], group: .connection, since: "7.2.0",
-                    complexity: "O(1)", summary: "Records the name or version of the client library."),
+                    complexity: "O(1)", summary: "Records the name or version of the client library.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "setname", "connection-name",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "2.6.9",
-                    complexity: "O(1)", summary: "Sets the name of the connection."),
+                    complexity: "O(1)", summary: "Sets the name of the connection.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "tracking",
                     "(ON | OFF) [REDIRECT client-id:i] [PREFIX prefix++] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] [GROUPS]",

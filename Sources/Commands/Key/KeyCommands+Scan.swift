@@ -16,7 +16,7 @@ extension KeyCommands {
             arity: -2, [.readonly], [.keyspace], group: .generic, since: "2.8.0",
             complexity: "O(1) per call, O(N) for a full scan of N keys",
             summary: "Returns a batch of keys and the next cursor.",
-            tips: ["nondeterministic_output", "request_policy:special"],
+            tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"],
             body: .read(scan, reply: .replicated, work: .scan)),
     ]
 

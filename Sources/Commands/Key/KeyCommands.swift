@@ -35,7 +35,7 @@ enum KeyCommands {
         CommandDefinition(
             "randomkey", arity: 1, [.readonly], [.keyspace], group: .generic, since: "1.0.0", complexity: "O(1)",
             summary: "Returns a random key.",
-            tips: ["request_policy:all_shards", "nondeterministic_output"],
+            tips: ["request_policy:all_shards", "response_policy:special", "nondeterministic_output"],
             body: .read(randomkey, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "rename", "key:k newkey:k",

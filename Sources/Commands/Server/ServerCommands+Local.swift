@@ -64,10 +64,12 @@ extension ServerCommands {
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "resetstat", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
-                    complexity: "O(1)", summary: "Resets the counters in INFO."),
+                    complexity: "O(1)", summary: "Resets the counters in INFO.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "rewrite", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.0",
-                    complexity: "O(1)", summary: "Not supported: kvd never writes its configuration file."),
+                    complexity: "O(1)", summary: "Not supported: kvd never writes its configuration file.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "set", "(parameter value)...",
                     arity: -4, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
@@ -121,7 +123,7 @@ extension ServerCommands {
                     "reset", "[event...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
                     complexity: "O(1)", summary: "Clears the recorded latency spikes.",
-                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
+                    tips: ["request_policy:all_nodes", "response_policy:agg_sum"]),
             ]),
         CommandDefinition(
             "lolwut", "[VERSION version:i]",

@@ -41,7 +41,6 @@ enum StringCommands {
             arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .insert])],
             group: .string, since: "1.0.1", complexity: "O(N) for N keys",
             summary: "Sets several keys to strings atomically, unless any of them exists.",
-            tips: ["request_policy:multi_shard", "response_policy:agg_min"],
             body: .write(msetnx, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "strlen", "key:k",
