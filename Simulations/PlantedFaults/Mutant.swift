@@ -3,6 +3,8 @@ package struct Mutant: Sendable {
     package let name: String
     /// What is wrong, and what a user would see.
     package let effect: String
+    /// Whether only a sharded run executes its code.
+    package let isSharded: Bool
 
     #if !Mutants
         /// Empty in an ordinary build. `Tests/simulation/mutate` generates the list for its copy of the tree.

@@ -19,29 +19,34 @@ struct Catalogue {
     func run(_ faults: [Fault]) -> Int32 {
         if !request.isJSON { tell("| Bug | Seeds | Found by | Effect |\n|---|--:|---|---|\n") }
         var missed = 0
-        var finders: Set<UInt64> = []
+        var finders: [Bool: Set<UInt64>] = [:]
         for fault in faults {
             let found = search(fault)
             let median = found.count > starts.count / 2 ? "\(found[starts.count / 2].seeds)" : nil
             let ways = Set(found.map { $0.failure.kind?.rawValue ?? "assertion" }).sorted().joined(separator: ", ")
             if median == nil { missed += 1 }
-            if fault.switched == nil { finders.formUnion(found.map(\.failure.seed)) }
+            if fault.switched == nil { finders[fault.isSharded, default: []].formUnion(found.map(\.failure.seed)) }
             if request.isJSON {
                 tell("{\"bug\":\"\(fault.name)\",\"seeds\":\(median ?? "null"),\"by\":\"\(ways)\"}\n")
             } else {
                 tell("| `\(fault.name)` | \(median ?? "> \(request.seedsMax)") | \(ways) | \(fault.effect) |\n")
             }
         }
-        for seed in finders.sorted() where trial(nil, from: seed, count: 1).run().failure != nil {
-            return fail("seed \(seed) also fails without a planted bug, so it does not count as finding one", 1)
+        for isSharded in [false, true] {
+            for seed in finders[isSharded, default: []].sorted()
+            where trial(nil, isSharded: isSharded, from: seed, count: 1).run().failure != nil {
+                let name = isSharded ? "sharded seed" : "seed"
+                return fail("\(name) \(seed) also fails without a planted bug, so it does not count as finding one", 1)
+            }
         }
         complain("kvsim: \(faults.count - missed) of \(faults.count) planted bugs were found\n")
         return missed == 0 ? 0 : 1
     }
 
-    private func trial(_ fault: Fault?, from seed: UInt64, count: UInt64) -> Trial {
+    private func trial(_ fault: Fault?, isSharded: Bool, from seed: UInt64, count: UInt64) -> Trial {
         var request = request
         (request.fault, request.first, request.count) = (fault, seed, count)
+        if isSharded { request.isSharded = true }
         return Trial(request: request)
     }
 
@@ -56,7 +61,8 @@ struct Catalogue {
             var outcomes: [Int: Trial.Outcome] = [:]
             repeat {
                 while outcomes.count < request.jobs, let start = waiting.popLast() {
-                    outcomes[trial(fault, from: start + done, count: count).start(in: &pool, start)] = Trial.Outcome()
+                    let next = trial(fault, isSharded: fault.isSharded, from: start + done, count: count)
+                    outcomes[next.start(in: &pool, start)] = Trial.Outcome()
                 }
                 switch pool.next() {
                 case .line(let line, let worker): outcomes[worker]?.take(line)

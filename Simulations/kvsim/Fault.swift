@@ -36,6 +36,9 @@ enum Fault: ArgumentValue {
     /// The bug's effect on a user.
     var effect: String { if case .code(let bug) = self { bug.effect } else { "" } }
 
+    /// Whether only sharded runs can find it.
+    var isSharded: Bool { if case .code(let bug) = self { bug.isSharded } else { false } }
+
     var argumentText: String { name }
 
     var switched: PlantedFault? { if case .switched(let fault) = self { fault } else { nil } }

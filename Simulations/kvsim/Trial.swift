@@ -42,7 +42,7 @@ struct Trial {
         let fields: [String] = [
             "\(request.first)", "\(request.count)", "\(request.variant)", "\(variants)", request.nodes.map { "\($0)" } ?? "",
             request.duration.map { "\($0.rawValue)" } ?? "", request.fault?.name ?? "", request.without.joined(separator: ","),
-            "\(isTraced)", "\(request.fork)", request.faultsMax.map { "\($0)" } ?? "",
+            "\(isTraced)", "\(request.fork)", request.faultsMax.map { "\($0)" } ?? "", "\(request.isSharded)",
         ]
         if let worker = pool.start(assignment, Trial.variable + "=" + fields.joined(separator: ";")) { return worker }
         exit(fail("can't start a worker", 71))
@@ -66,7 +66,7 @@ struct Trial {
         guard let text = getenv(variable) else { return nil }
         let fields = String(cString: text).split(separator: ";", omittingEmptySubsequences: false).map(String.init)
         let numbers = fields.prefix(4).compactMap { UInt64($0) }
-        guard fields.count == 11, numbers.count == 4 else { return nil }
+        guard fields.count == 12, numbers.count == 4 else { return nil }
         var request = request
         (request.first, request.count, request.variant) = (numbers[0], numbers[1], numbers[2])
         request.nodes = Int(fields[4])
@@ -74,6 +74,7 @@ struct Trial {
         request.fault = Fault(argument: fields[6])
         request.without = fields[7].split(separator: ",").map(String.init)
         (request.fork, request.faultsMax) = (UInt64(fields[9]) ?? 0, Int(fields[10]))
+        request.isSharded = fields[11] == "true"
         return Trial(request: request, variants: numbers[3], isTraced: fields[8] == "true")
     }
 
