@@ -83,12 +83,20 @@ final class ChannelApplication: Application {
     override func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         guard let words = reply.texts, words.count == 3, words[0] == "message" || words[0] == "smessage" else { return false }
         note("client \(client.index) gets \(reply)")
+        if words[1] == "__kv__:gap", mayResumeAfterGap(client, words[2]) { return true }
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && $0.channel == words[1] }) else {
             throw Violation(.channel, "client \(client.index) gets \(reply) without a subscription")
         }
         subscriptions[place].received.append(words[2])
         world.statistics.messages += 1
         return true
+    }
+
+    /// A client with a name resumes where its last connection ended. If time has jumped, that part of the history may have expired.
+    /// The gap must precede the subscription's first message (docs/internals/pubsub.md).
+    private func mayResumeAfterGap(_ client: Client, _ gap: String) -> Bool {
+        let last: Subscription? = subscriptions.last { $0.link === client.link && gap.hasSuffix(" " + $0.channel) }
+        return last?.received.isEmpty == true && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
     }
 
     /// What a subscriber has received, and the channel's messages from its first required one on.
