@@ -26,6 +26,12 @@ import Testing
         }
     }
 
+    @Test func movingSlotsIsRefusedByName() throws {
+        let cluster = try start()
+        #expect(cluster.call("CLUSTER SETSLOT 1 STABLE").hasPrefix("-ERR a sharded cluster does not support moving slots"))
+        #expect(cluster.call("CLUSTER NOTHING").hasPrefix("-ERR unknown subcommand"))
+    }
+
     @Test func writesInFlightExecuteOnceAfterFailover() throws {
         let cluster = try start(nodes: 3)
         let origin = cluster.machines[0]

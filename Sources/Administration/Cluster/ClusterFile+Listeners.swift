@@ -25,7 +25,9 @@ extension ClusterFile {
         }
         for node in nodes {
             for listener in listeners(of: node) where listener.port > 65535 || !taken.insert(listener.port).inserted {
-                let problem: String = listener.port > 65535 ? "exceeds 65535" : "is another port of this cluster too"
+                let isHTTP: Bool = nodes.contains { http(of: $0).map { Int($0.port) } == listener.port }
+                let other: String = isHTTP ? "one of the ports of --http-port" : "another port of this cluster"
+                let problem: String = listener.port > 65535 ? "exceeds 65535" : "is \(other) too"
                 throw .usage("the \(listener.name) port of node \(node.id), \(listener.port), \(problem); \(listener.advice)")
             }
         }

@@ -312,7 +312,11 @@ final class Dispatcher {
         }
         connection.noteUnexecutedCommand()
         let start: Int = connection.output.count
-        replica.table.replyError(resolution, arguments, connection.writer)
+        if let error = router?.refusalOfSlotChange(resolution, arguments) {
+            connection.writer.error(text: error)
+        } else {
+            replica.table.replyError(resolution, arguments, connection.writer)
+        }
         clients.countIfError(connection, from: start)
         clients.sendInOrder(connection, from: start)
         return .taken

@@ -117,7 +117,8 @@ final class Destinations {
 
     private func ofLocal(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Destination {
         switch context.traits.local(command) {
-        case .sync where connection.listener != .cluster: return unsupported("SYNC outside the cluster port")
+        case .sync where connection.listener != .cluster:
+            return .refused("ERR SYNC copies only one shard, and only on the cluster port; 'kvctl export' copies all shards")
         case .clientTracking where arguments[2].equalsIgnoringCase("on"):
             if connection.listener != .cluster { return unsupported("CLIENT TRACKING outside the cluster port") }
             let redirects: Bool = (3..<arguments.count).contains { arguments[$0].equalsIgnoringCase("redirect") }

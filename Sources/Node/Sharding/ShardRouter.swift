@@ -68,6 +68,15 @@ final class ShardRouter {
         return session.map { forwarder.take(command, arguments, from: connection, to: $0) }
     }
 
+    /// A better error than "unknown subcommand" for the commands with which Redis Cluster's tools move slots; nil for others.
+    func refusalOfSlotChange(_ resolution: CommandResolution, _ arguments: Arguments) -> String? {
+        let names: [StaticString] = ["setslot", "addslots", "addslotsrange", "delslots", "delslotsrange", "flushslots", "meet"]
+        guard case .unknownSubcommand(let container) = resolution, container.name == "cluster",
+            names.contains(where: { arguments[1].equalsIgnoringCase($0) })
+        else { return nil }
+        return "ERR a sharded cluster does not support moving slots or adding shards yet; nothing was executed"
+    }
+
     /// Whether the command is forwarded, redirected or refused, whatever the state of this shard.
     func avoidsOwnShard(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Bool {
         switch destinations.of(command, arguments, from: connection) {
