@@ -95,7 +95,7 @@ package enum Tool {
         "shards", default: 1, help: "Number of shards. It is fixed when the cluster is created.",
         problem: between(1, ShardID.countMax))
     static let restoredNodes = Option<Int>(
-        "nodes", help: "Number of nodes. Defaults to the number of voters in the original cluster.",
+        "nodes", help: "Number of nodes in each shard. Defaults to the number of voters in the original cluster.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let clientPort = Option(
         "client-port", default: ClusterFile.defaults.clientPort, placeholder: "port",

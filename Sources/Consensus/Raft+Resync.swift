@@ -80,6 +80,9 @@ extension Raft {
         sendWhenDurable(.appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)), to: leader, through: index)
     }
 
+    /// Whether this member still waits to hear whether it lost data (`withhold`).
+    package func withholdsVote(at now: Instant) -> Bool { now < votesWithheldUntil }
+
     /// Whether this member cannot vote until `endWithholding` is called, however long that takes.
     package var awaitsAllMembers: Bool { votesWithheldUntil == .never }
 

@@ -18,8 +18,19 @@ struct OpenSnapshot: Sendable {
     /// The reports that the initiator has collected.
     struct Collection: Sendable {
         let allowsPartial: Bool
+        let shardCount: Int
         /// Ascending by participant. The report is nil until it arrives.
         var answers: [(nodeIncarnation: NodeIncarnation, report: SnapshotReport?)]
+
+        init(_ request: SnapshotRequest, _ marker: SnapshotMarker) {
+            (allowsPartial, shardCount) = (request.allowsPartial, request.shardCount)
+            answers = (request.participants + request.unreachable).ordered().map { node in
+                let wanted: NodeIncarnation = marker.member(node)?.nodeIncarnation ?? NodeIncarnation(node, Incarnation(0))
+                let reason: MissingReason? =
+                    request.unreachable.contains(node) ? .unreachable : wanted.incarnation.rawValue == 0 ? .neverSeen : nil
+                return (wanted, reason.map { SnapshotReport(id: marker.id, nodeIncarnation: wanted, body: .missing($0)) })
+            }
+        }
     }
 
     /// When participants stop waiting for markers, so that their reports arrive before the initiator's deadline.

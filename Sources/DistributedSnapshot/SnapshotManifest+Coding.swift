@@ -15,17 +15,19 @@ package func unknownVersion(_ bytes: ByteView, magic: UInt32, known: ClosedRange
 extension SnapshotManifest {
     /// "CRLM".
     private static let magic: UInt32 = 0x4D4C_5243
-    private static let version: UInt32 = 1
+    /// Version 2 adds the number of shards. An unsharded cluster writes version 1, which earlier releases can read.
+    private static let versions: ClosedRange<UInt32> = 1...2
 
     /// The version of a manifest that this release cannot read. Nil for any other bytes.
     package static func unknownVersion(of bytes: ByteView) -> UInt32? {
-        DistributedSnapshot.unknownVersion(bytes, magic: magic, known: version...version)
+        DistributedSnapshot.unknownVersion(bytes, magic: magic, known: versions)
     }
 
     /// Appends the manifest.
     package func encode(into buffer: ByteBuffer) {
         buffer.append(integer: SnapshotManifest.magic)
-        buffer.append(integer: SnapshotManifest.version)
+        buffer.append(integer: UInt32(shardCount > 1 ? 2 : 1))
+        if shardCount > 1 { buffer.append(byte: UInt8(shardCount)) }
         buffer.append(integer: id.rawValue)
         buffer.append(integer: initiator.rawValue)
         buffer.append(byte: outcome.rawValue)
@@ -48,17 +50,19 @@ extension SnapshotManifest {
     /// Decodes a manifest. Returns nil unless the bytes are exactly one manifest.
     package init?(decoding bytes: ByteView) {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt32.self) == SnapshotManifest.magic, reader.integer(UInt32.self) == SnapshotManifest.version,
+        guard reader.integer(UInt32.self) == SnapshotManifest.magic, let version = reader.integer(UInt32.self),
+            SnapshotManifest.versions.contains(version), let shardCount = version == 1 ? 1 : reader.integer(UInt8.self),
+            version == 1 || (2...SnapshotOptions.participantsMax).contains(Int(shardCount)),
             let id = reader.snapshotID(), let initiator = reader.nodeID(),
             let outcome = reader.integer(UInt8.self).flatMap({ SnapshotOutcome(rawValue: $0) }), let isStrict = reader.flag(),
             let parts = reader.list(
-                max: SnapshotOptions.membersMax,
+                max: SnapshotOptions.participantsMax,
                 { reader -> Part? in
                     guard let nodeIncarnation = NodeIncarnation(&reader), let summary = PartSummary(&reader) else { return nil }
                     return Part(nodeIncarnation: nodeIncarnation, summary: summary)
                 }),
             let missing = reader.list(
-                max: SnapshotOptions.membersMax,
+                max: SnapshotOptions.participantsMax,
                 { reader -> Missing? in
                     guard let node = reader.nodeID(), let tag = reader.integer(UInt8.self),
                         let reason = MissingReason(rawValue: tag)
@@ -76,6 +80,7 @@ extension SnapshotManifest {
         self.init(
             id: id, initiator: initiator, outcome: outcome, isStrict: isStrict, parts: parts, missing: missing,
             channels: channels, contradictions: contradictions)
+        self.shardCount = Int(shardCount)
     }
 
     private init(

@@ -7,6 +7,8 @@ import Base
 package struct SnapshotManifest: Equatable, Sendable {
     package var id: SnapshotID
     package var initiator: NodeID
+    /// Above 1, the nodes' ids name their shards.
+    package var shardCount: Int = 1
     package var outcome: SnapshotOutcome
     /// The cut is a point in real time: this was requested, the cut is complete, and every node held its replies long enough.
     package var isStrict: Bool

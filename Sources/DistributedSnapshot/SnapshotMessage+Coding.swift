@@ -203,8 +203,8 @@ extension SnapshotReport {
 }
 
 extension PartSummary {
-    /// The most channels that a report may list. It allows for each member's current and recently closed channels.
-    static let channelsMax = SnapshotOptions.membersMax * 64
+    /// The most channels that a report may list. It allows for each participant's current and recently closed channels.
+    static let channelsMax = SnapshotOptions.participantsMax * 64
 
     func encode(into buffer: ByteBuffer) {
         buffer.append(integer: stateDigest)
@@ -224,7 +224,7 @@ extension PartSummary {
     init?(_ reader: inout ByteReader) {
         guard let digest = reader.integer(UInt64.self), let bytes = reader.integer(UInt64.self), let isStrict = reader.flag(),
             let sources = reader.list(
-                max: SnapshotOptions.membersMax,
+                max: SnapshotOptions.participantsMax,
                 { reader -> IncomingSource? in
                     guard let from = reader.nodeID(), let byte = reader.integer(UInt8.self), let end = ChannelEnd(rawValue: byte)
                     else { return nil }

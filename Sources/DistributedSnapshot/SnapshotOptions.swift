@@ -11,8 +11,10 @@ package struct SnapshotOptions: Sendable {
     package var openMax = 64
     /// How many ended snapshots are remembered individually. For older ones only the largest id is kept.
     package var endedMax = 64
-    /// The most members that a marker may list.
-    package static let membersMax = 64
+    /// The most nodes that a snapshot may ask for a part.
+    package static let participantsMax = 64
+    /// The most nodes that a marker or an opening may list. They include former members.
+    package static let membersMax = 1024
     /// Bytes recorded on one channel for one snapshot. Beyond it the channel's content is dropped and marked as truncated.
     package var channelBytesMax: UInt64 = 64 << 20
     /// Bytes recorded on all channels for all snapshots.
@@ -44,6 +46,10 @@ package struct SnapshotOptions: Sendable {
 package struct SnapshotRequest: Equatable, Sendable {
     /// The nodes that are asked for a part, which may include this one. Other known nodes only forward the markers.
     package var participants: [NodeID]
+    /// Nodes whose parts are wanted, but that are not asked, so that the others don't wait for their markers.
+    package var unreachable: [NodeID] = []
+    /// For the manifest.
+    package var shardCount: Int = 1
     /// Whether replies to clients wait for the markers, so that the cut is a point in real time (docs/design.md, 7.7).
     package var isStrict = true
     /// After this time the snapshot ends with the parts that it has.
@@ -59,6 +65,7 @@ package struct SnapshotRequest: Equatable, Sendable {
 /// Why a snapshot can't begin.
 package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case tooManyOpen(limit: Int)
+    case tooManyParticipants(limit: Int)
     case tooManyMembers(limit: Int)
     case noParticipants
     case timeLimitOutOfRange
@@ -68,7 +75,9 @@ package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertibl
     package var description: String {
         switch self {
         case .tooManyOpen(let limit): "\(limit) snapshots are open already, which is the limit"
-        case .tooManyMembers(let limit): "a snapshot can include at most \(limit) nodes"
+        case .tooManyParticipants(let limit): "a snapshot can include at most \(limit) nodes"
+        case .tooManyMembers(let limit):
+            "this node knows \(limit) current and former nodes, which is the limit; stop all nodes and start them again"
         case .noParticipants: "a snapshot needs participants"
         case .timeLimitOutOfRange: "the time limit is zero or over the node's limit"
         case .nodeNumberTooLarge(let limit): "only nodes with ids up to \(limit) can start a snapshot"

@@ -8,6 +8,8 @@ extension SnapshotParticipant {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
         learn([NodeIncarnation(peer, incarnation)], except: peer)
+        // A linked peer needs an entry even if the table is full.
+        if position(peer) == nil { addPeer(NodeIncarnation(peer, incarnation)) }
         guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
@@ -15,7 +17,7 @@ extension SnapshotParticipant {
         peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened)
         let opening = SnapshotOpening(
             channel: peers[index].channelsOpened, colour: colour, floor: floor,
-            open: open.map(\.marker), ended: ended, incarnations: incarnations)
+            open: open.map(\.marker), ended: ended, incarnations: Array(incarnations.prefix(SnapshotOptions.membersMax)))
         send(.opening(opening), to: peer)
         for snapshot in open {
             guard snapshot.marker.initiator == peer, let report = snapshot.report else { continue }

@@ -53,7 +53,7 @@ extension SnapshotParticipant {
             // to end it. For one at or below the floor, it is unknown whether this node recorded it. The node takes no part in
             // either and forwards it as ended, because its later frames may depend on anything.
             let cannotComplete = marker.initiator == node || marker.id <= floor
-            adopt(cannotComplete ? .ended(marker.id) : marker, isOwn: false)
+            adopt(cannotComplete ? .ended(marker.id) : marker)
         }
         guard let position = open.firstIndex(where: { $0.id == marker.id }), let source = awaitedSource(of: peer, in: position)
         else { return }
@@ -84,10 +84,12 @@ extension SnapshotParticipant {
     /// Handles the first marker that this node sees of a snapshot. In one step, the node records its state if it takes part,
     /// adopts the colour and forwards the marker (docs/design.md, 7.1). A node without a part also forwards the marker. Otherwise
     /// a message that depends on another node's state after the cut could overtake the snapshot through this node.
-    mutating func adopt(_ marker: SnapshotMarker, isOwn: Bool, allowsPartial: Bool = true) {
+    ///
+    /// - Parameter request: set on the initiator.
+    mutating func adopt(_ marker: SnapshotMarker, request: SnapshotRequest? = nil) {
         check(!ended.contains(marker.id) && !open.contains { $0.id == marker.id }, "a snapshot is opened once")
         check(marker.isEnded || marker.id > floor, "a snapshot that may have ended is not reopened")
-        check(!isOwn || marker.initiator == node, "only the initiator begins a snapshot")
+        check(request == nil || marker.initiator == node, "only the initiator begins a snapshot")
         let previous = colour
         newest = max(newest, marker.id)
         colour = marker.id
@@ -103,17 +105,7 @@ extension SnapshotParticipant {
             effects.append(.record(marker.id))
             snapshot.part = beginPart(marker)
         }
-        if isOwn {
-            let awaited = marker.members.filter(\.isParticipant).map { member -> (NodeIncarnation, SnapshotReport?) in
-                let isUnknown = member.nodeIncarnation.incarnation == Incarnation(0)
-                return (
-                    member.nodeIncarnation,
-                    isUnknown
-                        ? SnapshotReport(id: marker.id, nodeIncarnation: member.nodeIncarnation, body: .missing(.neverSeen)) : nil
-                )
-            }
-            snapshot.collection = .init(allowsPartial: allowsPartial, answers: awaited)
-        }
+        snapshot.collection = request.map { OpenSnapshot.Collection($0, marker) }
         open.append(snapshot)
         broadcast(.marker(marker, previous: previous))
         if takesPart && marker.isStrict { startHolding(open.count - 1) }
@@ -171,8 +163,7 @@ extension SnapshotParticipant {
                 peers[index].newestIncarnation = nodeIncarnation.incarnation
             } else {
                 if peers.count >= SnapshotOptions.membersMax - 1 { continue }
-                let place = peers.firstIndex { $0.node > nodeIncarnation.node } ?? peers.count
-                peers.insert(SnapshotPeer(node: nodeIncarnation.node, newestIncarnation: nodeIncarnation.incarnation), at: place)
+                addPeer(nodeIncarnation)
             }
             newer.append(nodeIncarnation)
         }

@@ -112,7 +112,7 @@ extension SnapshotParticipant {
         if let index = open.firstIndex(where: { $0.id == id }) {
             if open[index].marker.initiator == peer { close(id, outcome) }
         } else {
-            adopt(.ended(id), isOwn: false)
+            adopt(.ended(id))
         }
     }
 
@@ -123,7 +123,8 @@ extension SnapshotParticipant {
         let reports = collection.answers.map { nodeIncarnation, report in
             report ?? SnapshotReport(id: id, nodeIncarnation: nodeIncarnation, body: .missing(.noAnswer))
         }
-        let manifest = SnapshotManifest(marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial)
+        var manifest = SnapshotManifest(marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial)
+        manifest.shardCount = collection.shardCount
         check(
             manifest.outcome != .complete || collection.answers.allSatisfy { $0.report != nil },
             "a snapshot is complete only if all nodes answered")

@@ -79,6 +79,9 @@ package struct SnapshotParticipant: Sendable {
     package mutating func initiate(_ request: SnapshotRequest, now: Now) throws(SnapshotRefusal) -> SnapshotID {
         advance(now.instant)
         if request.participants.isEmpty { throw .noParticipants }
+        if request.participants.count + request.unreachable.count > SnapshotOptions.participantsMax {
+            throw .tooManyParticipants(limit: SnapshotOptions.participantsMax)
+        }
         if request.timeLimit.rawValue == 0 || request.timeLimit > options.timeLimitMax { throw .timeLimitOutOfRange }
         if node.rawValue > SnapshotID.nodeNumberMax { throw .nodeNumberTooLarge(limit: SnapshotID.nodeNumberMax) }
         if open.reduce(0, { $0 + ($1.part == nil ? 0 : 1) }) >= options.recordingsMax {
@@ -89,7 +92,8 @@ package struct SnapshotParticipant: Sendable {
         for participant in request.participants where !members.contains(where: { $0.node == participant }) {
             members.append(NodeIncarnation(participant, Incarnation(0)))
         }
-        if members.count > SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
+        // A node with a full table no longer passes on all news of restarts.
+        if members.count >= SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
         members = members.ordered { $0.node < $1.node }
         guard let id = SnapshotID.make(above: newest, wall: now.wall, node: node, incarnation: options.incarnation)
         else { throw .idsExhausted }
@@ -97,7 +101,7 @@ package struct SnapshotParticipant: Sendable {
             id: id, initiator: node, isStrict: request.isStrict, isEnded: false, timeLimit: request.timeLimit,
             channelBytesMax: request.channelBytesMax,
             members: members.map { .init(nodeIncarnation: $0, isParticipant: request.participants.contains($0.node)) })
-        adopt(marker, isOwn: true, allowsPartial: request.allowsPartial)
+        adopt(marker, request: request)
         finishStep()
         return id
     }
@@ -145,6 +149,11 @@ package struct SnapshotParticipant: Sendable {
     mutating func advance(_ now: Instant) { clock = max(clock, now) }
 
     func position(_ node: NodeID) -> Int? { peers.firstIndex { $0.node == node } }
+
+    mutating func addPeer(_ nodeIncarnation: NodeIncarnation) {
+        let place: Int = peers.firstIndex { $0.node > nodeIncarnation.node } ?? peers.count
+        peers.insert(SnapshotPeer(node: nodeIncarnation.node, newestIncarnation: nodeIncarnation.incarnation), at: place)
+    }
 
     /// Sends a message on the channel to the peer, if it is open.
     mutating func send(_ message: SnapshotMessage, to peer: NodeID) {

@@ -77,6 +77,8 @@ package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
     case newerIncarnationSeen = 5
     /// The state could not be recorded or written.
     case recordFailed = 6
+    /// The initiator had no link to the node, and did not ask it. Only in a sharded cluster.
+    case unreachable = 7
 
     package var description: String {
         switch self {
@@ -86,6 +88,7 @@ package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
         case .tooManyRecordings: "records as many snapshots as it may"
         case .newerIncarnationSeen: "had met a newer run of a node than the initiator knew"
         case .recordFailed: "could not record its state"
+        case .unreachable: "not connected to the node that started the snapshot"
         }
     }
 }

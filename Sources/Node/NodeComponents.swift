@@ -103,7 +103,7 @@ final class NodeComponents {
         downloads = SnapshotDownloads(disk, clients, recorder, archive)
         logExporter = LogExporter(disk, replica, store, clients, recorder)
         parts = SnapshotPartWriter(context, disk, replica, store, archive, space, budget, downloads)
-        snapshots = SnapshotCoordinator(context, transport, replica, proposer, gate, archive, parts)
+        snapshots = SnapshotCoordinator(context, transport, replica, proposer, gate, archive, parts, otherShards: shardLinks)
         applier = Applier(context, replica, entries, proposer, scripts, digests, budget, upgrader, absentNodes, snapshots, marker)
         verifier = ReloadVerifier(context, disk, replica, scripts, store)
         sender = StateFileSender(context, disk, transport, replica, entries, store)
@@ -134,7 +134,7 @@ final class NodeComponents {
         if let shardLinks {
             sharding = ShardComponents(
                 context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
-                subscribers, blocked, deliveries, misses, writes, scripts)
+                subscribers, blocked, deliveries, misses, writes, scripts, raft, snapshots)
         } else {
             sharding = nil
         }
@@ -181,7 +181,7 @@ final class NodeComponents {
             context, transport, replica, entries, proposer, busyKeepalive, rejoin, membership, keepalives, handshake, sender,
             fetcher, installer, raft, snapshots, subscribers, volatileChannels, replicaWaits, memory, shutdown,
             otherShards: sharding?.frames)
-        logWriter = LogWriter(context, disk, replica, rejoin, peerRouter, clients, recorder)
+        logWriter = LogWriter(context, disk, replica, rejoin, peerRouter, clients, recorder, gate)
         rounds = ProposalRounds(context, replica, proposer, entries, readIndex, applier, raft, writes, dispatcher)
         idleFreeing = IdleFreeing(context, replica, rounds)
         replica.sink = replies

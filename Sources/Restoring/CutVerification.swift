@@ -18,6 +18,11 @@ package struct CutVerification {
         package internal(set) var count = 0
         /// Empty if the invariant holds.
         package internal(set) var problems: [String] = []
+
+        /// Adds the result of the same check on another shard.
+        package func merged(with other: Check) -> Check {
+            Check(name: name, label: label, items: items, count: count + other.count, problems: problems + other.problems)
+        }
     }
 
     package private(set) var checks: [Check] = []
@@ -25,14 +30,16 @@ package struct CutVerification {
 
     private let manifest: SnapshotManifest
     private let parts: [SnapshotPartFile]
+    private let shard: ShardID
     private let damaged: [String]
 
     /// - Parameters:
-    ///   - parts: the readable parts, ordered by node.
+    ///   - parts: the readable parts of `shard`, ordered by node.
     ///   - damaged: the errors of the parts that can't be read.
-    package init(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], damaged: [String] = []) {
+    package init(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shard: ShardID = .first, damaged: [String] = []) {
         self.manifest = manifest
         self.parts = parts
+        self.shard = shard
         self.damaged = damaged
         check("the parts are the ones that the manifest names", label: "the parts match the manifest", "parts", checkParts)
         check(
@@ -58,8 +65,8 @@ package struct CutVerification {
 
     private func checkParts(_ check: inout Check) {
         check.problems += damaged
-        if !manifest.contradictions.isEmpty { check.problems += manifest.contradictions }
-        for listed in manifest.parts {
+        if shard == .first { check.problems += manifest.contradictions }
+        for listed in manifest.parts where manifest.shard(of: listed.nodeIncarnation.node) == shard {
             guard let found = parts.first(where: { $0.part.nodeIncarnation.node == listed.nodeIncarnation.node }) else {
                 check.problems.append(
                     "the part of node \(listed.nodeIncarnation.node) is missing\(damaged.isEmpty ? "" : ", or can't be read")")
@@ -81,8 +88,7 @@ package struct CutVerification {
         for receiver in parts {
             for (channel, content) in zip(receiver.part.summary.incoming, receiver.part.contents) {
                 let name = "channel \(channel.from.node) -> \(receiver.part.nodeIncarnation.node), number \(channel.number)"
-                let sender = parts.first { $0.part.nodeIncarnation == channel.from }
-                let sent = sender?.part.summary.outgoing.first {
+                let sent = summary(of: channel.from)?.outgoing.first {
                     $0.to == receiver.part.nodeIncarnation.node && $0.number == channel.number
                 }?.sent
                 check.count += Int(clamping: channel.delivered) + Int(clamping: channel.inFlight)
@@ -100,6 +106,12 @@ package struct CutVerification {
                 }
             }
         }
+    }
+
+    /// The parts of other shards are not loaded. Their own verification compares them with the manifest.
+    private func summary(of sender: NodeIncarnation) -> PartSummary? {
+        if manifest.shard(of: sender.node) == shard { return parts.first { $0.part.nodeIncarnation == sender }?.part.summary }
+        return manifest.parts.first { $0.nodeIncarnation == sender }?.summary
     }
 
     private static func isFrame(_ bytes: [UInt8]) -> Bool {

@@ -34,6 +34,8 @@ package struct Restoration {
     /// The number of entries that were applied to the part's database.
     package let entriesApplied: Int
     package let guarantee: Guarantee
+    /// Every part is strict. If that holds in all shards, their states are of one point in time, even if parts are missing.
+    package let isStrict: Bool
     /// Members of the old cluster whose parts are missing.
     package let missing: [NodeID]
     /// The state, without the old cluster's sessions. This is the source part's own state machine, so that part must not be used
@@ -43,21 +45,23 @@ package struct Restoration {
     /// Restores the state from a cut.
     ///
     /// - Parameters:
-    ///   - parts: the available parts, in any order. The database of one of them is modified and becomes the restored state.
+    ///   - parts: the available parts of `shard`, in any order. The database of one of them is modified and becomes the restored state.
     ///   - allowsMissing: whether to restore even if parts are missing.
     ///   - scriptQuota: the `NodeOptions.scriptQuota` of the old cluster.
     /// - Throws: if the parts do not form a consistent cut, or if some are missing and `allowsMissing` is false.
     package init(
-        _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], allowsMissing: Bool = false,
+        _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shard: ShardID = .first, allowsMissing: Bool = false,
         scriptQuota: Int = NodeOptions.defaultScriptQuota
     ) throws(RestorationError) {
         let parts = parts.ordered { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
+        if manifest.shardCount > 1 { try Restoration.requireQuorum(parts, of: shard) }
         if parts.isEmpty { throw .noParts }
         if manifest.outcome == .aborted || manifest.outcome == .unknown { throw .unusableSnapshot(manifest.id, manifest.outcome) }
-        missing = Restoration.missing(manifest, parts)
+        missing = Restoration.missing(manifest, parts, shard)
         if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
-        try Restoration.verify(manifest, parts)
-        guarantee = Restoration.guarantee(parts, missing)
+        try Restoration.verify(manifest, parts, shard)
+        guarantee = missing.isEmpty ? .everything : manifest.shardCount > 1 || Restoration.isQuorum(parts) ? .majority : .minority
+        isStrict = parts.allSatisfy(\.part.summary.isStrict)
         let (chosen, end) = Restoration.choose(parts, guarantee)
         try Restoration.requireCommitted(parts, in: chosen.state, through: end)
         let entries = try Restoration.entries(of: chosen, through: end)
@@ -65,6 +69,10 @@ package struct Restoration {
         machine.requireScriptDecisions(afterEach: scriptQuota)
         machine.apply(entries)
         machine.resetSessions()
+        guard machine.shard?.record.shard ?? .first == shard, machine.shard?.record.slots.shardCount ?? 1 == manifest.shardCount
+        else {
+            throw .notApplicable(chosen.state.nodeIncarnation.node, "it does not hold shard \(shard) of \(manifest.shardCount)")
+        }
         check(machine.appliedIndex == end, "the restored state is at the chosen index")
         (source, entriesApplied) = (chosen.state.nodeIncarnation.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
@@ -72,14 +80,26 @@ package struct Restoration {
 
     // MARK: validating the cut
 
-    private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) -> [NodeID] {
-        let there = parts.map(\.part.nodeIncarnation.node)
-        let named = manifest.parts.map(\.nodeIncarnation.node).filter { !there.contains($0) }
-        return (manifest.missing.map(\.node) + named).ordered()
+    private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], _ shard: ShardID) -> [NodeID] {
+        let absent: [NodeID] = manifest.parts(of: shard, notIn: parts.map(\.part.nodeIncarnation.node))
+        return (manifest.missing.map(\.node).filter { manifest.shard(of: $0) == shard } + absent).ordered()
+    }
+
+    /// With a minority of one shard, the others may hold the effects of writes that this one has lost.
+    ///
+    /// The manifest can't decide this, because its initiator may not know the shard's latest members. If the parts are a quorum of
+    /// the best log's configuration, that log's node could win an election.
+    private static func requireQuorum(_ parts: [SnapshotPartFile], of shard: ShardID) throws(RestorationError) {
+        let there: [NodeID] = parts.map(\.part.nodeIncarnation.node)
+        if parts.isEmpty || !choose(parts, .majority).part.header.configuration.isQuorum({ there.contains($0) }) {
+            throw .noQuorum(shard, parts: there.count)
+        }
     }
 
     /// Rejects parts that do not belong together. Parts that are known to be missing are not reported again.
-    private static func verify(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(RestorationError) {
+    private static func verify(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], _ shard: ShardID)
+        throws(RestorationError)
+    {
         for (position, part) in parts.enumerated() {
             let node = part.part.nodeIncarnation.node
             if position > 0, parts[position - 1].part.nodeIncarnation.node == node {
@@ -92,20 +112,20 @@ package struct Restoration {
             }
         }
         var present = manifest
-        present.parts.removeAll { listed in !parts.contains { $0.part.nodeIncarnation.node == listed.nodeIncarnation.node } }
-        for check in CutVerification(present, parts).checks {
+        let absent: [NodeID] = manifest.parts(of: shard, notIn: parts.map(\.part.nodeIncarnation.node))
+        present.parts.removeAll { absent.contains($0.nodeIncarnation.node) }
+        for check in CutVerification(present, parts, shard: shard).checks {
             if let problem = check.problems.first { throw .inconsistentCut("\(problem) (\(check.name))") }
         }
     }
 
     // MARK: choosing the state
 
-    private static func guarantee(_ parts: [SnapshotPartFile], _ missing: [NodeID]) -> Guarantee {
-        if missing.isEmpty { return .everything }
+    private static func isQuorum(_ parts: [SnapshotPartFile]) -> Bool {
         // During a membership change the parts may name two configurations. Whichever one a missing leader used, its quorum
         // overlaps a quorum of each.
         let there = parts.map(\.part.nodeIncarnation.node)
-        return parts.allSatisfy { $0.header.configuration.isQuorum { there.contains($0) } } ? .majority : .minority
+        return parts.allSatisfy { $0.header.configuration.isQuorum { there.contains($0) } }
     }
 
     /// Chooses the part to start from, and the last entry of its log to apply.
@@ -173,6 +193,8 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
     case unusableSnapshot(SnapshotID, SnapshotOutcome)
     /// Parts are missing, and the caller did not allow that.
     case partsMissing([NodeID])
+    /// A sharded cluster's snapshot has too few parts of one shard.
+    case noQuorum(ShardID, parts: Int)
     /// The parts contradict each other. The text describes the problem and names the part.
     case inconsistentCut(String)
     case notApplicable(NodeID, String)
@@ -183,6 +205,8 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
         case .unusableSnapshot(let id, let outcome): "snapshot \(id) is \(outcome): there is nothing to restore"
         case .partsMissing(let nodes):
             "the parts of some nodes are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
+        case .noQuorum(let shard, let parts):
+            "the snapshot has the parts of only \(parts) of the nodes of shard \(shard), but needs a quorum of every shard"
         case .inconsistentCut(let problem): "the parts do not form a consistent snapshot: \(problem)"
         case .notApplicable(let node, let reason): "the part of node \(node) can't be restored: \(reason)"
         }

@@ -22,20 +22,18 @@ package struct RestoredDirectory {
     ///
     /// - Parameters:
     ///   - identity: the new cluster's id, the node's id, and a salt unique to the node.
-    ///   - nodeCount: the size of the new cluster, whose nodes are numbered from 1.
+    ///   - nodeCount: the size of the new cluster or shard, whose nodes are numbered from 1.
     ///   - fileID: a random number.
     package init(_ machine: StateMachine, identity: NodeIdentity, nodeCount: Int, fileID: UInt64) {
         check(nodeCount > 0 && nodeCount <= Configuration.membersMax, "a cluster has 1 to \(Configuration.membersMax) nodes")
-        check(
-            identity.nodeID.rawValue > 0 && Int(identity.nodeID.rawValue) <= nodeCount,
-            "the node's id is within the cluster's size")
+        let voters: [NodeID] = (1...nodeCount).map((machine.shard?.record.shard ?? .first).node)
+        check(voters.contains(identity.nodeID), "the node's id is within the cluster's size")
         self.identity = identity
         guard machine.appliedIndex > .zero else {
             stateFile = nil
             return
         }
         let name = StateFileFormat.fileName(group: .first, index: machine.appliedIndex)
-        let voters = (1...nodeCount).map { NodeID(UInt32($0)) }
         let header = StateFileHeader(
             clusterID: identity.clusterID, nodeID: identity.nodeID, group: .first, fileID: max(1, fileID),
             index: machine.appliedIndex, term: machine.appliedTerm, time: machine.time,

@@ -111,8 +111,8 @@ import Testing
         var member: Member = Member()
         member.receive(.floor(SnapshotID(.max)))
         #expect(throws: SnapshotRefusal.idsExhausted) { try member.begin() }
-        member.receive(.incarnations((3...66).map { NodeIncarnation(NodeID($0), Incarnation(5)) }))
-        #expect([64, 65].map { member.participant.newestIncarnation(of: NodeID($0)) } == [Incarnation(5), Incarnation(0)])
+        member.receive(.incarnations((3...1026).map { NodeIncarnation(NodeID($0), Incarnation(5)) }))
+        #expect([1024, 1025].map { member.participant.newestIncarnation(of: NodeID($0)) } == [Incarnation(5), Incarnation(0)])
     }
 
     @Test func aNodeAtItsLimitsDeclinesOrEndsFurtherSnapshots() {

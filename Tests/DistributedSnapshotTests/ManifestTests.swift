@@ -119,6 +119,17 @@ import Testing
         }
     }
 
+    @Test func onlyAShardedManifestHasVersion2() {
+        var sharded: SnapshotManifest = manifest { _ in }
+        sharded.shardCount = 3
+        var bytes: [UInt8] = encoded(sharded)
+        #expect(bytes.starts(with: Array("CRLM".utf8) + [2, 0, 0, 0, 3]) && decode(bytes) == sharded)
+        for count: UInt8 in [0, 1, 65] {
+            bytes[8] = count
+            #expect(decode(bytes) == nil)
+        }
+    }
+
     @Test func listsAndIDsHaveBounds() {
         func isValid(_ message: SnapshotMessage) -> Bool { message.encoded().withView { SnapshotMessage.decode($0) } == message }
         func nodes(_ ids: some Sequence<UInt32>) -> [NodeIncarnation] { ids.map { NodeIncarnation(NodeID($0), Incarnation(1)) } }
@@ -138,7 +149,7 @@ import Testing
             return .report(SnapshotReport(id: SnapshotID(1), nodeIncarnation: nodes([1])[0], body: .part(summary)))
         }
         for extra in 0...1 {
-            let (count, all) = (64 + extra, nodes(1...UInt32(64 + extra)))
+            let (count, all) = (64 + extra, nodes(1...UInt32(1024 + extra)))
             let (least, pair) = (UInt64(1 - extra), nodes([2, UInt32(3 - extra)]))
             let messages: [SnapshotMessage] = [
                 .incarnations(all), .incarnations(pair), .incarnations(nodes([UInt32(least)])), .floor(SnapshotID(least)),

@@ -61,12 +61,29 @@ import Testing
         #expect(refusal(&one) { $0.participants = [] } == .noParticipants)
         #expect(refusal(&one) { $0.timeLimit = Nanoseconds(0) } == .timeLimitOutOfRange)
         #expect(refusal(&one) { $0.timeLimit = Nanoseconds(.max) } == .timeLimitOutOfRange)
-        #expect(refusal(&one) { $0.participants = (1...65).map { NodeID($0) } } == .tooManyMembers(limit: 64))
+        #expect(refusal(&one) { $0.participants = (1...65).map { NodeID($0) } } == .tooManyParticipants(limit: 64))
         var high = participant { $0.node = NodeID(5000) }
         #expect(refusal(&high) { _ in } == .nodeNumberTooLarge(limit: 4095))
         let value1 = one.takeEffects()
         let value2 = high.takeEffects()
         #expect(value1.isEmpty && value2.isEmpty)
+    }
+
+    /// The table of known nodes keeps former members, so replacing members fills it.
+    @Test func formerMembersNeverPreventALink() {
+        var one = participant()
+        for node in (2...1_100).map({ NodeID($0) }) {
+            one.channelOpened(node, incarnation: Incarnation(1), now: Instant(nanoseconds: 0))
+            one.channelClosed(node, now: Instant(nanoseconds: 0))
+            let effects = one.takeEffects()
+            if node == NodeID(100) { #expect(refusal(&one) { _ in } == nil) }
+            guard node == NodeID(1_100) else { continue }
+            guard case .send(_, let opening) = effects.first else {
+                return #expect(Bool(false), "a channel begins with an opening")
+            }
+            #expect(opening.withView { SnapshotMessage.decode($0) } != nil)
+        }
+        #expect(refusal(&one) { _ in } == .tooManyMembers(limit: 1024))
     }
 
     @Test func concurrentSnapshotsAreLimited() {

@@ -29,9 +29,9 @@ import Client
     }
 
     @Test func unsupportedFeatureIsRefusedOnlyWithShards() throws {
-        try cluster(shards: 1).requireUnsharded(for: "snapshots")
+        try cluster(shards: 1).requireUnsharded(for: "recover", use: "snapshot restore")
         let sharded: ClusterFile = try cluster(shards: 2)
-        #expect(throws: Failure.self) { try sharded.requireUnsharded(for: "snapshots") }
+        #expect(throws: Failure.self) { try sharded.requireUnsharded(for: "recover", use: "snapshot restore") }
     }
 
     @Test func shardComesFromTheOptionOrTheNode() throws {

@@ -32,55 +32,21 @@ import Testing
         return (cluster, leader, client)
     }
 
-    /// Loads the parts of a snapshot from the machines that have one.
-    private func parts(_ id: SnapshotID, _ cluster: MiniCluster) throws -> [SnapshotPartFile] {
-        try cluster.machines.compactMap { machine in
-            guard let bytes = machine.disk.files[SnapshotFile.part(id).name] else { return nil }
-            var loader = SnapshotPartFile.Loader(
-                file: "node-\(machine.id).part", clusterID: cluster.clusterID, nodeID: machine.id, commands: .standard)
-            var problem: StorageError?
-            bytes.withView { view in
-                do throws(StorageError) { try loader.append(view) } catch { problem = error }
-            }
-            if let problem { throw problem }
-            return try loader.finish()
-        }
-    }
-
     private func cut(_ cluster: MiniCluster, from index: Int, _ options: String = "TIMEOUT 100") throws -> Cut {
         let machine = cluster.machines[index]
         let client = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE \(options)\r\n", client, machine)
         cluster.run(milliseconds: 120)
         let item = try #require(machine.node?.components.archive.items.last)
-        return (try #require(item.manifest), try parts(item.id, cluster))
+        return (try #require(item.manifest), try cluster.parts(of: item.id))
     }
 
     // MARK: the new cluster
 
     private let newID = ClusterID(high: 77, low: 78)
 
-    /// The files of one node, as a driver writes them.
     private func files(_ restoration: Restoration, node: UInt32, of count: Int, budget: Int = 1 << 20) -> [FileName: [UInt8]] {
-        let identity = NodeIdentity(clusterID: newID, nodeID: NodeID(node), salt: 7)
-        var directory = RestoredDirectory(restoration.machine, identity: identity, nodeCount: count, fileID: UInt64(node) * 31)
-        var files: [FileName: [UInt8]] = [NodeIdentity.fileName: identity.encode()]
-        while true {
-            let actions = directory.next(budgetBytes: budget)
-            if actions.isEmpty { break }
-            for action in actions {
-                switch action {
-                case .extend(let name, let offset, let block):
-                    let before = offset == 0 ? [] : files[name.temporary] ?? []
-                    #expect(before.count == offset)
-                    files[name.temporary] = before + block.buffer.view.array
-                case .publish(let name): files[name] = files.removeValue(forKey: name.temporary)
-                default: Issue.record("a directory is written by extend and publish")
-                }
-            }
-        }
-        #expect(directory.stateFile.map { files[$0]?.count == directory.byteCount } ?? true)
-        return files
+        MiniCluster.files(restoration, node: NodeID(node), of: count, in: newID, budget: budget)
     }
 
     private func start(_ restoration: Restoration, nodes: UInt32) throws -> (MiniCluster, leader: Int) {

@@ -76,13 +76,13 @@ import Testing
         let options = RunOptions(seed: 1, nodeCount: parts.count, duration: .milliseconds(300))
         var random = RandomGenerator(seed: 1)
         var startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
-        startingPoint.committedTerms.append(startingPoint.entryTerm)
+        startingPoint.groups[0].committedTerms.append(startingPoint.groups[0].entryTerm)
         let violation = Simulation(options, from: startingPoint).run().violation
         #expect(
             violation?.kind == .leaderCompleteness || violation?.kind == .committedEntryChanged,
             "\(String(describing: violation))")
         startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
-        startingPoint.states[0].digest ^= 1
+        startingPoint.groups[0].states[0].digest ^= 1
         #expect(Simulation(options, from: startingPoint).run().violation?.kind == .stateDigest)
     }
 

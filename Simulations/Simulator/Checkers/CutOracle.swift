@@ -54,6 +54,8 @@ struct CutOracle {
     }
 
     private let count: Int
+    /// The node of each machine.
+    private var ids: [NodeID]
     /// The vector clock of each machine.
     private var clocks: [[Int]]
     /// For each machine: the newest incarnation of each node that its current incarnation depends on, directly or indirectly.
@@ -80,10 +82,19 @@ struct CutOracle {
 
     init(machines count: Int) {
         self.count = count
+        ids = (1...count).map { NodeID(UInt32($0)) }
         clocks = Array(repeating: Array(repeating: 0, count: count), count: count)
         opened = Array(repeating: Array(repeating: 0, count: count), count: count)
         runs = opened
         departures = Array(repeating: [], count: count)
+    }
+
+    /// Call for each machine of a sharded cluster, whose ids are not consecutive.
+    mutating func name(_ machine: Int, _ id: NodeID) { ids[machine] = id }
+
+    private func index(of node: NodeID) -> Int {
+        guard let index = ids.firstIndex(of: node) else { unreachable("a node in a snapshot has a machine") }
+        return index
     }
 
     // MARK: events
@@ -104,7 +115,7 @@ struct CutOracle {
 
     mutating func sends(_ machine: Int, link: Int, side: Int, checksum: UInt32) throws(Violation) {
         guard let channel = open[CutOracle.key(link, side)] else {
-            throw Violation(.cut, "node \(machine + 1) sends on link \(link), which is not open")
+            throw Violation(.cut, "node \(ids[machine]) sends on link \(link), which is not open")
         }
         clocks[machine][machine] += 1
         channel.frames.append(
@@ -116,7 +127,7 @@ struct CutOracle {
         guard let channel = open[CutOracle.key(link, side)], channel.received < channel.frames.count,
             channel.frames[channel.received].checksum == checksum
         else {
-            throw Violation(.cut, "node \(machine + 1) receives a frame on link \(link) that was not sent or is out of order")
+            throw Violation(.cut, "node \(ids[machine]) receives a frame on link \(link) that was not sent or is out of order")
         }
         let place = channel.received
         for index in 0..<count { clocks[machine][index] = max(clocks[machine][index], channel.frames[place].clock[index]) }
@@ -138,7 +149,7 @@ struct CutOracle {
         order += 1
         let record = Record(at: clocks[machine][machine], clock: clocks[machine], order: order)
         if records.updateValue(record, forKey: Place(id: id, machine: machine)) != nil {
-            throw Violation(.cut, "node \(machine + 1) records snapshot \(id) twice")
+            throw Violation(.cut, "node \(ids[machine]) records snapshot \(id) twice")
         }
         // A node may learn late of an aborted snapshot and still record. No manifest lists that part.
         if outcomes[id] == .aborted { return }
@@ -156,7 +167,7 @@ struct CutOracle {
         if one.clock[sender] <= other.at { return }
         throw Violation(
             .cut,
-            "snapshot \(id): node \(machine + 1) knows event \(one.clock[sender]) of node \(sender + 1), which recorded at \(other.at)"
+            "snapshot \(id): node \(ids[machine]) knows event \(one.clock[sender]) of node \(ids[sender]), which recorded at \(other.at)"
         )
     }
 
@@ -174,7 +185,7 @@ struct CutOracle {
     func finds(_ part: SnapshotPart, _ machine: Int) throws(Violation) {
         if parts[Place(id: part.id, machine: machine)] == part { return }
         throw Violation(
-            .cut, "snapshot \(part.id): the part that node \(machine + 1) has stored differs from the one that it recorded")
+            .cut, "snapshot \(part.id): the part that node \(ids[machine]) has stored differs from the one that it recorded")
     }
 
     // MARK: checks
@@ -191,7 +202,7 @@ struct CutOracle {
             throw Violation(.cut, "snapshot \(manifest.id) contradicts itself: \(contradiction)")
         }
         if manifest.outcome != .aborted {
-            named += manifest.parts.map { (manifest.id, Int($0.nodeIncarnation.node.rawValue) - 1) }
+            named += manifest.parts.map { (manifest.id, index(of: $0.nodeIncarnation.node)) }
         }
         for part in manifest.parts { try verify(part, manifest) }
         for channel in manifest.channels { try verify(channel, manifest) }
@@ -200,12 +211,13 @@ struct CutOracle {
 
     /// Checks the recorded contents of the channels to one node.
     private mutating func verify(_ part: SnapshotManifest.Part, _ manifest: SnapshotManifest) throws(Violation) {
-        let receiver = Int(part.nodeIncarnation.node.rawValue) - 1
+        let receiver = index(of: part.nodeIncarnation.node)
         guard let stored = parts[Place(id: manifest.id, machine: receiver)], stored.summary == part.summary else {
-            throw Violation(.cut, "snapshot \(manifest.id): node \(receiver + 1) did not record the part that the manifest lists")
+            throw Violation(
+                .cut, "snapshot \(manifest.id): node \(ids[receiver]) did not record the part that the manifest lists")
         }
         for source in part.summary.sources where manifest.parts.contains(where: { $0.nodeIncarnation.node == source.from }) {
-            let sender = Int(source.from.rawValue) - 1
+            let sender = index(of: source.from)
             var found: [UInt32] = []
             var isTruncated = false
             for (channel, content) in zip(stored.summary.incoming, stored.contents) where channel.from.node == source.from {
@@ -221,7 +233,7 @@ struct CutOracle {
             if source.end.isExact ? found != wanted : found != Array(wanted.prefix(found.count)) {
                 throw Violation(
                     .cut,
-                    "snapshot \(manifest.id): \(found.count) frames are recorded from node \(sender + 1) to node \(receiver + 1), "
+                    "snapshot \(manifest.id): \(found.count) frames are recorded from node \(ids[sender]) to node \(ids[receiver]), "
                         + "\(wanted.count) were in flight (\(source.end))")
             }
         }
@@ -237,8 +249,8 @@ struct CutOracle {
 
     /// Checks the frame counts of one channel.
     private func verify(_ listed: SnapshotManifest.Channel, _ manifest: SnapshotManifest) throws(Violation) {
-        let from = Int(listed.from.node.rawValue) - 1
-        let to = Int(listed.to.rawValue) - 1
+        let from = index(of: listed.from.node)
+        let to = index(of: listed.to)
         guard let sender = records[Place(id: manifest.id, machine: from)],
             let receiver = records[Place(id: manifest.id, machine: to)],
             let channel = channels.first(where: {
@@ -260,7 +272,7 @@ struct CutOracle {
 
     private func checkRealTime(_ manifest: SnapshotManifest) throws(Violation) {
         let places = manifest.parts.compactMap { part -> (machine: Int, order: UInt64)? in
-            let machine = Int(part.nodeIncarnation.node.rawValue) - 1
+            let machine = index(of: part.nodeIncarnation.node)
             return records[Place(id: manifest.id, machine: machine)].map { (machine, $0.order) }
         }
         let last = places.map(\.order).max() ?? 0
@@ -268,7 +280,7 @@ struct CutOracle {
             guard let early = departures[machine].last(where: { $0 < last }), early > recorded else { continue }
             throw Violation(
                 .cut,
-                "snapshot \(manifest.id) is strict, but a reply left node \(machine + 1) between its record and the last one")
+                "snapshot \(manifest.id) is strict, but a reply left node \(ids[machine]) between its record and the last one")
         }
     }
 

@@ -10,7 +10,7 @@ final class RaftChecker: GroupComponent {
     private var contents = CommittedContents()
 
     override init(_ world: World, shard: ShardID) {
-        if let startingPoint = world.startingPoint {
+        if let startingPoint = world.startingPoint?.groups[shard.rawValue] {
             committed = CommittedLog(
                 first: startingPoint.committedFrom, terms: startingPoint.committedTerms, knownBy: startingPoint.knownBy,
                 in: startingPoint.knownIn

@@ -23,6 +23,7 @@ final class SnapshotChecker: Component {
     func attach(_ node: Node, on machine: Machine) {
         guard options.takesSnapshots else { return }
         node.channelEvents = []
+        cuts.name(machine.index, machine.id)
         cuts.starts(machine.index, run: node.incarnation.rawValue)
     }
 
@@ -155,6 +156,9 @@ final class SnapshotChecker: Component {
         case .error where reply.isError("LOADING this node lost data"): return
         // Neither does a node of a new cluster until the users of its ACL file are in the log.
         case .error where reply.isError("LOADING this node does not have the cluster's users yet"): return
+        // Nor does a node of a new sharded cluster know the other shards at once.
+        case .error where reply.isError("LOADING a new shard serves clients once"): return
+        case .error where reply.isError("LOADING this node does not know the members of all shards"): return
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         default: break
@@ -188,9 +192,8 @@ final class SnapshotChecker: Component {
     private func partsOnDisks(_ manifest: SnapshotManifest) throws(Violation) -> [SnapshotPartFile]? {
         var parts: [SnapshotPartFile] = []
         for listed in manifest.parts {
-            guard let part = try reportedPart(manifest.id, of: machines[Int(listed.nodeIncarnation.node.rawValue) - 1]) else {
-                return nil
-            }
+            guard let machine = world.machine(listed.nodeIncarnation.node), let part = try reportedPart(manifest.id, of: machine)
+            else { return nil }
             parts.append(part)
         }
         return parts

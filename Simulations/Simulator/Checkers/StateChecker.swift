@@ -25,7 +25,7 @@ final class StateChecker: GroupComponent {
         self.membershipTracker = membershipTracker
         fileSampler = FileSampler(machines: world.options.machinesMax, stateFilesOneIn: world.options.changesMembers ? 2 : 8)
         // The snapshot's own verification has already compared these.
-        for state in world.startingPoint?.states ?? [] {
+        for state in world.startingPoint?.groups[shard.rawValue].states ?? [] {
             try? digests.applied(state.node, through: state.appliedIndex, digest: state.digest)
         }
         super.init(world, shard: shard)

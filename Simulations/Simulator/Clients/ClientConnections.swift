@@ -28,7 +28,11 @@ final class ClientConnections: Component {
         {
             target = leader.index
         }
-        if case .auditor(let only) = client.role { target = only }
+        switch client.role {
+        case .auditor(let only): target = only
+        case .snapshots, .lastSnapshot: if options.isSharded { target = client.random.choice(of: world.group(.first)).index }
+        default: break
+        }
         client.isConnecting = true
         client.epoch += 1
         let wait = network.drawRoundTrip()

@@ -44,7 +44,7 @@ final class MachineFactory: Component {
         activeFaults.setDiskFaults(disk)
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
         disk.durable = DurableContents(of: identity)
-        if index < options.nodeCount {
+        if index < options.shardCount * options.nodeCount {
             for (name, bytes) in startingPoint?.files[index] ?? [:] { disk.install(name, bytes: bytes) }
         }
         let drift =

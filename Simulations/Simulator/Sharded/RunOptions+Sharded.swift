@@ -28,14 +28,26 @@ extension RunOptions {
         case 1: options.draw(.outages, &random)
         default: options.drawShardFaults(&random)
         }
+        // The snapshot checks would reject replicas that differ.
+        options.takesSnapshots = random.chance(1, in: 2) && !options.faultWeights.contains { $0.kind == .corruptReplica }
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options
     }
 
+    /// The options of a run that starts from a restored snapshot. It omits the applications that need empty keys.
+    static func continuing(shards: Int, seed: UInt64, nodeCount: Int, duration: Nanoseconds) -> RunOptions {
+        var options: RunOptions = sharded(seed: seed, nodeCount: nodeCount, duration: duration)
+        options.shardCount = shards
+        options.omittedFeatures = [ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name]
+        return options
+    }
+
     private mutating func omitUnshardedFeatures() {
         (composedClientCount, readModeClientCount, favouredFeatures, evictionPolicies) = (0, 0, [], [])
-        (takesSnapshots, inspects, runsDrills, mixesReleases) = (false, false, false, false)
+        (inspects, runsDrills, mixesReleases) = (false, false, false)
+        // A snapshot sends a marker on every link, and the nodes store many more parts.
+        snapshotInterval = max(snapshotInterval, .milliseconds(100))
         (changesParameters, node.parameters, latencyBound, hasSlowDisk) = (false, [], nil, false)
         let ofOneGroup: [FaultKind] = [.figure8, .doubleVote, .lostCopy, .bareQuorum, .deposeLeader]
         faultWeights.removeAll { ofOneGroup.contains($0.kind) }

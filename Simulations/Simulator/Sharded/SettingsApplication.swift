@@ -19,7 +19,9 @@ final class SettingsApplication: Application {
     /// The changes that may be executed at any time, because their outcome is unknown.
     private var unanswered: Set<Int> = []
 
+    /// A restored cluster only has to finish the changes that were under way.
     override func addClients() {
+        if startingPoint != nil { return }
         administrator = addClients(1)[0]
         users = addClients(3)
     }

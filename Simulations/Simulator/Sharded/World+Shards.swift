@@ -26,6 +26,11 @@ extension World {
 
     func owner(of key: String) -> ShardID { owner(of: Array(key.utf8)) }
 
+    /// A key's value, given the state of each shard; nil if the model can't represent it.
+    func value(of key: [UInt8], in states: [StateMachine]) -> KeyValue? {
+        StateReader(states[owner(of: key).rawValue]).value(of: key)
+    }
+
     /// A hash tag, with its braces, that belongs to the shard.
     func tag(in shard: ShardID) -> String {
         var number: Int = 0

@@ -46,11 +46,15 @@ final class ContinuationRunner: Component {
     /// Called when a snapshot ends. May start another cluster from it.
     func continueFrom(_ manifest: SnapshotManifest, readParts: () throws(Violation) -> [SnapshotPartFile]?) throws(Violation) {
         guard options.continuesFromCuts, manifest.outcome != .aborted else { return }
-        guard planner.drawWhetherToContinue(), let parts = try readParts() else { return }
-        if manifest.missing.isEmpty, hasAllMembers(manifest), planner.drawWhetherToResume(manifest.id) {
+        let continues: Bool = planner.drawWhetherToContinue()
+        // Few cuts catch a message or a write between two shards, so every one is restored and checked.
+        guard continues || options.isSharded, let parts = try readParts() else { return }
+        if !options.isSharded, manifest.missing.isEmpty, hasAllMembers(manifest), planner.drawWhetherToResume(manifest.id) {
             try resume(manifest, parts)
         } else {
-            try restore(manifest, parts)
+            let shardSize: Int? = options.isSharded ? planner.random.choice(of: [1, 3]) : nil
+            guard let restorations = try restore(manifest, parts, shardSize: shardSize), continues else { return }
+            try runOn(from: restorations, of: manifest.id, shardSize: shardSize)
         }
     }
 
@@ -64,30 +68,48 @@ final class ContinuationRunner: Component {
 
     // MARK: restored clusters
 
-    private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
-        let restoration: Restoration
+    /// Restores and checks the state of each shard. Returns nil if the parts are too few for any guarantee.
+    private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shardSize: Int?) throws(Violation)
+        -> [Restoration]?
+    {
+        var restorations: [Restoration] = []
         do throws(RestorationError) {
-            restoration = try Restoration(manifest, parts, allowsMissing: true, scriptQuota: options.scriptQuota)
+            var across: CrossShardVerification = CrossShardVerification()
+            for shard in options.shards {
+                let own: [SnapshotPartFile] = parts.filter { $0.part.nodeIncarnation.node.shard == shard }
+                let restoration: Restoration = try Restoration(
+                    manifest, own, shard: shard, allowsMissing: true, scriptQuota: options.scriptQuota)
+                across.add(restoration.machine)
+                if let shardSize { restoration.machine.resetMembersOfOtherShards(nodeCount: shardSize) }
+                restorations.append(restoration)
+            }
+            try across.require()
         } catch {
+            if case .noQuorum(_, let count) = error, options.changesMembers || 2 * count <= options.nodeCount { return nil }
             throw Violation(.restoration, "snapshot \(manifest.id) can't be restored: \(error)")
         }
-        note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.guarantee)")
-        if restoration.guarantee == .minority { return }
+        let how: String = "restored through entry \(restorations.map { "\($0.index)" }.joined(separator: ", "))"
+        note("snapshot \(manifest.id) is \(how), \(restorations.map(\.guarantee))")
+        if restorations[0].guarantee == .minority { return nil }
+        // Shards also hold back their logs, so missing parts don't blur the point in time.
+        let isStrict: Bool = options.isSharded ? restorations.allSatisfy(\.isStrict) : manifest.isStrict
+        try checkCut(manifest, keyValues(restorations.map(\.machine)), isStrict: isStrict, how)
+        return restorations
+    }
+
+    private func runOn(from restorations: [Restoration], of id: SnapshotID, shardSize: Int?) throws(Violation) {
         planner.noteStarted()
         world.statistics.restored += 1
-        let reader = StateReader(restoration.machine)
-        try checkCut(manifest, keyValues(reader), "restored through entry \(restoration.index)")
         var startingPointRandom = RandomGenerator(seed: planner.random.next())
-        let nodes = planner.random.choice(of: [1, 2, 3, 5])
-        let startingPoint = StartingPoint(restoration, nodes: nodes, random: &startingPointRandom)
-        let simulation = Simulation(continuation(nodes: nodes), from: startingPoint)
-        try run(simulation, "was restored from snapshot \(manifest.id)")
+        let nodes = shardSize ?? planner.random.choice(of: [1, 2, 3, 5])
+        let startingPoint = StartingPoint(restorations, nodes: nodes, random: &startingPointRandom)
+        try run(Simulation(continuation(nodes: nodes), from: startingPoint), "was restored from snapshot \(id)")
     }
 
     /// Checks the restored state against the client history. It must include commands answered before the cut and exclude those
     /// sent after it; the rest are optional. A strict cut is a point in real time. For other cuts, only the first and last record
     /// are known.
-    private func checkCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
+    private func checkCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], isStrict: Bool, _ how: String) throws(Violation) {
         guard let marks = planner.marks(of: manifest.id) else { unreachable("at least one node has recorded for a cut") }
         for key in 0..<keyWorkload.keys.count {
             guard let value = values[key] else {
@@ -97,7 +119,7 @@ final class ContinuationRunner: Component {
                 )
             }
             let before = keyWorkload.history.operations(
-                on: key, sentBefore: marks.last, answeredBefore: manifest.isStrict ? marks.last : marks.first)
+                on: key, sentBefore: marks.last, answeredBefore: isStrict ? marks.last : marks.first)
             let checker = KeyChecker(
                 name: keyWorkload.keys.name(key), use: keyWorkload.keys.uses[key], initial: keyWorkload.initial.values[key])
             do throws(Violation) {
@@ -108,8 +130,8 @@ final class ContinuationRunner: Component {
         }
     }
 
-    private func keyValues(_ reader: StateReader) -> [KeyValue?] {
-        (0..<keyWorkload.keys.count).map { reader.value(of: keyWorkload.keys.name($0)) }
+    private func keyValues(_ states: [StateMachine]) -> [KeyValue?] {
+        (0..<keyWorkload.keys.count).map { world.value(of: keyWorkload.keys.name($0), in: states) }
     }
 
     // MARK: resumed clusters
@@ -130,12 +152,16 @@ final class ContinuationRunner: Component {
         simulation.workloads.keys.onInitialState = { values = self.keyValues($0) }
         try run(simulation, "was resumed from snapshot \(manifest.id)")
         guard let values else { throw Violation(.restoration, "the cluster resumed from snapshot \(manifest.id) never started") }
-        try checkCut(manifest, values, "with its logs decided by seed \(options.seed)")
+        try checkCut(manifest, values, isStrict: manifest.isStrict, "with its logs decided by seed \(options.seed)")
     }
 
     /// The options of a short run with a new seed.
     private func continuation(nodes: Int) -> RunOptions {
-        var next = RunOptions(seed: planner.random.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
+        let (seed, duration): (UInt64, Nanoseconds) = (planner.random.next() >> 1, .milliseconds(600))
+        var next: RunOptions =
+            options.isSharded
+            ? .continuing(shards: options.shardCount, seed: seed, nodeCount: nodes, duration: duration)
+            : RunOptions(seed: seed, nodeCount: nodes, duration: duration)
         next.registerCount = options.registerCount
         next.collections = options.collections
         // The inherited log has entries that let scripts continue for quotas of this size.

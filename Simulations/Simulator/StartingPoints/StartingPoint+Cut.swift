@@ -12,6 +12,7 @@ package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvert
     case partsMissing([NodeID])
     case inconsistentCut(String)
     case damaged(StorageError)
+    case sharded
 
     package var description: String {
         switch self {
@@ -19,6 +20,7 @@ package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvert
             "every node's part is needed, and these are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
         case .inconsistentCut(let problem): "the parts do not form a consistent cut: \(problem)"
         case .damaged(let error): "\(error)"
+        case .sharded: "the simulator can't resume the snapshot of a sharded cluster"
         }
     }
 }
@@ -33,6 +35,7 @@ extension StartingPoint {
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], log: LogOptions, random: inout RandomGenerator
     ) throws(StartingPointError) {
+        if manifest.shardCount > 1 { throw .sharded }
         let parts = parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
         let absent = manifest.parts.map(\.nodeIncarnation.node).filter { node in
             !parts.contains { $0.part.nodeIncarnation.node == node }
@@ -55,20 +58,25 @@ extension StartingPoint {
         let times = parts.flatMap { [$0.state.recordedAt, $0.state.time] }
         wall = times.max() ?? WallTime(microseconds: 0)
         frames = parts.flatMap(StartingPoint.frames)
-        entryTerm = parts.reduce(.zero) { max($0, $1.state.termRuns.last?.term ?? $1.state.appliedTerm) }
+        var entryTerm: Term = parts.reduce(.zero) { max($0, $1.state.termRuns.last?.term ?? $1.state.appliedTerm) }
         for frame in frames {
             guard let message = frame.payload.withView({ MessageCodec.decode($0, from: frame.from, to: frame.to) }),
                 case .append(let append) = message.body
             else { continue }
             entryTerm = max(entryTerm, append.entries.last?.term ?? .zero)
         }
-        states = parts.map {
+        let states: [State] = parts.map {
             State(node: $0.state.nodeIncarnation.node, appliedIndex: $0.state.appliedIndex, digest: $0.part.summary.stateDigest)
         }
-        leaders = parts.filter { $0.state.role == .leader }.map { ($0.state.nodeIncarnation.node, $0.state.term) }
-        (committedFrom, committedTerms) = StartingPoint.committed(parts)
+        let committed: (from: LogIndex, terms: [Term]) = StartingPoint.committed(parts)
         let best = parts.max { $0.state.commitIndex < $1.state.commitIndex }
-        (knownBy, knownIn) = (best?.state.nodeIncarnation.node ?? nodes[0], best?.state.term ?? .zero)
+        groups = [
+            Group(
+                committedFrom: committed.from, committedTerms: committed.terms,
+                knownBy: best?.state.nodeIncarnation.node ?? nodes[0], knownIn: best?.state.term ?? .zero, entryTerm: entryTerm,
+                states: states,
+                leaders: parts.filter { $0.state.role == .leader }.map { ($0.state.nodeIncarnation.node, $0.state.term) })
+        ]
     }
 
     /// The terms of the entries known to be committed, as far back as the logs reach without a gap.

@@ -6,31 +6,38 @@ import Restoring
 import Storage
 
 extension StartingPoint {
-    /// A new cluster that starts from a restored state.
-    init(_ restoration: Restoration, nodes: Int, random: inout RandomGenerator) {
+    /// A new cluster that starts from the restored state of each shard. Shards must already know their new size.
+    init(_ restorations: [Restoration], nodes: Int, random: inout RandomGenerator) {
         let clusterID = ClusterID(high: random.next(), low: random.next())
-        identities = []
-        files = []
-        for index in 0..<nodes {
-            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(index + 1)), salt: random.next())
-            var directory = RestoredDirectory(restoration.machine, identity: identity, nodeCount: nodes, fileID: random.next())
-            let made = MemoryDirectory()
-            made.install(NodeIdentity.fileName, identity.encode())
-            while true {
-                let actions = directory.next(budgetBytes: 1 + random.index(below: 1 << 14))
-                if actions.isEmpty { break }
-                for action in actions { made.perform(action) }
+        (identities, files, groups) = ([], [], [])
+        wall = restorations.map(\.time).max() ?? WallTime(microseconds: 0)
+        for (number, restoration) in restorations.enumerated() {
+            for id in (1...nodes).map(ShardID(number).node) {
+                let identity = NodeIdentity(clusterID: clusterID, nodeID: id, salt: random.next())
+                identities.append(identity)
+                files.append(Self.directory(of: identity, with: restoration.machine, nodes: nodes, random: &random))
             }
-            identities.append(identity)
-            files.append(made.files)
+            let (isEmpty, digest): (Bool, Digest) = (restoration.index == .zero, restoration.machine.digest())
+            let state: State = State(
+                node: ShardID(number).node(1), appliedIndex: restoration.index, digest: digest.high ^ digest.low)
+            groups.append(
+                Group(
+                    committedFrom: restoration.index, committedTerms: isEmpty ? [] : [restoration.term],
+                    knownBy: restoration.source,
+                    knownIn: restoration.term, entryTerm: restoration.term, states: isEmpty ? [] : [state]))
         }
-        wall = restoration.time
-        committedFrom = restoration.index
-        committedTerms = restoration.index == .zero ? [] : [restoration.term]
-        (knownBy, knownIn, entryTerm) = (restoration.source, restoration.term, restoration.term)
-        let digest = restoration.machine.digest()
-        states =
-            restoration.index == .zero
-            ? [] : [State(node: NodeID(1), appliedIndex: restoration.index, digest: digest.high ^ digest.low)]
+    }
+
+    private static func directory(
+        of identity: NodeIdentity, with machine: StateMachine, nodes: Int, random: inout RandomGenerator
+    ) -> [FileName: [UInt8]] {
+        var directory = RestoredDirectory(machine, identity: identity, nodeCount: nodes, fileID: random.next())
+        let made = MemoryDirectory()
+        made.install(NodeIdentity.fileName, identity.encode())
+        while true {
+            let actions = directory.next(budgetBytes: 1 + random.index(below: 1 << 14))
+            if actions.isEmpty { return made.files }
+            for action in actions { made.perform(action) }
+        }
     }
 }

@@ -22,26 +22,33 @@ package struct StartingPoint: Sendable {
         var digest: UInt64
     }
 
-    /// Indexed by node id minus 1.
+    /// What is known about the log of one Raft group.
+    struct Group: Sendable {
+        /// The terms of the entries known to be committed, from `committedFrom` on; and which node knew this, in which term.
+        var committedFrom: LogIndex
+        var committedTerms: [Term]
+        var knownBy: NodeID
+        var knownIn: Term
+        /// The highest term of any entry in a log or in flight.
+        var entryTerm: Term
+        var states: [State]
+        /// The known leaders and their terms.
+        var leaders: [(node: NodeID, term: Term)] = []
+    }
+
+    /// Indexed by machine.
     package internal(set) var identities: [NodeIdentity]
     var files: [[FileName: [UInt8]]]
     /// Nodes that are no longer members.
     var gone: [NodeID] = []
     /// No clock starts earlier than this, because the log's time never goes back.
     var wall: WallTime
-    /// The terms of the entries known to be committed, from `committedFrom` on; and which node knew this, in which term.
-    var committedFrom: LogIndex
-    var committedTerms: [Term]
-    var knownBy: NodeID
-    var knownIn: Term
-    /// The highest term of any entry in a log or in flight.
-    var entryTerm: Term
-    var states: [State]
-    /// The known leaders and their terms.
-    var leaders: [(node: NodeID, term: Term)] = []
+    /// By shard.
+    var groups: [Group]
     var frames: [Frame] = []
 
-    package var nodeCount: Int { identities.count }
+    /// In each shard.
+    package var nodeCount: Int { identities.count / groups.count }
 }
 
 /// An in-memory directory that executes disk operations immediately.

@@ -8,8 +8,8 @@ final class KeyWorkload: Component {
     private(set) var history = History()
     private(set) var keys: KeySpace
     private(set) var initial: InitialState
-    /// Called with the initial state once it is known (`startClientsIfDecided`).
-    var onInitialState: ((StateReader) -> Void)?
+    /// Called with the initial state of each shard once it is known (`startClientsIfDecided`).
+    var onInitialState: (([StateMachine]) -> Void)?
     /// For `PlantedFault.staleRead`: the last reply to a read of each key.
     private var lastRead: [Int: Reply] = [:]
 
@@ -107,10 +107,17 @@ final class KeyWorkload: Component {
     /// Starts the clients once the initial state is known. Inherited entries that were not known to be committed may be committed
     /// or lost. Applying the first entry of a new term decides this, because that entry follows all that survive.
     func startClientsIfDecided(_ node: Node) throws(Violation) {
-        guard let startingPoint, node.machine.appliedTerm > startingPoint.entryTerm else { return }
-        let reader = StateReader(node.machine)
-        onInitialState?(reader)
-        initial.decide(keys.fit { reader.value(of: $0) }, hasExpiringKeys: node.machine.expiringKeyCount(0) != 0)
+        guard let startingPoint else { return }
+        var states: [StateMachine] = []
+        for (shard, group) in zip(options.shards, startingPoint.groups) {
+            guard let state = (shard == node.id.shard ? node : world.leader(of: shard)?.node)?.machine,
+                state.appliedTerm > group.entryTerm
+            else { return }
+            states.append(state)
+        }
+        onInitialState?(states)
+        let hasExpiringKeys: Bool = states.contains { $0.expiringKeyCount(0) != 0 }
+        initial.decide(keys.fit { [world] in world.value(of: $0, in: states) }, hasExpiringKeys: hasExpiringKeys)
         note("the clients start after entry \(node.machine.appliedIndex)")
     }
 

@@ -49,7 +49,7 @@ struct BenchCommand {
         for target in targets where load.workload == .transaction {
             // The keys of a transaction are random, so nearly every one would fail with CROSSSLOT.
             if try Connection(to: target.addresses[0]).askForShards() != nil {
-                throw .unsupportedWithShards("'bench --workload transaction'")
+                throw .unsupportedWithShards("bench --workload transaction", use: "bench --workload set")
             }
         }
     }

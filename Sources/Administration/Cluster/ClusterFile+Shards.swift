@@ -1,4 +1,3 @@
-import ArgumentParsing
 import Base
 import Client
 import Database
@@ -11,16 +10,11 @@ extension ClusterFile {
 
     func nodes(in shard: ShardID) -> [Node] { nodes.filter { self.shard(ofNode: $0.id) == shard } }
 
-    /// - Parameter feature: what the caller is about to use, for the message.
-    package func requireUnsharded(for feature: String) throws(Failure) {
-        if slots != nil { throw .unsupportedWithShards(feature) }
-    }
-
-    /// The cluster of `--server` or `--data`, for a command on its snapshots.
-    static func chosenForSnapshots(_ values: Values) throws(Failure) -> ClusterFile {
-        let cluster: ClusterFile = try chosen(values)
-        try cluster.requireUnsharded(for: "snapshots")
-        return cluster
+    /// - Parameters:
+    ///   - feature: what the caller is about to use, for the message.
+    ///   - alternative: the command to use instead.
+    package func requireUnsharded(for feature: String, use alternative: String) throws(Failure) {
+        if slots != nil { throw .unsupportedWithShards(feature, use: alternative) }
     }
 
     /// The distance between the default port ranges: the node count, rounded up to hundreds with room for added nodes.
@@ -39,7 +33,7 @@ extension ClusterFile {
         if let count = request.shards, count != shards.count {
             throw .usage(
                 "the cluster in '\(path)' has \(counted(shards.count, "shard")), not \(count), and that number can't be changed. "
-                    + "Omit --shards to start it, or pass a new --data directory")
+                    + "Omit --shards to start it, or pass a new --data directory; 'kvctl export' and 'import' copy the keys")
         }
         guard let count = request.nodes, let shard = shards.first(where: { nodes(in: $0).count != count }) else { return }
         let size: String = "the cluster in '\(path)' has \(counted(nodes(in: shard).count, "node")), not \(count)"
@@ -60,8 +54,9 @@ extension SlotMap {
 }
 
 extension Failure {
-    static func unsupportedWithShards(_ feature: String) -> Failure {
-        Failure("a sharded cluster does not support \(feature) yet; nothing was changed. See docs/guides/sharding.md")
+    static func unsupportedWithShards(_ feature: String, use alternative: String) -> Failure {
+        Failure(
+            "a sharded cluster does not support '\(feature)' yet, and nothing was changed; use 'kvctl \(alternative)' instead")
     }
 }
 

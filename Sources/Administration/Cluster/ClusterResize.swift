@@ -9,7 +9,7 @@ enum ClusterResize {
     static func add(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         let server = try ClusterDirectory.serverPath()
-        try directory.file().requireUnsharded(for: "'cluster add' (use 'member add --shard')")
+        try directory.file().requireUnsharded(for: "cluster add", use: "member add --shard")
         let lock = try directory.lock()
         defer { close(lock) }
         var cluster = try directory.file()
@@ -47,7 +47,7 @@ enum ClusterResize {
     /// `remove N`: removes the node permanently. Its data directory is left for the operator to delete.
     static func remove(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
-        try directory.file().requireUnsharded(for: "'cluster remove' (use 'member remove')")
+        try directory.file().requireUnsharded(for: "cluster remove", use: "member remove")
         let lock = try directory.lock()
         defer { close(lock) }
         let cluster = try directory.file()

@@ -90,7 +90,7 @@ enum RecoverCommand {
             }
             let directory = ClusterDirectory(path)
             let cluster: ClusterFile? = try directory.fileIfPresent()
-            try cluster?.requireUnsharded(for: "'recover'")
+            try cluster?.requireUnsharded(for: "recover", use: "snapshot restore")
             for path in cluster?.nodes.map({ directory.directory(of: $0) }) ?? [path] {
                 sources.append(try LogDirectory(path))
             }

@@ -58,7 +58,8 @@ struct ArchiveRestore {
             _ = try directoryEntries(path)
             throw Failure(
                 "'\(path)' has no log archive. With --until or --until-index, pass the directory that was given to 'kvctl snapshot "
-                    + "schedule', not one snapshot in it. A copy must include the hidden directory .log-*")
+                    + "schedule', not one snapshot in it. A copy must include the hidden directory .log-*. A sharded cluster has no log archive"
+            )
         }
         let target = try RestoreTarget(values[Tool.data])
         let restore = ArchiveRestore(

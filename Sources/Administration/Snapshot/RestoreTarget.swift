@@ -59,26 +59,36 @@ final class RestoreTarget {
         close(descriptor)
     }
 
-    /// Writes the data directory of every node, each with the state of `machine`.
+    /// Writes a whole unsharded cluster, each node with the state of `machine`.
     ///
     /// - Parameter stateBytes: the estimated size of one state file, for the progress bar.
     /// - Returns: the total size of the state files.
     func write(
         _ machine: StateMachine, as cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
     ) throws(Failure) -> Int {
-        // The new cluster would be unsharded, and hold only this shard's keys.
-        if machine.shard != nil { throw .unsupportedWithShards("'recover' and 'snapshot restore'") }
+        // The new cluster would hold only this shard's keys.
+        if machine.shard != nil { throw .unsupportedWithShards("recover", use: "snapshot restore") }
+        let written: Int = try writeShard(machine, of: cluster, clusterID: clusterID, stateBytes: stateBytes, isQuiet: isQuiet)
+        try finish(cluster)
+        return written
+    }
+
+    /// Writes the state files of the shard that `machine` holds, and returns their total size. Call `finish` after the last shard.
+    func writeShard(
+        _ machine: StateMachine, of cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
+    ) throws(Failure) -> Int {
+        let nodes: [ClusterFile.Node] = cluster.nodes(in: machine.shard?.record.shard ?? .first)
+        machine.resetMembersOfOtherShards(nodeCount: nodes.count)
         var bar = ProgressBar("writing", isWanted: !isQuiet)
         defer { bar.clear() }
         var written = 0
-        let estimate = stateBytes * cluster.nodes.count
-        for node in cluster.nodes {
+        let estimate = stateBytes * nodes.count
+        for node in nodes {
             let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.randomNumber())
             let directory = RestoredDirectory(
-                machine, identity: identity, nodeCount: cluster.nodes.count, fileID: try ClusterUp.randomNumber())
+                machine, identity: identity, nodeCount: nodes.count, fileID: try ClusterUp.randomNumber())
             written += try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
         }
-        try finish(cluster)
         return written
     }
 
@@ -115,9 +125,9 @@ final class RestoreTarget {
     }
 
     /// Writes the member lists, the identities and `cluster.json`.
-    private func finish(_ cluster: ClusterFile) throws(Failure) {
-        let members = MemberList(identities.map(\.identity.nodeID))
+    func finish(_ cluster: ClusterFile) throws(Failure) {
         for (node, identity) in identities {
+            let members = MemberList(cluster.nodes(in: cluster.shard(ofNode: node.id)).map { NodeID(UInt32($0.id)) })
             // The identity goes last, because it marks the node directory as valid.
             for (name, bytes) in [(MemberList.fileName, members.encode()), (NodeIdentity.fileName, identity.encode())] {
                 let file = try NewFile("\(ClusterDirectory(path).directory(of: node))/\(name)", replaces: false)

@@ -1,8 +1,10 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import DistributedSnapshot
 import Node
+import Restoring
 
 /// `kvctl snapshot diagram DIR`: draws a space-time diagram from a snapshot's files.
 enum SnapshotDiagram {
@@ -12,7 +14,7 @@ enum SnapshotDiagram {
             throw Failure("'\(output)' already exists; --replace overwrites it")
         }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
-        let svg = diagram(of: snapshot).svg
+        let svg = try diagram(of: snapshot).svg
         guard let output else {
             Console.output(svg)
             return 0
@@ -24,27 +26,37 @@ enum SnapshotDiagram {
         return 0
     }
 
-    private static func diagram(of snapshot: SnapshotDirectory) -> SpaceTime {
+    private static func diagram(of snapshot: SnapshotDirectory) throws(Failure) -> SpaceTime {
         let manifest = snapshot.manifest
-        var nodes = snapshot.parts.map { file in
-            SpaceTime.Node(
-                id: Int(file.state.nodeIncarnation.node.rawValue), note: "\(file.state.role), term \(file.state.term)",
-                recordedAt: Double(file.state.recordedAt.microseconds), heldFor: held(file))
+        var (nodes, absent): ([SpaceTime.Node], [NodeID]) = ([], [])
+        var (markers, flights): ([SpaceTime.Marker], [SpaceTime.InFlightFrames]) = ([], [])
+        for shard in manifest.shards {
+            let parts: SnapshotParts = try snapshot.parts(of: shard)
+            nodes += parts.files.map { file in
+                SpaceTime.Node(
+                    id: Int(file.state.nodeIncarnation.node.rawValue), note: "\(file.state.role), term \(file.state.term)",
+                    recordedAt: Double(file.state.recordedAt.microseconds), heldFor: held(file))
+            }
+            markers += parts.files.flatMap(Self.markers)
+            flights += parts.files.flatMap(Self.flights)
+            absent += parts.absent
         }
         for missing in manifest.missing {
             nodes.append(SpaceTime.Node(id: Int(missing.node.rawValue), note: "missing", recordedAt: nil))
         }
-        for node in snapshot.absent {
+        for node in absent {
             nodes.append(SpaceTime.Node(id: Int(node.rawValue), note: "part not found", recordedAt: nil))
         }
         nodes.sort { $0.id < $1.id }
+        for index in nodes.indices where manifest.shardCount > 1 {
+            nodes[index].shard = ShardID(ofNode: nodes[index].id).rawValue
+        }
         let day = UTC.text(milliseconds: Int64(clamping: manifest.id.milliseconds))
         return SpaceTime(
             title: "Snapshot \(manifest.id)",
             subtitle: "started by node \(manifest.initiator), \(day) UTC, \(manifest.outcome), "
                 + (manifest.isStrict ? "strict (point in time)" : "not a point in time"),
-            nodes: nodes, markers: snapshot.parts.flatMap(markers), flights: snapshot.parts.flatMap(flights),
-            notes: notes(snapshot))
+            nodes: nodes, markers: markers, flights: flights, notes: notes(snapshot, absent: absent))
     }
 
     /// How long the node held back replies, in microseconds: from recording its state to the last marker. 0 unless strict.
@@ -80,9 +92,9 @@ enum SnapshotDiagram {
         }
     }
 
-    private static func notes(_ snapshot: SnapshotDirectory) -> [String] {
+    private static func notes(_ snapshot: SnapshotDirectory, absent: [NodeID]) -> [String] {
         var notes = snapshot.manifest.missing.map { "Node \($0.node) is missing: \($0.reason)." }
-        notes += snapshot.absent.map { "The part of node \($0) is not in the directory." }
+        notes += absent.map { "The part of node \($0) is not in the directory." }
         for channel in snapshot.manifest.channels {
             let name = "Channel \(channel.from.node) → \(channel.to)"
             if let lost = channel.lost, lost > 0 { notes.append("\(name): \(lost) frames were lost when a link closed.") }

@@ -2,6 +2,7 @@ import ArgumentParsing
 import Base
 import Client
 import Database
+import DistributedSnapshot
 import Node
 import Restoring
 import Transfer
@@ -10,29 +11,50 @@ import Transfer
 enum SnapshotDiff {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let isQuiet = values[Tool.json]
-        let before = try side(try SnapshotDirectory(values[Tool.firstSnapshot], isQuiet: isQuiet))
-        let after = try side(try SnapshotDirectory(values[Tool.secondSnapshot], isQuiet: isQuiet))
-        let difference = SnapshotDifference(
-            before: before.side, after: after.side,
-            data: KeyspaceDifference(from: before.machine, to: after.machine, limit: values[Tool.diffKeys]))
-        Console.output(isQuiet ? difference.json + "\n" : difference.text)
+        let (first, second) = (
+            try SnapshotDirectory(values[Tool.firstSnapshot]), try SnapshotDirectory(values[Tool.secondSnapshot])
+        )
+        guard first.manifest.shardCount == second.manifest.shardCount else {
+            throw Failure(
+                "'\(first.path)' has \(counted(first.manifest.shardCount, "shard")) and '\(second.path)' has "
+                    + "\(second.manifest.shardCount); only snapshots with the same number of shards can be compared")
+        }
+        var differences: [SnapshotDifference] = []
+        for shard in first.manifest.shards {
+            let before = try side(try first.parts(of: shard, isQuiet: isQuiet))
+            let after = try side(try second.parts(of: shard, isQuiet: isQuiet))
+            differences.append(
+                SnapshotDifference(
+                    before: before.side, after: after.side,
+                    data: KeyspaceDifference(from: before.machine, to: after.machine, limit: values[Tool.diffKeys])))
+        }
+        if differences.count == 1 {
+            Console.output(isQuiet ? differences[0].json + "\n" : differences[0].text)
+        } else if isQuiet {
+            Console.output(JSON.object([("shards", JSON.list(differences.map(\.json)))]) + "\n")
+        } else {
+            Console.output(differences[0].heading + differences.enumerated().map { "\nshard \($0)\n\($1.body)" }.joined())
+        }
         return 0
     }
 
     /// A snapshot's summary and restored data. If it can't be restored, uses the part with the highest applied index.
     private static func side(
-        _ snapshot: SnapshotDirectory
+        _ parts: SnapshotParts
     ) throws(Failure) -> (side: SnapshotDifference.Side, machine: StateMachine) {
-        guard let advanced = snapshot.mostAdvanced else { throw Failure("'\(snapshot.path)' contains no snapshot parts") }
-        let manifest = snapshot.manifest
+        let (snapshot, manifest): (SnapshotDirectory, SnapshotManifest) = (parts.directory, parts.directory.manifest)
+        guard let advanced = parts.mostAdvanced else {
+            throw Failure(
+                "'\(snapshot.path)' contains no snapshot parts\(manifest.shardCount > 1 ? " of shard \(parts.shard)" : "")")
+        }
         // Summarize first, because restoring modifies one of the parts' state machines.
         var side = SnapshotDifference.Side(
             path: snapshot.path, id: "\(manifest.id)", cluster: "\(snapshot.clusterID)",
             milliseconds: Int64(clamping: manifest.id.milliseconds), outcome: "\(manifest.outcome)", isStrict: manifest.isStrict,
-            nodes: snapshot.parts.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.nodeIncarnation.node.rawValue),
+            nodes: parts.files.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.nodeIncarnation.node.rawValue),
             index: advanced.state.appliedIndex.rawValue)
         do throws(RestorationError) {
-            let restoration = try Restoration(manifest, snapshot.parts, allowsMissing: true)
+            let restoration = try Restoration(manifest, parts.files, shard: parts.shard, allowsMissing: true)
             side.source = Int(restoration.source.rawValue)
             side.index = restoration.index.rawValue
             return (side, restoration.machine)

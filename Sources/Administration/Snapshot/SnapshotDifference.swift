@@ -49,7 +49,10 @@ package struct SnapshotDifference: Sendable {
 
     package var isSameCluster: Bool { before.cluster == after.cluster }
 
-    package var text: String {
+    package var text: String { heading + body }
+
+    /// The lines that are the same for all shards.
+    var heading: String {
         var text = ""
         for side in [before, after] {
             text += "\(side.path): snapshot \(side.id), \(UTC.text(milliseconds: side.milliseconds)) UTC, \(side.outcome)"
@@ -62,7 +65,11 @@ package struct SnapshotDifference: Sendable {
             text +=
                 "different clusters: \(before.cluster) and \(after.cluster); their terms and log indexes are not comparable\n"
         }
-        text += table
+        return text
+    }
+
+    var body: String {
+        var text: String = table
         text +=
             "data, as restored: entry \(before.index) of node \(before.source) -> entry \(after.index) of node \(after.source)\n"
         for side in [before, after] {

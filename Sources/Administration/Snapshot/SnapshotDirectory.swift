@@ -1,9 +1,11 @@
 import Base
 import Client
 import Commands
+import Database
 import DistributedSnapshot
 import Glibc
 import Node
+import Restoring
 import Storage
 
 /// A snapshot as stored by `kvctl snapshot take`: `manifest`, plus `node-N.part` for each included node.
@@ -11,20 +13,14 @@ struct SnapshotDirectory {
     let path: String
     let clusterID: ClusterID
     let manifest: SnapshotManifest
-    /// Sorted by node ID.
-    let parts: [SnapshotPartFile]
-    /// One error message for each unreadable part.
-    let damaged: [String]
-    /// The total size of all files.
-    let bytes: Int
+    private let partNames: [String]
 
     private static let chunkBytes = 1 << 20
 
-    /// Reads and verifies all files.
+    /// Reads and verifies the manifest.
     ///
-    /// - Parameter toleratesDamage: list unreadable parts in `damaged` instead of throwing.
     /// - Throws: a failure that names the file.
-    init(_ path: String, isQuiet: Bool = false, toleratesDamage: Bool = false) throws(Failure) {
+    init(_ path: String) throws(Failure) {
         var status = stat()
         if stat(path, &status) != 0 { throw .system("can't open the snapshot '\(path)'") }
         let names = try directoryEntries(path)
@@ -43,11 +39,26 @@ struct SnapshotDirectory {
         (manifest, clusterID) = try withExtendedLifetime(file) { () throws(Failure) in
             try SnapshotDirectory.manifest(in: file.view, file: file.path)
         }
-        let files = names.filter { $0.hasSuffix(".part") }
+        self.path = path
+        partNames = names.filter { $0.hasSuffix(".part") }
+    }
+
+    /// A file whose name fits no shard is read with shard 0, and rejected there.
+    private func shard(ofFile name: String) -> ShardID {
+        let shard: ShardID? = UInt32(name.dropFirst("node-".count).dropLast(".part".count)).map { manifest.shard(of: NodeID($0)) }
+        return shard.flatMap { manifest.shards.contains($0) ? $0 : nil } ?? .first
+    }
+
+    /// Reads and verifies the parts of one shard.
+    ///
+    /// - Parameter toleratesDamage: list unreadable parts in `damaged` instead of throwing.
+    /// - Throws: a failure that names the file.
+    func parts(of shard: ShardID, isQuiet: Bool = false, toleratesDamage: Bool = false) throws(Failure) -> SnapshotParts {
+        let files = partNames.filter { self.shard(ofFile: $0) == shard }
         var mapped: [MappedFile] = []
         for name in files { mapped.append(try MappedFile("\(path)/\(name)")) }
-        let total = mapped.reduce(file.view.count) { $0 + $1.view.count }
-        var bar = ProgressBar("reading", isWanted: !isQuiet)
+        let total = mapped.reduce(0) { $0 + $1.view.count }
+        var bar = ProgressBar(manifest.shardCount > 1 ? "reading shard \(shard)" : "reading", isWanted: !isQuiet)
         defer { bar.clear() }
         var done = 0
         var parts: [SnapshotPartFile] = []
@@ -72,22 +83,25 @@ struct SnapshotDirectory {
             }
             parts.append(part)
         }
-        self.path = path
-        bytes = total
-        self.damaged = damaged
-        self.parts = parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
+        return SnapshotParts(
+            directory: self, shard: shard, files: parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node },
+            damaged: damaged)
     }
 
-    /// The nodes whose parts are in the manifest but not in the directory.
-    var absent: [NodeID] {
-        manifest.parts.map(\.nodeIncarnation.node).filter { node in !parts.contains { $0.part.nodeIncarnation.node == node } }
-    }
-
-    /// The part with the highest applied index; nil if there are no parts.
-    var mostAdvanced: SnapshotPartFile? {
-        var best: SnapshotPartFile?
-        for part in parts where part.state.appliedIndex > best?.state.appliedIndex ?? .zero { best = part }
-        return best ?? parts.first
+    /// Checks every shard, and that the shards fit together.
+    func verify(isQuiet: Bool) throws(Failure) -> [CutVerification.Check] {
+        var checks: [CutVerification.Check] = []
+        var across: CrossShardVerification = CrossShardVerification()
+        for shard in manifest.shards {
+            let parts: SnapshotParts = try parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
+            let own: [CutVerification.Check] = CutVerification(manifest, parts.files, shard: shard, damaged: parts.damaged).checks
+            checks = checks.isEmpty ? own : zip(checks, own).map { $0.merged(with: $1) }
+            if manifest.shardCount == 1 { break }
+            do throws(RestorationError) {
+                across.add(try Restoration(manifest, parts.files, shard: shard, allowsMissing: true).machine)
+            } catch { across.add(error) }
+        }
+        return checks + across.checks
     }
 
     static func part(

@@ -16,15 +16,17 @@ enum SnapshotExport {
         "export", on: .files, abstract: "Converts a snapshot into an RDB file for Redis 7.0 or later.",
         discussion: """
             The file has the keys and function libraries that restoring the snapshot would produce. The snapshot is verified \
-            first and is not modified. The file appears only once it is complete.
+            first and is not modified. The file appears only once it is complete. For a sharded cluster it has \
+            the keys of the shard that --shard names.
             """,
-        declares: [replace, dropFieldTTLs, Tool.allowPartial, Tool.snapshotDirectory, file], action: .exportSnapshot)
+        declares: [replace, dropFieldTTLs, Tool.allowPartial, Tool.shard, Tool.snapshotDirectory, file], action: .exportSnapshot)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let isJSON: Bool = values[Tool.json]
         let output: NewFile = try NewFile(values[file], replaces: values[replace])
-        let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: isJSON, toleratesDamage: true)
-        let restoration: Restoration = try SnapshotRestore.restore(snapshot, values)
+        let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
+        let parts: SnapshotParts = try snapshot.parts(of: try shard(values, of: snapshot), isQuiet: isJSON, toleratesDamage: true)
+        let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
         let export = try StateExport(
             restoration.machine, to: output, keepsFieldTTLs: !values[dropFieldTTLs], tool: "kvctl \(Version.coracle)",
             showsProgress: !isJSON)
@@ -52,5 +54,11 @@ enum SnapshotExport {
         }
         Console.output(text)
         return 0
+    }
+
+    private static func shard(_ values: Values, of snapshot: SnapshotDirectory) throws(Failure) -> ShardID {
+        let (number, count): (Int?, Int) = (values[ifGiven: Tool.shard], snapshot.manifest.shardCount)
+        if count == 1 && number ?? 0 != 0 { throw .usage("the snapshot is of an unsharded cluster; omit --shard") }
+        return try ShardChoice(number: number, node: nil).shard(in: count == 1 ? nil : SlotMap(shardCount: count))
     }
 }

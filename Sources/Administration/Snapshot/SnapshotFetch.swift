@@ -5,7 +5,7 @@ import DistributedSnapshot
 /// `kvctl snapshot fetch ID DIR`: downloads a snapshot that the nodes still store.
 enum SnapshotFetch {
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let cluster = try ClusterFile.chosenForSnapshots(values)
+        let cluster = try ClusterFile.chosen(values)
         let stop = StopSignals()
         let target = try SnapshotTarget(values[Tool.snapshotDirectory])
         let isQuiet = values[Tool.json]

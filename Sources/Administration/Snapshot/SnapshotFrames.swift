@@ -8,8 +8,8 @@ import Restoring
 /// Describes the frames that were in flight on a snapshot's channels.
 enum SnapshotFrames {
     /// One line per in-flight frame of a channel. Empty if the receiver's part is missing.
-    static func lines(_ snapshot: SnapshotDirectory, _ channel: SnapshotManifest.Channel) -> [String] {
-        guard let receiver = snapshot.parts.first(where: { $0.state.nodeIncarnation.node == channel.to }) else { return [] }
+    static func lines(_ parts: SnapshotParts, _ channel: SnapshotManifest.Channel) -> [String] {
+        guard let receiver = parts.files.first(where: { $0.state.nodeIncarnation.node == channel.to }) else { return [] }
         for (incoming, content) in zip(receiver.part.summary.incoming, receiver.part.contents)
         where incoming.from == channel.from && incoming.number == channel.number {
             return SnapshotPart.frames(of: content).map { describe($0, from: channel.from.node, to: channel.to) }
@@ -25,7 +25,13 @@ enum SnapshotFrames {
                 guard let frame = try? PeerFrame.decode(view, payloadLimit: PeerFrame.payloadBytesMax, consumed: &consumed) else {
                     return "unreadable"
                 }
-                return frame.type == .proposals ? "commands" : "\(frame.type)"
+                return switch frame.type {
+                case .proposals: batch(in: frame)?.header.owner ?? from == from ? "commands" : "shard messages"
+                case .guestAttach: "attach"
+                case .guestFeed, .guestReplies: "replies"
+                case .guestReads: "reads"
+                default: "\(frame.type)"
+                }
             }
         }
         return switch message.body {
@@ -59,12 +65,10 @@ enum SnapshotFrames {
                 }
                 return "term \(message.term): \(describe(message.body))"
             case .proposals:
-                var reader = ByteReader(frame.payload)
-                guard let term = reader.integer(UInt64.self), let batch = CommandBatch.batchHeader(&reader) else {
-                    return "commands that can't be read"
-                }
-                return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
-                    + "\(batch.owner), run \(batch.incarnation)"
+                guard let (term, batch) = batch(in: frame) else { return "commands that can't be read" }
+                let range: String = "\(batch.first) to \(batch.first + UInt64(batch.count) - 1)"
+                if batch.owner != from { return "term \(term): messages \(range) of shard \(from.shard)" }
+                return "term \(term): commands \(range) of node \(batch.owner), run \(batch.incarnation)"
             case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
                 .stateFileRequest,
                 .stateFilePiece, .busyKeepalive, .challenge, .proof, .shardStatus, .guestAttach, .guestFeed, .guestReads,
@@ -72,6 +76,13 @@ enum SnapshotFrames {
                 return "\(frame.type), \(view.count) bytes"
             }
         }
+    }
+
+    /// The header of the batch in a frame of proposals. If its owner is not the sender, it holds the messages of the sender's shard.
+    private static func batch(in frame: PeerFrame) -> (term: UInt64, header: CommandBatch.BatchHeader)? {
+        var reader: ByteReader = ByteReader(frame.payload)
+        guard let term = reader.integer(UInt64.self), let header = CommandBatch.batchHeader(&reader) else { return nil }
+        return (term, header)
     }
 
     private static func describe(_ body: Message.Body) -> String {

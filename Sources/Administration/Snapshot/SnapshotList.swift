@@ -4,7 +4,7 @@ import Client
 /// `kvctl snapshot list`: lists the snapshots stored on the nodes.
 enum SnapshotList {
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let cluster = try ClusterFile.chosenForSnapshots(values)
+        let cluster = try ClusterFile.chosen(values)
         var objects: [String] = []
         var text = ""
         var answered = 0

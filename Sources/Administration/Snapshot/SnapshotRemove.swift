@@ -5,7 +5,7 @@ import DistributedSnapshot
 /// `kvctl snapshot remove ID`: deletes a snapshot from every node. Downloaded copies are not affected.
 enum SnapshotRemove {
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let cluster = try ClusterFile.chosenForSnapshots(values)
+        let cluster = try ClusterFile.chosen(values)
         let id = SnapshotID(values[Tool.snapshotID])
         var removed: [Int] = []
         var failures: [SnapshotInfo.Missing] = []

@@ -32,7 +32,7 @@ struct SnapshotSchedule {
     }
 
     private init(_ values: Values) throws(Failure) {
-        cluster = try ClusterFile.chosenForSnapshots(values)
+        cluster = try ClusterFile.chosen(values)
         place = ClusterFile.place(values)
         guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
         backups = try BackupDirectory(values[Tool.backups], clusterID: clusterID)
@@ -49,7 +49,11 @@ struct SnapshotSchedule {
                 "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping the last \(keep); press Ctrl-C to stop"
             )
         }
-        if archives { archiver = try LogArchiver(cluster, backups.clusterID, in: backups.path, isJSON: isJSON) }
+        if archives && cluster.slots != nil {
+            log("the log of a sharded cluster is not archived, so only the snapshots themselves can be restored")
+        } else if archives {
+            archiver = try LogArchiver(cluster, backups.clusterID, in: backups.path, isJSON: isJSON)
+        }
         var next = monotonicNow()
         var isNeeded = false
         while true {
@@ -119,14 +123,13 @@ struct SnapshotSchedule {
         if let leader, let node = cluster.nodes.first(where: { $0.id == leader.id }) {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
-        let node = try Servers.firstResponding(cluster, place).node
+        let node = try SnapshotTake.firstInitiator(cluster, place)
         log("the cluster has no leader; node \(node.id) starts the snapshot")
         return SnapshotServer(node, of: cluster, stop: stop)
     }
 
     private func verify(_ path: String) throws(Failure) {
-        let snapshot = try SnapshotDirectory(path, isQuiet: true)
-        let problems = CutVerification(snapshot.manifest, snapshot.parts).checks.flatMap(\.problems)
+        let problems = try SnapshotDirectory(path).verify(isQuiet: true).flatMap(\.problems)
         if let problem = problems.first { throw Failure("the snapshot failed verification: \(problem)") }
     }
 

@@ -8,7 +8,7 @@ import Glibc
 enum SnapshotTake {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.causal] && values[Tool.strict] { throw exclusive }
-        let cluster = try ClusterFile.chosenForSnapshots(values)
+        let cluster = try ClusterFile.chosen(values)
         let stop = StopSignals()
         let target = try SnapshotTarget(values[Tool.snapshotDirectory])
         var server = try initiator(values, cluster, stop)
@@ -63,7 +63,17 @@ enum SnapshotTake {
             guard let node = cluster.nodes.first(where: { $0.id == number }) else { throw .usage("there is no node \(number)") }
             return SnapshotServer(node, of: cluster, stop: stop)
         }
-        return SnapshotServer(try Servers.firstResponding(cluster, ClusterFile.place(values)).node, of: cluster, stop: stop)
+        return SnapshotServer(try firstInitiator(cluster, ClusterFile.place(values)), of: cluster, stop: stop)
+    }
+
+    /// The first node that responds. In a sharded cluster, only a node of shard 0 can start a snapshot.
+    static func firstInitiator(_ cluster: ClusterFile, _ place: String) throws(Failure) -> ClusterFile.Node {
+        var candidates: ClusterFile = cluster
+        candidates.nodes = cluster.nodes(in: .first)
+        do throws(Failure) { return try Servers.firstResponding(candidates, place).node } catch {
+            if cluster.slots == nil { throw error }
+            throw Failure("a snapshot must start on a node of shard 0, and none is usable: \(error.message)")
+        }
     }
 
     private static func wait(

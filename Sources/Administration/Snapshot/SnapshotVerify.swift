@@ -11,28 +11,29 @@ enum SnapshotVerify {
     static func verify(_ values: Values) throws(Failure) -> Int32 {
         let archives = try ArchiveDirectory.all(at: values[Tool.snapshotDirectory])
         if !archives.isEmpty { return try ArchiveSummary.verify(archives, isJSON: values[Tool.json]) }
-        let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: values[Tool.json], toleratesDamage: true)
-        let result = CutVerification(snapshot.manifest, snapshot.parts, damaged: snapshot.damaged)
+        let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
+        let checks: [CutVerification.Check] = try snapshot.verify(isQuiet: values[Tool.json])
+        let holds: Bool = checks.allSatisfy(\.problems.isEmpty)
         if values[Tool.json] {
-            Console.output(json(result) + "\n")
-            return result.holds ? 0 : 1
+            Console.output(json(checks, holds: holds) + "\n")
+            return holds ? 0 : 1
         }
-        for check in result.checks {
+        for check in checks {
             Console.output("\(check.problems.isEmpty ? "ok    " : "FAILED") \(check.label) (\(check.count) \(check.items))\n")
             for problem in check.problems { Console.output("       \(problem)\n") }
         }
-        let verdict: String = result.holds ? "passed verification" : "failed verification"
+        let verdict: String = holds ? "passed verification" : "failed verification"
         Console.output("snapshot \(snapshot.manifest.id) \(verdict)\n")
-        return result.holds ? 0 : 1
+        return holds ? 0 : 1
     }
 
-    private static func json(_ result: CutVerification) -> String {
-        let checks = result.checks.map { check in
+    private static func json(_ results: [CutVerification.Check], holds: Bool) -> String {
+        let checks = results.map { check in
             JSON.object([
                 ("name", JSON.string(check.name)), ("items", JSON.string(check.items)), ("count", "\(check.count)"),
                 ("problems", "[" + check.problems.map { JSON.string($0) }.joined(separator: ",") + "]"),
             ])
         }
-        return JSON.object([("holds", "\(result.holds)"), ("checks", "[" + checks.joined(separator: ",") + "]")])
+        return JSON.object([("holds", "\(holds)"), ("checks", "[" + checks.joined(separator: ",") + "]")])
     }
 }

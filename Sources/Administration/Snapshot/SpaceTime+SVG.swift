@@ -19,6 +19,7 @@ extension SpaceTime {
         let bottom = Size.top + Double(max(nodes.count, 1) - 1) * Size.line
         var drawing = Drawing()
         drawAxis(&drawing, layout, bottom)
+        drawShards(&drawing)
         drawCut(&drawing, layout, bottom)
         for (index, node) in nodes.enumerated() { draw(node, at: y(index), &drawing, layout) }
         drawMarkers(&drawing, layout)
@@ -82,6 +83,15 @@ extension SpaceTime {
     private static func tick(_ time: Double) -> String {
         let text = duration(time)
         return time == 0 ? "0" : text.replacing(".00 ", with: " ")
+    }
+
+    /// Draws a rule and a label above the first node of each shard.
+    private func drawShards(_ drawing: inout Drawing) {
+        for (index, node) in nodes.enumerated() {
+            guard let shard = node.shard, index == 0 || nodes[index - 1].shard != shard else { continue }
+            drawing.line("axis", Size.left - 140, y(index) - 38, Size.width - Size.right, y(index) - 38)
+            drawing.text(Size.left - 140, y(index) - 23, "shard \(shard)", "small")
+        }
     }
 
     private func drawCut(_ drawing: inout Drawing, _ layout: Layout, _ bottom: Double) {

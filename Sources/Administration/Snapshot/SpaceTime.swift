@@ -12,6 +12,8 @@ package struct SpaceTime: Equatable, Sendable {
         package var recordedAt: Double?
         /// How long the node held back replies after recording; 0 if it did not.
         package var heldFor: Double
+        /// Nil in an unsharded cluster.
+        package var shard: Int?
 
         package init(id: Int, note: String, recordedAt: Double?, heldFor: Double = 0) {
             self.id = id

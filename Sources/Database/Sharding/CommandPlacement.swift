@@ -49,7 +49,6 @@ package enum CommandPlacement: UInt8, Sendable {
             "debug|set-active-expire":
             self = .allShards
         case "swapdb", "debug|populate", "debug|digest", "kv.import|begin", "kv.import|apply", "kv.import|end",
-            "kv.snapshot|take",
             "kv.snapshot|log":
             self = .unsupported
         case "debug|object", "debug|digest-value": self = .keys

@@ -140,6 +140,27 @@ extension Execution {
     }
 }
 
+extension StateMachine {
+    /// Whether a session with this id numbers another shard's messages, and not a node's commands.
+    package func isSenderOfMessages(_ node: NodeID) -> Bool { shard != nil && node == node.shard.sender }
+
+    /// For a restored cluster: gives every other shard the members from 1 to `nodeCount`, without addresses.
+    ///
+    /// The identities stay, so that a shard whose restored files are missing can't start empty.
+    package func resetMembersOfOtherShards(nodeCount: Int) {
+        guard let shard else { return }
+        for known in shard.record.slots.shards.compactMap(shard.members) {
+            let members: ShardMembers = ShardMembers(
+                shard: known.shard, identity: known.identity, index: .zero,
+                members: (1...nodeCount).map { ShardMembers.Member(id: known.shard.node($0), address: "") })
+            let value: ByteBuffer = ByteBuffer()
+            members.encode(into: value)
+            withExtendedLifetime(value) { execution.setSystemKey(.shard, value.view.slice(0, 1), value.view) }
+            shard.store(members)
+        }
+    }
+}
+
 /// The `ShardRecord` under the empty name, and the `ShardMembers` of each other shard under its number.
 struct ShardSystemTable: SystemTable {
     static let kind: SystemKeyKind = .shard

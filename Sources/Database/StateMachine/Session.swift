@@ -32,6 +32,8 @@ struct SessionTable {
         sessions.insert(Session(node: node, incarnation: incarnation, lastApplied: 0), at: position)
     }
 
+    mutating func removeAll(where isRemoved: (NodeID) -> Bool) { sessions.removeAll { isRemoved($0.node) } }
+
     /// The position of a node's session. It is valid until the next `begin`.
     func position(of node: NodeID) -> Int {
         guard let position = sessions.firstIndex(where: { $0.node == node }) else {

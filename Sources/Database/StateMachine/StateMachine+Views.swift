@@ -20,10 +20,12 @@ extension StateMachine {
 
     /// Discards all sessions and partial commands, for restoring the state into another cluster. Otherwise the new cluster's
     /// nodes, whose incarnation numbers may be lower, would have their commands skipped as stale.
+    ///
+    /// The sessions of other shards' messages stay, because the restored outboxes continue their numbers.
     package func resetSessions() {
         check(open == nil && openViews == 0, "sessions are reset between entries, with no view open")
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
-        sessions = SessionTable()
+        sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()
     }
 

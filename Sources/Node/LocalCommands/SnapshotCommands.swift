@@ -33,8 +33,13 @@ struct SnapshotCommands: LocalCommandFamily {
     /// WHOLE, a snapshot that would be partial is aborted. The default timeout is 10 s plus twice the time needed to write and
     /// read back the state while serving clients.
     private func snapshotTake() {
-        var request = SnapshotRequest(participants: raft.configuration.members)
-        let writing = budget.duration(stateBytes: machine.usedMemory)
+        if context.options.slots != nil && context.id.shard != .first {
+            return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")
+        }
+        guard var request = snapshots.requestForAllNodes else {
+            return replyError("LOADING this node does not know the members of all shards yet; the snapshot was not started")
+        }
+        let writing = budget.duration(stateBytes: snapshots.stateBytesMax)
         request.timeLimit = min(
             context.options.snapshots.timeLimitMax, Nanoseconds(request.timeLimit.rawValue + 4 * writing.rawValue))
         var index = 2

@@ -201,8 +201,7 @@ enum DashboardPage {
           if (drawn === JSON.stringify(all.snapshots)) return;
           drawn = JSON.stringify(all.snapshots);
           place("snapshots").replaceChildren(...all.snapshots.length ? all.snapshots.map((one) => snapshot(one, all))
-            : [make("p", "quiet", all.shards ? "A sharded cluster can't take snapshots yet. Back it up with kvctl export."
-              : "This node knows of no snapshots. Run kvctl snapshot take to create one.")]);
+            : [make("p", "quiet", "This node knows of no snapshots. Run kvctl snapshot take to create one.")]);
         }
 
         function show(all) {

@@ -57,10 +57,9 @@ package enum PeerFrameType: UInt8, Sendable {
     /// that the sender has applied, so the node that installs them causally depends on the sender.
     package var isCounted: Bool {
         switch self {
-        case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
+        case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
-            .logProbe, .shardStatus, .guestAttach, .guestFeed, .guestReads, .guestReplies, .scriptKill, .scriptKillOutcome,
-            .challenge, .proof:
+            .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .challenge, .proof:
             false
         }
     }

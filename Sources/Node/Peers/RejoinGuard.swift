@@ -64,13 +64,13 @@ final class RejoinGuard {
         }
     }
 
-    /// Call if there is no log. That is normal for a restored state, which has no sessions. If the state has sessions, the node's
+    /// Call if there is no log. That is normal for a restored state, which has no sessions of nodes. If it has some, the node's
     /// log was removed, and with it all entries after the state file and all of the node's votes and acknowledgements.
     private func checkMissingLog() {
         if let place = context.options.damagedFiles {
             return noteDataLoss("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
         }
-        if replica.machine.nodesWithSessions.isEmpty { return }
+        if replica.machine.nodesWithSessions.allSatisfy(replica.machine.isSenderOfMessages) { return }
         let loss: String = "its log is missing, including all writes after entry \(replica.machine.appliedIndex)"
         if transport.peers.isEmpty { return context.log(.error, "\(loss): continuing without them") }
         noteDataLoss(loss, .error, vote: nil)

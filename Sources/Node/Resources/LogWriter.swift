@@ -11,12 +11,17 @@ final class LogWriter: NodeComponent {
     private let peers: PeerRouter
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    /// In a sharded cluster no write counts as durable while a strict snapshot holds replies. Otherwise a node without a part could
+    /// acknowledge a write that the cut lacks, and its client could then write to a shard that has not recorded yet.
+    private let snapshotHold: ReplyGate?
+    /// The last durable write that Raft has not been told of.
+    private var heldSequence: UInt64?
     /// The log write in flight, for the `log-write` latency event.
     private var write: (operation: UInt64, since: Instant)?
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ rejoin: RejoinGuard, _ peers: PeerRouter,
-        _ clients: ClientTable, _ recorder: CommandRecorder
+        _ clients: ClientTable, _ recorder: CommandRecorder, _ gate: ReplyGate
     ) {
         self.context = context
         self.disk = disk
@@ -25,6 +30,13 @@ final class LogWriter: NodeComponent {
         self.peers = peers
         self.clients = clients
         self.recorder = recorder
+        snapshotHold = context.options.slots == nil ? nil : gate
+    }
+
+    var deadline: Instant { heldSequence != nil && snapshotHold?.isHolding == false ? context.now.instant : .never }
+
+    func prepareTurn() {
+        if snapshotHold?.isHolding == false, let sequence = heldSequence.take() { replica.persisted(sequence) }
     }
 
     func finishTurn() {
@@ -50,7 +62,8 @@ final class LogWriter: NodeComponent {
             switch item {
             case .persist(let group, let sequence):
                 check(group == replica.id, "a write belongs to a group of this node")
-                replica.persisted(sequence)
+                heldSequence = snapshotHold?.isHolding == true ? sequence : nil
+                if heldSequence == nil { replica.persisted(sequence) }
             case .incarnation(let started):
                 if rejoin.needsNewIncarnation {
                     context.effects.exit = 1

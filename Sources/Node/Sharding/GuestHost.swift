@@ -68,7 +68,7 @@ final class GuestHost: NodeComponent {
             items: payload.dropFirst(8).array, replyBytesMax: node.status?.resources.replyBytes ?? MemoryReport.workBytesMin,
             unsentBytes: { node.link === link ? link.output.count : nil },
             answer: { [unowned self] replies, count in
-                links.transport.send(.guestReplies, on: link) { output in
+                links.sendCounted(.guestReplies, on: link) { output in
                     output.append(integer: number)
                     output.append(replies)
                 }
@@ -115,7 +115,7 @@ final class GuestHost: NodeComponent {
             let part: ByteView = records.slice(0, min(records.count, GuestHost.frameBytesMax))
             records = records.dropFirst(part.count)
             header.continues = !records.isEmpty
-            links.transport.send(.guestFeed, on: attachment.link) { output in
+            links.sendCounted(.guestFeed, on: attachment.link) { output in
                 header.encode(into: output)
                 output.append(part)
             }

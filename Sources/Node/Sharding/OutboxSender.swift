@@ -71,7 +71,7 @@ final class OutboxSender: NodeComponent {
             state.sentThrough += 1
             items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
         }
-        links.transport.send(.proposals, on: attachment.link) { output in
+        links.sendCounted(.proposals, on: attachment.link) { output in
             output.append(integer: attachment.term.rawValue)
             CommandBatch.appendBatchHeader(
                 owner: context.id.shard.sender, incarnation: Incarnation(1), first: applied + 1,

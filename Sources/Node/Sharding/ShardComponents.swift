@@ -19,7 +19,8 @@ final class ShardComponents {
         _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
         _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
-        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor
+        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor,
+        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator
     ) {
         self.links = links
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
@@ -34,7 +35,7 @@ final class ShardComponents {
         router = ShardRouter(
             context, replica, clients, recorder, subscribers, writes, Destinations(context, replica, clients, links), forwarder,
             clusterWide, ScriptSources(context, replica, proposer, forwarder), killSender)
-        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver)
+        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots)
         links.transport.delegate = frames
     }
 

@@ -164,7 +164,7 @@ final class ShardDirectory: NodeComponent {
     private var status: ShardStatus {
         var status: ShardStatus = ShardStatus()
         (status.role, status.shardCount, status.appliedIndex) = (role, links.slots.shardCount, replica.machine.appliedIndex)
-        status.resources = links.ownResources
+        (status.resources, status.stateBytes) = (links.ownResources, replica.machine.usedMemory)
         if !role.leads { return status }
         status.workBytes = replica.machine.execution.budget.workBytes
         status.diskError = role.refusedWrites == .nothing ? "" : space.error

@@ -11,12 +11,17 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let forwarder: Forwarder
     private let killSender: ScriptKillSender
     private let killReceiver: ScriptKillReceiver
+    private let raft: RaftDriver
+    /// Nil if the cluster has too many shards for a snapshot. Every restart would be announced on all links for nothing.
+    private let snapshots: SnapshotCoordinator?
 
     init(
         _ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder,
-        _ killSender: ScriptKillSender, _ killReceiver: ScriptKillReceiver
+        _ killSender: ScriptKillSender, _ killReceiver: ScriptKillReceiver, _ raft: RaftDriver,
+        _ snapshots: SnapshotCoordinator
     ) {
-        (self.killSender, self.killReceiver) = (killSender, killReceiver)
+        (self.killSender, self.killReceiver, self.raft) = (killSender, killReceiver, raft)
+        self.snapshots = links.slots.shardCount <= SnapshotOptions.participantsMax ? snapshots : nil
         (self.context, self.links, self.directory, self.host, self.forwarder) = (context, links, directory, host, forwarder)
     }
 
@@ -49,11 +54,12 @@ final class ShardFrameRouter: PeerTransportDelegate {
     // MARK: PeerTransportDelegate
 
     func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
-    func colour(ofFrameTo peer: NodeID) -> SnapshotID { .none }
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID { snapshots?.colour(ofFrameTo: peer) ?? .none }
 
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
         links.linkEnded(to: peer.id)
         forwarder.noteChange(of: peer.id.shard)
+        snapshots?.channelClosed(to: peer.id)
     }
 
     func take(_ frame: PeerFrame, on link: PeerLink) {
@@ -62,13 +68,16 @@ final class ShardFrameRouter: PeerTransportDelegate {
             if frame.type == .hello, let hello = PeerHello(payload: frame.payload) { return take(hello, on: link) }
             return links.transport.close(link, because: "its first frame was not a valid hello")
         }
+        if frame.type.isCounted && snapshots?.admits(frame, from: node.id, on: link) == false { return }
         if !take(frame, from: node, on: link) {
             links.transport.close(link, because: "a frame of type \(frame.type) is malformed or unexpected")
         }
     }
 
     private func take(_ hello: PeerHello, on link: PeerLink) {
-        if let node = links.take(hello, on: link) { directory.linkOpened(to: node) }
+        guard let node = links.take(hello, on: link) else { return }
+        snapshots?.channelOpened(to: node.id, incarnation: hello.incarnation, on: link)
+        directory.linkOpened(to: node)
     }
 
     private func take(_ frame: PeerFrame, from node: RemoteNode, on link: PeerLink) -> Bool {
@@ -84,6 +93,10 @@ final class ShardFrameRouter: PeerTransportDelegate {
             guard let status = ShardStatus(frame.payload) else { return false }
             links.take(status, from: node)
             forwarder.noteChange(of: node.id.shard)
+        case .snapshot:
+            // As on a link within the shard, Raft's messages must precede the markers. An inactive node must send none.
+            if context.lifecycle.isActive { raft.drain() }
+            snapshots?.receiveMessage(frame.payload, from: node.id)
         case .clientAddress: node.peer.setClientAddress(frame.payload)
         case .listeners:
             node.peer.listeners = ListenerAddresses(frame.payload)

@@ -40,6 +40,8 @@ package struct ShardStatus: Equatable {
     /// The identity that the sender has stored for the receiver's shard; 0 for none.
     var receiverIdentity: UInt64 = 0
     var appliedIndex: LogIndex = .zero
+    /// `StateMachine.usedMemory`.
+    var stateBytes: Int = 0
     /// `MemoryBudget.workBytes`.
     var workBytes: Int = MemoryBudget.unlimited
     /// The error for refused writes.
@@ -57,8 +59,10 @@ package struct ShardStatus: Equatable {
             let receiverIdentity = reader.integer(UInt64.self), let applied = reader.integer(UInt64.self),
             let workBytes = reader.integer(UInt64.self), let error = ShardStatus.field(&reader),
             let members = ShardStatus.field(&reader), let pool = reader.integer(UInt64.self),
-            let replyBytes = reader.integer(UInt64.self), let disk = DiskSpaceReport(&reader)
+            let replyBytes = reader.integer(UInt64.self), let disk = DiskSpaceReport(&reader),
+            let stateBytes = reader.integer(UInt64.self)
         else { return nil }
+        self.stateBytes = Int(clamping: stateBytes)
         resources = Resources(memoryPool: pool, replyBytes: Int(clamping: replyBytes), disk: disk)
         role = Role(
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
@@ -88,6 +92,7 @@ package struct ShardStatus: Equatable {
         output.append(integer: resources.memoryPool)
         output.append(integer: UInt64(clamping: resources.replyBytes))
         resources.disk.encode(into: output)
+        output.append(integer: UInt64(clamping: stateBytes))
     }
 }
 

@@ -160,6 +160,13 @@ final class ShardLinks: NodeComponent {
         if let link = transport.dialled(id, to: node, address: peer.address) { sendHello(on: link, to: node) }
     }
 
+    /// Sends a frame that snapshots count, unless the link has ended.
+    @inline(__always)
+    func sendCounted(_ type: PeerFrameType, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
+        guard let node = link.peer, self[node]?.link === link else { return }
+        transport.sendCounted(type, to: node, on: link, payload)
+    }
+
     private func sendHello(on link: PeerLink, to node: NodeID) {
         PeerHello(
             clusterID: context.options.clusterID, sender: context.id, receiver: node, incarnation: context.incarnation,

@@ -173,7 +173,7 @@ final class ShardSession: DeliveryHost {
         guard let link = leader?.link, let term else { return }
         attachCount += 1
         attachment = Attachment(id: attachCount, link: link, term: term)
-        links.transport.send(.guestAttach, on: link) {
+        links.sendCounted(.guestAttach, on: link) {
             GuestAttach(id: attachCount, term: term, position: position).encode(into: $0)
         }
         unconfirmedThrough = queue.nextNumber - 1
@@ -196,9 +196,9 @@ final class ShardSession: DeliveryHost {
         queue.seal(now: context.now.instant)
         buffer.finishCurrent()
         guard let attachment else { return }
-        let (link, transport): (PeerLink, PeerTransport) = (attachment.link, links.transport)
+        let link: PeerLink = attachment.link
         queue.takeUnsent(windowBytes: context.options.limits.proposalWindowBytes) { batch in
-            transport.send(.proposals, on: link) { output in
+            links.sendCounted(.proposals, on: link) { output in
                 output.append(integer: attachment.term.rawValue)
                 link.output.append(batch.slice)
             }
@@ -208,7 +208,7 @@ final class ShardSession: DeliveryHost {
             while sent.reads < reads.count && sent.bytes - start < ShardSession.readFrameBytesMax {
                 sent = (sent.reads + 1, sent.bytes + reads[sent.reads].itemBytes)
             }
-            transport.send(.guestReads, on: link) { output in
+            links.sendCounted(.guestReads, on: link) { output in
                 output.append(integer: first)
                 output.append(readItems.view.slice(start, sent.bytes - start))
             }

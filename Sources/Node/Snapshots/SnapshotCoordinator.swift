@@ -10,6 +10,7 @@ import Storage
 final class SnapshotCoordinator: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
+    private let otherShards: ShardLinks?
     private let replica: Replica
     private let proposer: Proposer
     private let gate: ReplyGate
@@ -22,10 +23,11 @@ final class SnapshotCoordinator: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
-        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter
+        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter, otherShards: ShardLinks?
     ) {
         self.context = context
         self.transport = transport
+        self.otherShards = otherShards
         self.replica = replica
         self.proposer = proposer
         self.gate = gate
@@ -57,7 +59,7 @@ final class SnapshotCoordinator: NodeComponent {
     /// Whether a frame may be processed. If not, its link is closed.
     func admits(_ frame: PeerFrame, from peer: NodeID, on link: PeerLink) -> Bool {
         if update({ $0.frameArrived(from: peer, colour: frame.colour, bytes: frame.bytes) }) == .refuse {
-            transport.close(link)
+            transport(to: peer).close(link)
             return false
         }
         if context.channelEvents != nil {
@@ -71,7 +73,32 @@ final class SnapshotCoordinator: NodeComponent {
         update { $0.messageArrived(from: peer, payload: payload, now: context.now.instant) }
     }
 
+    private func transport(to peer: NodeID) -> PeerTransport {
+        if let otherShards, peer.shard != context.id.shard { otherShards.transport } else { transport }
+    }
+
     // MARK: snapshots
+
+    /// A request for the parts of all nodes. Nil while a new sharded cluster's members are not known.
+    ///
+    /// In a sharded cluster a node without a link is not asked. Waiting for its markers would take the hold to its time limit, and the
+    /// shards would then not be recorded at one point in time.
+    var requestForAllNodes: SnapshotRequest? {
+        let own: [NodeID] = replica.raft.configuration.members
+        guard let slots = otherShards?.slots else { return SnapshotRequest(participants: own) }
+        guard let shard = replica.shardState, shard.knowsAllShards else { return nil }
+        let nodes: [NodeID] = own + slots.shards.compactMap(shard.members).flatMap { $0.members.map(\.id) }
+        var request: SnapshotRequest = SnapshotRequest(
+            participants: nodes.filter { $0 == context.id || transport(to: $0).openLink(to: $0) != nil })
+        request.unreachable = nodes.filter { !request.participants.contains($0) }
+        request.shardCount = slots.shardCount
+        return request
+    }
+
+    /// The size of the largest shard's state.
+    var stateBytesMax: Int {
+        (otherShards?.all ?? []).reduce(replica.machine.usedMemory) { max($0, $1.status?.stateBytes ?? 0) }
+    }
 
     func begin(_ request: SnapshotRequest) throws(SnapshotRefusal) -> SnapshotID {
         let id: SnapshotID = try participant.initiate(request, now: context.now)
@@ -106,6 +133,10 @@ final class SnapshotCoordinator: NodeComponent {
         archive.record(id, now: context.now)
         // A restore relies on a part's log, and this one lacks entries that the node had acknowledged.
         if replica.raft.isResyncing { return fail(id, "this node lost data and is resyncing, so it can't record a part") }
+        // The marker may come from another shard, before any node that could tell this one of a loss has connected.
+        if otherShards != nil && replica.raft.withholdsVote(at: context.now.instant) {
+            return fail(id, "this node has just started and doesn't know yet whether it lost data, so it can't record a part")
+        }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)
         // The view can be taken later: the result of the current entry depends on no future input, except for its script's
@@ -177,11 +208,11 @@ final class SnapshotCoordinator: NodeComponent {
             record(id)
             context.channelEvents?.append(.recorded(id))
         case .send(let peer, let payload):
-            guard let link = transport.openLink(to: peer) else { return }
-            transport.send(.snapshot, colour: participant.colour, on: link) { $0.append(payload) }
+            guard let link = transport(to: peer).openLink(to: peer) else { return }
+            transport(to: peer).send(.snapshot, colour: participant.colour, on: link) { $0.append(payload) }
         case .holdReplies: gate.hold()
         case .releaseReplies: gate.release()
-        case .reset(let peer, _): if let link = transport.openLink(to: peer) { transport.close(link) }
+        case .reset(let peer, _): if let link = transport(to: peer).openLink(to: peer) { transport(to: peer).close(link) }
         case .partComplete(let part):
             channelsEnded(part)
             context.channelEvents?.append(.partCreated(part))

@@ -19,7 +19,7 @@ import Testing
         (.allShards, "dbsize keys randomkey scan flushall flushdb pubsub|shardchannels pubsub|shardnumsub"),
         (.allShards, "debug|set-active-expire"),
         (.unsupported, "swapdb debug|populate debug|digest kv.import|begin kv.import|apply kv.import|end"),
-        (.unsupported, "kv.snapshot|take kv.snapshot|log"),
+        (.unsupported, "kv.snapshot|log"),
         // These read settings, which all shards share, or concern the node's own shard.
         (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists"),
         (.anyShard, "function|kill function|stats script|kill script|debug kv.import|status debug|protocol pfselftest time"),

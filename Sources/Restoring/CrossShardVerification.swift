@@ -1,0 +1,92 @@
+import Base
+import Database
+import DistributedSnapshot
+
+/// Checks that the restored states of a snapshot's shards fit together (docs/internals/snapshot-restoring.md, "Several shards").
+///
+/// It keeps only a few numbers of each state, so the caller can load one shard at a time.
+package struct CrossShardVerification {
+    /// What one shard's state says about itself and the others. The arrays are indexed by shard.
+    private struct Summary {
+        let record: ShardRecord
+        let seed: UInt64
+        let identities: [UInt64?]
+        let outboxes: [Outboxes.Box]
+        /// The number of the last message that it has applied.
+        let received: [UInt64]
+    }
+
+    private var summaries: [Summary] = []
+    private var failures: [String] = []
+
+    package init() {}
+
+    /// Takes a restored state. That of an unsharded cluster is ignored.
+    package mutating func add(_ machine: StateMachine) {
+        guard let state = machine.shard else { return }
+        let shards: [ShardID] = state.record.slots.shards
+        summaries.append(
+            Summary(
+                record: state.record, seed: machine.seed, identities: shards.map { state.members(of: $0)?.identity },
+                outboxes: shards.map { state.outboxes[$0] },
+                received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 }))
+    }
+
+    /// Notes a shard that can't be restored.
+    package mutating func add(_ error: RestorationError) { failures.append("\(error)") }
+
+    /// Empty for an unsharded cluster.
+    package var checks: [CutVerification.Check] {
+        if summaries.isEmpty && failures.isEmpty { return [] }
+        let restorable: String = "every shard can be restored"
+        let related: String = "the shards belong to one cluster"
+        let delivered: String = "no message between shards is lost, or received without being sent"
+        return [
+            CutVerification.Check(
+                name: restorable, label: restorable, items: "shards", count: summaries.count, problems: failures),
+            CutVerification.Check(
+                name: related, label: related, items: "pairs", count: pairs.count, problems: pairs.compactMap(Self.mismatch)),
+            CutVerification.Check(
+                name: delivered, label: delivered, items: "messages",
+                count: pairs.reduce(0) { $0 + Int(clamping: $1.from.outboxes[$1.to.record.shard.rawValue].last) },
+                problems: pairs.compactMap(Self.messageProblem)),
+        ]
+    }
+
+    /// - Throws: the first problem.
+    package func require() throws(RestorationError) {
+        if let problem = checks.flatMap(\.problems).first { throw .inconsistentCut(problem) }
+    }
+
+    private var pairs: [(from: Summary, to: Summary)] {
+        summaries.flatMap { from in summaries.filter { $0.record.shard != from.record.shard }.map { (from, $0) } }
+    }
+
+    private static func mismatch(_ from: Summary, _ to: Summary) -> String? {
+        let (one, other): (ShardID, ShardID) = (from.record.shard, to.record.shard)
+        if let known = from.identities[other.rawValue], known != to.record.identity {
+            return "shard \(other) is not the one that shard \(one) knows: it had lost its data and started again empty"
+        }
+        return from.seed == to.seed ? nil : "shards \(one) and \(other) have different hash seeds"
+    }
+
+    private static func messageProblem(_ from: Summary, _ to: Summary) -> String? {
+        let (sender, receiver): (ShardID, ShardID) = (from.record.shard, to.record.shard)
+        let (box, received): (Outboxes.Box, UInt64) = (from.outboxes[receiver.rawValue], to.received[sender.rawValue])
+        if box.acknowledged <= received && received <= box.last { return nil }
+        return "shard \(sender) has sent \(box.last) messages to shard \(receiver) and removed \(box.acknowledged) of them, "
+            + "but shard \(receiver) has received \(received)"
+    }
+}
+
+extension SnapshotManifest {
+    /// An unsharded cluster has one shard, whatever its node ids are.
+    package var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
+
+    package func shard(of node: NodeID) -> ShardID { shardCount > 1 ? node.shard : .first }
+
+    /// The nodes of a shard whose parts are listed, but are not among `nodes`.
+    package func parts(of shard: ShardID, notIn nodes: [NodeID]) -> [NodeID] {
+        parts.map(\.nodeIncarnation.node).filter { self.shard(of: $0) == shard && !nodes.contains($0) }
+    }
+}

@@ -1,0 +1,50 @@
+import Base
+import Commands
+import DistributedSnapshot
+import Node
+import Restoring
+import Storage
+import Testing
+
+extension MiniCluster {
+    /// Loads the parts of a snapshot from the machines that have one.
+    func parts(of id: SnapshotID) throws -> [SnapshotPartFile] {
+        try machines.compactMap { machine in
+            guard let bytes = machine.disk.files[SnapshotFile.part(id).name] else { return nil }
+            var loader = SnapshotPartFile.Loader(
+                file: "node-\(machine.id).part", clusterID: clusterID, nodeID: machine.id, commands: .standard)
+            var problem: StorageError?
+            bytes.withView { view in
+                do throws(StorageError) { try loader.append(view) } catch { problem = error }
+            }
+            if let problem { throw problem }
+            return try loader.finish()
+        }
+    }
+
+    /// The files of one node of a restored cluster, as a driver writes them.
+    static func files(
+        _ restoration: Restoration, node: NodeID, of count: Int, in cluster: ClusterID, budget: Int = 1 << 20
+    ) -> [FileName: [UInt8]] {
+        let identity = NodeIdentity(clusterID: cluster, nodeID: node, salt: 7)
+        var directory = RestoredDirectory(
+            restoration.machine, identity: identity, nodeCount: count, fileID: UInt64(node.rawValue) * 31)
+        var files: [FileName: [UInt8]] = [NodeIdentity.fileName: identity.encode()]
+        while true {
+            let actions = directory.next(budgetBytes: budget)
+            if actions.isEmpty { break }
+            for action in actions {
+                switch action {
+                case .extend(let name, let offset, let block):
+                    let before = offset == 0 ? [] : files[name.temporary] ?? []
+                    #expect(before.count == offset)
+                    files[name.temporary] = before + block.buffer.view.array
+                case .publish(let name): files[name] = files.removeValue(forKey: name.temporary)
+                default: Issue.record("a directory is written by extend and publish")
+                }
+            }
+        }
+        #expect(directory.stateFile.map { files[$0]?.count == directory.byteCount } ?? true)
+        return files
+    }
+}
