@@ -115,3 +115,4 @@ tests:
           - { labels: '{alertname="CoracleBehind",instance="2",shard="0"}', value: 1 }
           - { labels: '{alertname="CoracleShardUnreachable",instance="2",shard="1"}', value: 1 }
           - { labels: '{alertname="CoracleShardHasNoLeader",shard="2"}', value: 1 }
+          - { labels: '{alertname="CoracleBackupTooOld"}', value: 1 }

@@ -15,6 +15,7 @@ SECRETS: str = "Create the secrets and certificates"
 START: str = "Start the nodes of all shards"
 CONNECT: str = "Connect applications to the shards"
 MAINTAIN: str = "Maintain a sharded cluster"
+BACKUP: str = "Back up and restore the shards"
 # A key of each shard. Their slots are 3,300, 7,365 and 15,495.
 KEYS: list[str] = ["invoice:{b}", "invoice:{c}", "invoice:{a}"]
 
@@ -188,6 +189,17 @@ def replace_a_whole_shard(site) -> None:
     assert len({redis.Redis(*address, **login(site)).get(KEYS[1]) for address in (("10.0.0.1", 7001), ("10.0.0.2", 7003))} - {None}) == 1
 
 
+def back_up(site) -> None:
+    with counting(site):
+        output = site.admin(guide(BACKUP))
+    expect("is complete", output)
+    expect("no message between shards is lost", output)
+    site.admin("kvctl snapshot show backup-1; kvctl snapshot diagram --output cut.svg backup-1")
+    expect(">shard 2<", (site.work / "admin/cut.svg").read_text())
+    expect("choose one with --shard", site.admin("kvctl snapshot export backup-1 shard.rdb", code=64))
+    assert json.loads(site.admin("kvctl snapshot export --json --shard 1 backup-1 shard.rdb"))["keys"] >= 1
+
+
 def lose_a_shard(site) -> None:
     for host in (4, 5, 6):
         site.host(host, f"systemctl stop coracle@1000{host}")
@@ -196,6 +208,22 @@ def lose_a_shard(site) -> None:
     expect("the members of shard 1 are not listed", output)
     expect("shard 1 has no leader", site.kvctl("health", code=1))
     assert all(redis.Redis("10.0.0.1", 7001, **login(site)).incr(key) > 1 for key in (KEYS[0], KEYS[2]))
+    site.kvctl("snapshot take without-shard", code=1)
+    for command in ("snapshot verify", "--data refused snapshot restore --allow-partial"):
+        expect("needs a quorum of every shard", site.admin(f"kvctl {command} without-shard", code=1))
+    assert not (site.work / "admin/refused").exists()
 
 
-STEPS: tuple = (set_up, connect_applications, refuse_misconfigured_nodes, lose_a_host, replace_a_whole_shard, use_kvctl, lose_a_shard)
+def restore(site) -> None:
+    expect("3 shards", site.admin(guide(BACKUP, 1) + guide(SECRETS, 1)))
+    site.each("systemctl stop coracle@$N; systemctl stop coracle@2000$N")
+    site.each(guide(START) + guide(BACKUP, 2) + guide(START, 1))
+    wait_until_healthy(site)
+    site.kvctl("snapshot take check")
+    for shard in json.loads(site.admin("kvctl snapshot diff --json backup-1 check"))["shards"]:
+        assert [shard["data"][kind]["count"] for kind in ("added", "removed", "changed")] == [0, 0, 0], shard
+    assert redis.Redis("10.0.0.3", 7002, **login(site)).get("invoice:17") == b"paid"
+
+
+STEPS: tuple = (set_up, connect_applications, refuse_misconfigured_nodes, lose_a_host, replace_a_whole_shard, use_kvctl, back_up,
+                lose_a_shard, restore)

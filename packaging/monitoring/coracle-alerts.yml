@@ -108,11 +108,10 @@ groups:
           summary: The p99 fsync latency of node {{ $labels.instance }} is {{ $value | humanizeDuration }}
       - alert: CoracleBackupTooOld
         # A node forgets its last backup when it restarts, so the first line looks back. The second finds backups that
-        # download the parts of only some nodes. A sharded cluster can't take snapshots.
+        # download the parts of only some nodes.
         expr: |
-          (time() - max(max_over_time(coracle_last_backup_timestamp_seconds[26h])) by (job) > 26 * 3600 and on (job) coracle_node_info
-          or max(time() - coracle_last_backup_timestamp_seconds > 26 * 3600 and coracle_uptime_seconds > 26 * 3600) by (job))
-          unless on (job) coracle_shards
+          time() - max(max_over_time(coracle_last_backup_timestamp_seconds[26h])) by (job) > 26 * 3600 and on (job) coracle_node_info
+          or max(time() - coracle_last_backup_timestamp_seconds > 26 * 3600 and coracle_uptime_seconds > 26 * 3600) by (job)
         for: 1h
         labels: { severity: critical }
         annotations:
