@@ -11,6 +11,7 @@ package struct SnapshotManifest: Equatable, Sendable {
     package var shardCount: Int = 1
     package var outcome: SnapshotOutcome
     /// The cut is a point in real time: this was requested, the cut is complete, and every node held its replies long enough.
+    /// A sharded cut may be partial, because its nodes also hold back commits.
     package var isStrict: Bool
     /// Every participant's part, by node.
     package var parts: [Part]
@@ -52,8 +53,9 @@ package struct SnapshotManifest: Equatable, Sendable {
     /// - Parameters:
     ///   - marker: the snapshot's marker.
     ///   - reports: one per participant, ascending by node.
-    init(marker: SnapshotMarker, reports: [SnapshotReport], allowsPartial: Bool) {
+    init(marker: SnapshotMarker, reports: [SnapshotReport], allowsPartial: Bool, shardCount: Int = 1) {
         id = marker.id
+        self.shardCount = shardCount
         initiator = marker.initiator
         parts = []
         missing = []
@@ -89,7 +91,7 @@ package struct SnapshotManifest: Equatable, Sendable {
                 channels.append(channel)
             }
         }
-        isStrict = marker.isStrict && parts.allSatisfy(\.summary.isStrict) && missing.isEmpty
+        isStrict = marker.isStrict && parts.allSatisfy(\.summary.isStrict)
         if !contradictions.isEmpty || parts.isEmpty {
             outcome = .aborted
         } else if missing.isEmpty && isExact {
@@ -97,7 +99,7 @@ package struct SnapshotManifest: Equatable, Sendable {
         } else {
             outcome = allowsPartial ? .partial : .aborted
         }
-        if outcome != .complete { isStrict = false }
+        if outcome == .aborted || outcome == .partial && shardCount == 1 { isStrict = false }
     }
 
     /// Whether a channel was opened after its sender recorded its state.

@@ -123,8 +123,9 @@ extension SnapshotParticipant {
         let reports = collection.answers.map { nodeIncarnation, report in
             report ?? SnapshotReport(id: id, nodeIncarnation: nodeIncarnation, body: .missing(.noAnswer))
         }
-        var manifest = SnapshotManifest(marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial)
-        manifest.shardCount = collection.shardCount
+        let manifest = SnapshotManifest(
+            marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial,
+            shardCount: collection.shardCount)
         check(
             manifest.outcome != .complete || collection.answers.allSatisfy { $0.report != nil },
             "a snapshot is complete only if all nodes answered")

@@ -34,8 +34,6 @@ package struct Restoration {
     /// The number of entries that were applied to the part's database.
     package let entriesApplied: Int
     package let guarantee: Guarantee
-    /// Every part is strict. If that holds in all shards, their states are of one point in time, even if parts are missing.
-    package let isStrict: Bool
     /// Members of the old cluster whose parts are missing.
     package let missing: [NodeID]
     /// The state, without the old cluster's sessions. This is the source part's own state machine, so that part must not be used
@@ -61,7 +59,6 @@ package struct Restoration {
         if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
         try Restoration.verify(manifest, parts, shard)
         guarantee = missing.isEmpty ? .everything : manifest.shardCount > 1 || Restoration.isQuorum(parts) ? .majority : .minority
-        isStrict = parts.allSatisfy(\.part.summary.isStrict)
         let (chosen, end) = Restoration.choose(parts, guarantee)
         try Restoration.requireCommitted(parts, in: chosen.state, through: end)
         let entries = try Restoration.entries(of: chosen, through: end)

@@ -104,7 +104,7 @@ import Testing
         begin(cluster)
         #expect(cluster.ask("SET b 3", cluster.machines[0], milliseconds: 201) == "+OK\r\n")
         cluster.paused = []
-        #expect(try !restore(0, try finish(cluster), cluster).isStrict)
+        #expect(try !finish(cluster).isStrict)
     }
 
     @Test func unreachableNodesAreNotAwaitedButEveryShardNeedsAQuorum() throws {
@@ -113,7 +113,7 @@ import Testing
         let manifest = try take(cluster)
         #expect(manifest.outcome == .partial && manifest.missing == [.init(node: NodeID(10003), reason: .unreachable)])
         let restorations = [try restore(0, manifest, cluster), try restore(1, manifest, cluster)]
-        #expect(restorations.map(\.guarantee) == [.everything, .majority] && restorations.allSatisfy(\.isStrict))
+        #expect(restorations.map(\.guarantee) == [.everything, .majority] && manifest.isStrict)
 
         cluster.crash(4)
         let minority = try take(cluster)

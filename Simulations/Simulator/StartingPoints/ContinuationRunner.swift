@@ -91,9 +91,7 @@ final class ContinuationRunner: Component {
         let how: String = "restored through entry \(restorations.map { "\($0.index)" }.joined(separator: ", "))"
         note("snapshot \(manifest.id) is \(how), \(restorations.map(\.guarantee))")
         if restorations[0].guarantee == .minority { return nil }
-        // Shards also hold back their logs, so missing parts don't blur the point in time.
-        let isStrict: Bool = options.isSharded ? restorations.allSatisfy(\.isStrict) : manifest.isStrict
-        try checkCut(manifest, keyValues(restorations.map(\.machine)), isStrict: isStrict, how)
+        try checkCut(manifest, keyValues(restorations.map(\.machine)), how)
         return restorations
     }
 
@@ -109,7 +107,7 @@ final class ContinuationRunner: Component {
     /// Checks the restored state against the client history. It must include commands answered before the cut and exclude those
     /// sent after it; the rest are optional. A strict cut is a point in real time. For other cuts, only the first and last record
     /// are known.
-    private func checkCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], isStrict: Bool, _ how: String) throws(Violation) {
+    private func checkCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
         guard let marks = planner.marks(of: manifest.id) else { unreachable("at least one node has recorded for a cut") }
         for key in 0..<keyWorkload.keys.count {
             guard let value = values[key] else {
@@ -119,7 +117,7 @@ final class ContinuationRunner: Component {
                 )
             }
             let before = keyWorkload.history.operations(
-                on: key, sentBefore: marks.last, answeredBefore: isStrict ? marks.last : marks.first)
+                on: key, sentBefore: marks.last, answeredBefore: manifest.isStrict ? marks.last : marks.first)
             let checker = KeyChecker(
                 name: keyWorkload.keys.name(key), use: keyWorkload.keys.uses[key], initial: keyWorkload.initial.values[key])
             do throws(Violation) {
@@ -152,7 +150,7 @@ final class ContinuationRunner: Component {
         simulation.workloads.keys.onInitialState = { values = self.keyValues($0) }
         try run(simulation, "was resumed from snapshot \(manifest.id)")
         guard let values else { throw Violation(.restoration, "the cluster resumed from snapshot \(manifest.id) never started") }
-        try checkCut(manifest, values, isStrict: manifest.isStrict, "with its logs decided by seed \(options.seed)")
+        try checkCut(manifest, values, "with its logs decided by seed \(options.seed)")
     }
 
     /// The options of a short run with a new seed.

@@ -14,7 +14,6 @@ struct RestoreReport {
         let term: Term
         let entriesApplied: Int
         let guarantee: Restoration.Guarantee
-        let isStrict: Bool
         let missing: [NodeID]
         let keys: Int
         /// The size of its new state files.
@@ -23,7 +22,7 @@ struct RestoreReport {
         init(_ restoration: Restoration, bytes: Int) {
             (source, index, term) = (restoration.source, restoration.index, restoration.term)
             (entriesApplied, guarantee) = (restoration.entriesApplied, restoration.guarantee)
-            (isStrict, missing, self.bytes) = (restoration.isStrict, restoration.missing, bytes)
+            (missing, self.bytes) = (restoration.missing, bytes)
             keys = (0..<Execution.databases).reduce(0) { $0 + restoration.machine.keyCount($1) }
         }
 
@@ -62,7 +61,7 @@ struct RestoreReport {
 
     private var shardsText: String {
         let time: String =
-            shards.allSatisfy(\.isStrict)
+            snapshot.manifest.isStrict
             ? "All shards are of one point in time."
             : "The shards are not of one point in time: of two writes during the snapshot, the earlier one may be missing."
         return "\(counted(shards.count, "shard")), \(counted(keys, "key"))\n"
@@ -89,7 +88,7 @@ struct RestoreReport {
             fields += shards[0].fields
         } else {
             let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }
-            fields += [("shards", JSON.list(list)), ("keys", "\(keys)"), ("strict", "\(shards.allSatisfy(\.isStrict))")]
+            fields += [("shards", JSON.list(list)), ("keys", "\(keys)"), ("strict", "\(snapshot.manifest.isStrict)")]
         }
         fields += [
             ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), ("bytes", "\(bytes)"),
