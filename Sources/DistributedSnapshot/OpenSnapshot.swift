@@ -18,12 +18,12 @@ struct OpenSnapshot: Sendable {
     /// The reports that the initiator has collected.
     struct Collection: Sendable {
         let allowsPartial: Bool
-        let shardCount: Int
+        let shards: [[NodeID]]
         /// Ascending by participant. The report is nil until it arrives.
         var answers: [(nodeIncarnation: NodeIncarnation, report: SnapshotReport?)]
 
         init(_ request: SnapshotRequest, _ marker: SnapshotMarker) {
-            (allowsPartial, shardCount) = (request.allowsPartial, request.shardCount)
+            (allowsPartial, shards) = (request.allowsPartial, request.shards)
             answers = (request.participants + request.unreachable).ordered().map { node in
                 let wanted: NodeIncarnation = marker.member(node)?.nodeIncarnation ?? NodeIncarnation(node, Incarnation(0))
                 let reason: MissingReason? =

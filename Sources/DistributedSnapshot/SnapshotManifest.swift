@@ -11,7 +11,7 @@ package struct SnapshotManifest: Equatable, Sendable {
     package var shardCount: Int = 1
     package var outcome: SnapshotOutcome
     /// The cut is a point in real time: this was requested, the cut is complete, and every node held its replies long enough.
-    /// A sharded cut may be partial, because its nodes also hold back commits.
+    /// A sharded cut needs only a majority of each shard, because its nodes also hold back commits.
     package var isStrict: Bool
     /// Every participant's part, by node.
     package var parts: [Part]
@@ -53,9 +53,9 @@ package struct SnapshotManifest: Equatable, Sendable {
     /// - Parameters:
     ///   - marker: the snapshot's marker.
     ///   - reports: one per participant, ascending by node.
-    init(marker: SnapshotMarker, reports: [SnapshotReport], allowsPartial: Bool, shardCount: Int = 1) {
+    init(marker: SnapshotMarker, reports: [SnapshotReport], allowsPartial: Bool, shards: [[NodeID]] = []) {
         id = marker.id
-        self.shardCount = shardCount
+        shardCount = max(1, shards.count)
         initiator = marker.initiator
         parts = []
         missing = []
@@ -99,7 +99,9 @@ package struct SnapshotManifest: Equatable, Sendable {
         } else {
             outcome = allowsPartial ? .partial : .aborted
         }
-        if outcome == .aborted || outcome == .partial && shardCount == 1 { isStrict = false }
+        let recorded: [NodeID] = parts.map(\.nodeIncarnation.node)
+        let holdsAllCommits: Bool = !shards.isEmpty && shards.allSatisfy { 2 * $0.count(where: recorded.contains) > $0.count }
+        if outcome == .aborted || outcome == .partial && !holdsAllCommits { isStrict = false }
     }
 
     /// Whether a channel was opened after its sender recorded its state.

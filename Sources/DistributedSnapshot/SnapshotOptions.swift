@@ -48,8 +48,8 @@ package struct SnapshotRequest: Equatable, Sendable {
     package var participants: [NodeID]
     /// Nodes whose parts are wanted, but that are not asked, so that the others don't wait for their markers.
     package var unreachable: [NodeID] = []
-    /// For the manifest.
-    package var shardCount: Int = 1
+    /// The nodes of each shard; empty for an unsharded cluster.
+    package var shards: [[NodeID]] = []
     /// Whether replies to clients wait for the markers, so that the cut is a point in real time (docs/design.md, 7.7).
     package var isStrict = true
     /// After this time the snapshot ends with the parts that it has.

@@ -125,7 +125,7 @@ extension SnapshotParticipant {
         }
         let manifest = SnapshotManifest(
             marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial,
-            shardCount: collection.shardCount)
+            shards: collection.shards)
         check(
             manifest.outcome != .complete || collection.answers.allSatisfy { $0.report != nil },
             "a snapshot is complete only if all nodes answered")

@@ -117,6 +117,7 @@ import Testing
 
         cluster.crash(4)
         let minority = try take(cluster)
+        #expect(!minority.isStrict)
         #expect(throws: RestorationError.noQuorum(ShardID(1), parts: 1)) { try restore(1, minority, cluster) }
     }
 
@@ -149,15 +150,16 @@ import Testing
             ])
     }
 
-    @Test func shardThatStartedAgainEmptyIsNotRestored() throws {
+    @Test func shardThatStartedAgainEmptyIsNeitherAskedNorAccepted() throws {
         let cluster = try start(nodes: 1)
         cluster.crash(1)
         cluster.machines[1].disk.files = [:]
         try cluster.start(cluster.machines[1])
         cluster.skip(milliseconds: 1_500)
-        let manifest = try take(cluster)
-        let found = problems([try restore(0, manifest, cluster), try restore(1, manifest, cluster)])
-        #expect(found.first?.contains("it had lost its data and started again empty") == true)
+        #expect(try take(cluster).missing == [.init(node: NodeID(10001), reason: .unreachable)])
+        var verification = CrossShardVerification()
+        for machine in cluster.machines { verification.add(try #require(machine.node).machine) }
+        #expect(verification.checks.flatMap(\.problems).first?.contains("it had lost its data and started again empty") == true)
     }
 
     @Test func onlyShard0StartsSnapshots() throws {

@@ -43,6 +43,9 @@ struct SnapshotCollector {
     mutating func collect(into target: SnapshotTarget, allowsAbsent: Bool) throws(Failure) -> Collected {
         defer { bar.clear() }
         let (content, manifest) = try manifest()
+        if manifest.shardCount > 1 && cluster.slots == nil {
+            throw Failure("the cluster is sharded, but this user may not list the nodes of all shards; grant it +kv.shards")
+        }
         let total = size(of: manifest)
         var collected = Collected(manifest: manifest)
         for part in manifest.parts {

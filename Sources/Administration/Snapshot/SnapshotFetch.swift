@@ -1,6 +1,8 @@
 import ArgumentParsing
 import Client
+import Database
 import DistributedSnapshot
+import Restoring
 
 /// `kvctl snapshot fetch ID DIR`: downloads a snapshot that the nodes still store.
 enum SnapshotFetch {
@@ -26,6 +28,15 @@ enum SnapshotText {
         text += "\(collected.bytes) bytes in \(path)\n"
         if manifest.outcome != .complete { text += "missing: \(missing(manifest))\n" }
         if !collected.absent.isEmpty { text += "no longer available: \(SnapshotInfo.text(collected.absent))\n" }
+        for shard in manifest.shards where manifest.shardCount > 1 {
+            let stored: Int = collected.parts.count { ShardID(ofNode: $0.node) == shard }
+            let nodes: Int = (manifest.parts.map(\.nodeIncarnation.node) + manifest.missing.map(\.node)).count {
+                $0.shard == shard
+            }
+            if 2 * stored > nodes { continue }
+            text +=
+                "only \(stored) of the \(nodes) nodes of shard \(shard) have a part, but a restore needs a quorum of every shard\n"
+        }
         return text
     }
 

@@ -124,7 +124,7 @@ struct SnapshotSchedule {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
         let node = try SnapshotTake.firstInitiator(cluster, place)
-        log("the cluster has no leader; node \(node.id) starts the snapshot")
+        log("\(cluster.slots == nil ? "the cluster" : "shard 0") has no leader; node \(node.id) starts the snapshot")
         return SnapshotServer(node, of: cluster, stop: stop)
     }
 

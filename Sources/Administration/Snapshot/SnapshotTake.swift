@@ -103,8 +103,9 @@ enum SnapshotTake {
                 isExplained = true
                 bar.clear()
                 for node in Servers.unresponsive(cluster) {
+                    let wait: String = cluster.slots == nil ? "waiting" : "if it was still connected, waiting"
                     Console.error(
-                        "node \(node) is not responding; waiting for its part until the snapshot times out (--timeout)\n")
+                        "node \(node) is not responding; \(wait) for its part until the snapshot times out (--timeout)\n")
                 }
             }
             bar.show(elapsed: elapsed)

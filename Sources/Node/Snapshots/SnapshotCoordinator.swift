@@ -19,7 +19,7 @@ final class SnapshotCoordinator: NodeComponent {
     private var participant: SnapshotParticipant
     private var isExecutingEffects: Bool = false
     /// Parts that were recorded in the middle of a script. Their view of the database is taken when its entry is applied.
-    private var deferred: [(id: SnapshotID, state: LocalState, part: SnapshotPart?)] = []
+    private var deferred: [(id: SnapshotID, state: LocalState, members: Configuration, part: SnapshotPart?)] = []
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
@@ -85,13 +85,15 @@ final class SnapshotCoordinator: NodeComponent {
     /// shards would then not be recorded at one point in time.
     var requestForAllNodes: SnapshotRequest? {
         let own: [NodeID] = replica.raft.configuration.members
-        guard let slots = otherShards?.slots else { return SnapshotRequest(participants: own) }
-        guard let shard = replica.shardState, shard.knowsAllShards else { return nil }
-        let nodes: [NodeID] = own + slots.shards.compactMap(shard.members).flatMap { $0.members.map(\.id) }
-        var request: SnapshotRequest = SnapshotRequest(
-            participants: nodes.filter { $0 == context.id || transport(to: $0).openLink(to: $0) != nil })
-        request.unreachable = nodes.filter { !request.participants.contains($0) }
-        request.shardCount = slots.shardCount
+        guard let otherShards else { return SnapshotRequest(participants: own) }
+        guard let state = replica.shardState, state.knowsAllShards else { return nil }
+        let shards: [[NodeID]] = otherShards.slots.shards.map { state.members(of: $0)?.members.map(\.id) ?? own }
+        // A node of a shard that has lost its data has a link, but no accepted status.
+        let reachable: [NodeID] = shards.joined().filter {
+            $0 == context.id || transport.openLink(to: $0) != nil || otherShards[$0]?.status != nil
+        }
+        var request: SnapshotRequest = SnapshotRequest(participants: reachable)
+        (request.unreachable, request.shards) = (shards.joined().filter { !reachable.contains($0) }, shards)
         return request
     }
 
@@ -141,11 +143,12 @@ final class SnapshotCoordinator: NodeComponent {
         let state = LocalState(context, replica, proposer.queue)
         // The view can be taken later: the result of the current entry depends on no future input, except for its script's
         // quotas.
-        if replica.machine.isSuspended { deferred.append((id, state, nil)) } else { beginPart(id, state) }
+        let members: Configuration = replica.raft.configuration
+        if replica.machine.isSuspended { deferred.append((id, state, members, nil)) } else { beginPart(id, state, members) }
     }
 
-    private func beginPart(_ id: SnapshotID, _ state: LocalState) {
-        if !parts.begin(id, state) {
+    private func beginPart(_ id: SnapshotID, _ state: LocalState, _ members: Configuration) {
+        if !parts.begin(id, state, members: members) {
             fail(id, "\(SnapshotPartWriter.viewsMax) point-in-time views are open, which is the limit")
         }
     }
@@ -164,16 +167,16 @@ final class SnapshotCoordinator: NodeComponent {
     private func beginDeferredParts() {
         let waiting = deferred
         deferred.removeAll()
-        for (id, var state, part) in waiting {
+        for (id, var state, members, part) in waiting {
             state.advance(to: replica)
-            beginPart(id, state)
+            beginPart(id, state, members)
             if let part { channelsEnded(part) }
         }
     }
 
     /// Call when a suspended script is dropped.
     func failDeferredParts() {
-        for (id, _, _) in deferred { take(.failed, id) }
+        for (id, _, _, _) in deferred { take(.failed, id) }
         deferred.removeAll()
     }
 

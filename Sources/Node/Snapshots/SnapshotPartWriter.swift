@@ -75,10 +75,12 @@ final class SnapshotPartWriter {
     // MARK: parts
 
     /// Returns false if no further point-in-time view can be opened.
-    func begin(_ id: SnapshotID, _ state: LocalState) -> Bool {
+    ///
+    /// - Parameter members: the latest configuration in the log of `state`.
+    func begin(_ id: SnapshotID, _ state: LocalState, members: Configuration) -> Bool {
         guard let record = replica.machine.openView() else { return false }
         let header: StateFileHeader = store.header(
-            index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: replica.raft.configuration,
+            index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: members,
             snapshot: id.rawValue)
         let writer = StateFileWriter(
             name: SnapshotFile.part(id).name, header: header, chunkBytes: context.options.stateFiles.chunkBytes)
