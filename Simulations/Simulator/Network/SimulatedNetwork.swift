@@ -50,7 +50,11 @@ final class SimulatedNetwork: Component {
         var delay = link.delay.rawValue * 3 / 4 + random.next(below: link.delay.rawValue / 2 + 1)
         // Subscribers get no long delays: a named subscriber is resent only the last 50 ms before its disconnect was detected.
         if random.chance(1, in: options.lateOneIn), link.use != .subscribes {
-            delay *= 1 + random.next(below: options.lateFactor)
+            let late: UInt64 = delay * (1 + random.next(below: options.lateFactor))
+            // Delays above the election timeout depose leaders again and again. One group still settles in between, but several
+            // must do so at the same moment, so their network heals too.
+            let isHealed: Bool = options.isSharded && phase != .safety
+            delay = isHealed ? min(late, max(delay, options.raft.electionTimeoutMin.rawValue / 2)) : late
         }
         if link.machines[0] != nil && link.machines[1] != nil { delay *= slowness }
         return Nanoseconds(delay)

@@ -111,7 +111,7 @@ final class KeyWorkload: Component {
         var states: [StateMachine] = []
         for (shard, group) in zip(options.shards, startingPoint.groups) {
             guard let state = (shard == node.id.shard ? node : world.leader(of: shard)?.node)?.machine,
-                state.appliedTerm > group.entryTerm
+                state.appliedTerm > group.entryTerm, !state.isSuspended
             else { return }
             states.append(state)
         }
