@@ -159,7 +159,7 @@ final class NodeComponents {
         let runningTransaction = RunningTransaction(context, replica, clients, recorder, tracker, local)
         replies = ClientReplies(
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
-            readServer, runningTransaction, sharding?.clusterWide)
+            readServer, runningTransaction, sharding?.requests)
         let busyScript = BusyScriptCommands(
             context, replica, scripts, clients, recorder, transactions, readServer, sharding?.router)
         let clusterPort = ClusterPort(

@@ -151,6 +151,8 @@ enum ParameterTable {
                 "read-consistency", .choice(ReadConsistency.allCases.map(\.name.description)), "linearizable", replicated: true),
             parameter("read-lease-ms", .integer(ReadParameters.leaseMillisecondsRange), "100", replicated: true),
             parameter("read-max-staleness-ms", .integer(ReadParameters.stalenessMillisecondsRange), "1000", replicated: true),
+            parameter("cross-shard-timeout-ms", .integer(CrossShardParameters.timeoutRange), "5000", replicated: true),
+            parameter("cross-shard-max-bytes", .memory(CrossShardParameters.bytesRange), String(8 << 20), replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),

@@ -162,7 +162,12 @@ package enum CommandBatch {
         package var connection: UInt64
         /// The connection's RESP version.
         package var version: RESPVersion
-        package var user: UInt64 = 0
+        package var user: UInt64
+
+        @inline(__always)
+        package init(kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64 = 0) {
+            (self.kind, self.database, self.connection, self.version, self.user) = (kind, database, connection, version, user)
+        }
     }
 
     /// Reads an item and replaces `arguments` with its arguments; nil if the item is malformed or extends past `end`.

@@ -164,8 +164,15 @@ extension Execution {
         else { unreachable("a stored pending delivery can be decoded") }
         if index <= entry.rawValue { return }
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .pendingDelivery)
-        copy.append(record.dropFirst(reader.offset))
         indexes.pendingDeliveries.remove(sequence, of: client)
+        var first: ByteReader = reader
+        if heldLocks != nil, let deferred = shard?.transactions.deferred, deferred.isLocked(&first) {
+            deferred.requeuer.append(to: copy)
+            copy.append(record.dropFirst(ClientReference.byteCount))
+            if client != deferred.requeuer { setSystemKey(.pendingDelivery, sequenceKey(sequence), copy.view) }
+            return indexes.pendingDeliveries.add(sequence, of: deferred.requeuer)
+        }
+        copy.append(record.dropFirst(reader.offset))
         removeSystemKey(.pendingDelivery, sequenceKey(sequence))
         origin.setClient(client)
         select(Int(database))

@@ -38,6 +38,9 @@ import Base
     @inline(__always)
     mutating func setItem(_ item: StateMachine.Item) { self.item = item }
 
+    /// Runs the following commands at an earlier time than their entry's, or returns to that.
+    mutating func setTime(_ time: WallTime) { (now, observedTime) = (time, time) }
+
     /// Runs the following commands on behalf of another client, with the current item's permissions.
     mutating func setClient(_ client: ClientReference) {
         (item.owner, item.incarnation, item.connection) = (client.owner, client.incarnation, client.connection)

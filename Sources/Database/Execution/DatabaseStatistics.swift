@@ -18,6 +18,15 @@ package struct DatabaseStatistics: Sendable {
     package var itemsExecuted: UInt64 = 0
     /// Log items skipped as duplicates or out of order.
     package var itemsSkipped: UInt64 = 0
+    /// Transactions across shards that this shard has coordinated.
+    package var transactionsCommitted: UInt64 = 0
+    package var transactionsAborted: UInt64 = 0
+    /// How often one of them found keys locked, and so had to lock shard by shard.
+    package var lockConflicts: UInt64 = 0
+    /// Commands and shares that waited for locks, and for how long in total.
+    package var lockWaits: UInt64 = 0
+    package var lockWaitMicroseconds: UInt64 = 0
+    package var lockTimeouts: UInt64 = 0
 
     package init() {}
 }

@@ -8,6 +8,7 @@
     private(set) var history: HistoryLimits = HistoryLimits()
     private(set) var memory: MemoryParameters = MemoryParameters()
     private(set) var reads: ReadParameters = ReadParameters()
+    private(set) var crossShard: CrossShardParameters = CrossShardParameters()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
     /// Whether a live import keeps user keys and hash fields from expiring (`ImportState`).
@@ -28,6 +29,7 @@
     /// Sets the parameters that need no follow-up work when they change.
     mutating func setLimits(_ values: ClusterParameter.Values) {
         (collections, notified, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
+        crossShard = values.crossShard
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }

@@ -28,6 +28,19 @@ final class ExpiryHeap {
     /// The key that expires first.
     var first: Element? { count == 0 ? nil : self[0] }
 
+    /// The key that expires first among those that are not skipped. Visits only skipped keys and their children.
+    func first(skipping isSkipped: (Element) -> Bool) -> Element? {
+        var (first, open): (Element?, [Int]) = (nil, count == 0 ? [] : [0])
+        while let index = open.popLast() {
+            if isSkipped(self[index]) {
+                open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
+            } else if first.map({ precedes(self[index], $0) }) ?? true {
+                first = self[index]
+            }
+        }
+        return first
+    }
+
     /// The key at a heap position below `count`.
     func entry(at index: Int) -> StoredKey { self[index].entry }
 

@@ -19,6 +19,7 @@ extension Keyspace {
         if entry.hasExpiry { heap.remove(entry) }
         if entry.hasFieldExpiries { removeFieldExpiries(entry) }
         location.subtable.remove(at: slot)
+        removals.noteRemoval(hash: hash)
         count -= 1
         entryBytes -= StoredKey.allocatedBytes(entry.byteCount)
         if !entry.isString { subtractBytes(of: entry) }
@@ -156,6 +157,7 @@ extension Keyspace {
     /// Removes all keys; their memory is freed lazily.
     func removeAll() {
         if count == 0 { return }
+        removals.ofAllKeys += 1
         let dropped = DroppedTable(
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
         if viewVersion > 0 { openViews.takeOver(dropped, of: self) }

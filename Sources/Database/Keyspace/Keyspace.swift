@@ -43,6 +43,9 @@ package final class Keyspace {
     /// Gets the old expiry time of a key that is overwritten or given a new one, because only the caller knows whether it has passed.
     var willReplaceExpiry: ((Int64) -> Void)?
 
+    /// For `StateMachine.readStamp`. Not replicated.
+    var removals: RemovalCounts = RemovalCounts()
+
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40
 

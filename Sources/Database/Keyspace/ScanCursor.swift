@@ -31,9 +31,9 @@ extension Execution {
     }
 }
 
-extension StateMachine {
+extension Execution {
     /// Whether a page of SCAN that ends at `cursor` covers the key. This holds in every shard, because they share the hash seed.
-    package func isScanned(_ key: ByteView, before cursor: UInt64) -> Bool {
-        cursor == 0 || Keyspace.position(execution.system.hashOf(key)) < execution.scanPosition(ofCursor: cursor)
+    func isScanned(_ key: ByteView, before cursor: UInt64) -> Bool {
+        cursor == 0 || Keyspace.position(system.hashOf(key)) < scanPosition(ofCursor: cursor)
     }
 }

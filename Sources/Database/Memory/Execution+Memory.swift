@@ -77,6 +77,7 @@ extension Execution {
     func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
         statistics.memoryRefusals += 1
         onceCapture.noteMemoryRefusal()
+        shard?.gathering?.memoryError = error
         reply.error(text: error)
         return true
     }
@@ -97,11 +98,17 @@ extension Execution {
             let count: Int = transaction.next()
             arguments.take(all.views, from: first, count: count)
             first += count
-            guard case .command(let command) = table.resolve(arguments), command.growthFactor != 0 else { continue }
-            total += cost(of: command, arguments.views)
-            if let error = refusal(of: command, cost: total) { return error }
+            guard case .command(let command) = table.resolve(arguments) else { continue }
+            if let error = memoryRefusal(of: command, arguments.views, addingTo: &total) { return error }
         }
         return nil
+    }
+
+    /// The same for one command of a transaction, given the cost of those before it.
+    func memoryRefusal(of command: Command, _ arguments: Arguments.Views, addingTo total: inout Int) -> String? {
+        if command.growthFactor == 0 { return nil }
+        total += cost(of: command, arguments)
+        return refusal(of: command, cost: total)
     }
 
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
@@ -198,7 +205,7 @@ extension Execution {
     }
 
     /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
-    package var isReplyReplicated: Bool { !isRead && (isInScript || isOnceRunning) }
+    package var isReplyReplicated: Bool { !isRead && (isInScript || isOnceRunning || shard?.isRunningShare == true) }
 
     /// Whether a part of the reply, built in its own buffer, stayed within `budget.workBytes`. Removes the buffer's limit.
     /// Returns false after replying with `OOM`.

@@ -21,6 +21,10 @@ extension Execution {
     @discardableResult
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read-only command publishes no messages")
+        if let gathering = shard?.gathering {
+            gathering.hold(channel, message, isEvent: isEvent)
+            return 0
+        }
         if !isShard && relaysMessages {
             relay(channel, message, isEvent: isEvent)
             return 0

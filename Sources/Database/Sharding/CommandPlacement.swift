@@ -7,7 +7,7 @@ package enum CommandPlacement: UInt8, Sendable {
     case anyShard
     /// The owner of its only key, which is its first argument.
     case firstKey
-    /// The owner of all its keys, if it has any (`Command.routingKeys`).
+    /// The owners of its keys, if it has any (`Command.routingKeys`).
     case keys
     /// The owner of the slot that its second argument names.
     case slot
@@ -45,10 +45,10 @@ package enum CommandPlacement: UInt8, Sendable {
             "script|load",
             "script|flush", "kv.set-parameter":
             self = .setting
-        case "dbsize", "keys", "randomkey", "scan", "flushall", "flushdb", "pubsub|shardchannels", "pubsub|shardnumsub",
+        case "dbsize", "keys", "randomkey", "scan", "flushall", "flushdb", "swapdb", "pubsub|shardchannels", "pubsub|shardnumsub",
             "debug|set-active-expire":
             self = .allShards
-        case "swapdb", "debug|populate", "debug|digest", "kv.import|begin", "kv.import|apply", "kv.import|end",
+        case "debug|populate", "debug|digest", "kv.import|begin", "kv.import|apply", "kv.import|end",
             "kv.snapshot|log":
             self = .unsupported
         case "debug|object", "debug|digest-value": self = .keys
@@ -79,53 +79,5 @@ extension Command {
         case .keys, .watch: keysToAuthorize(in: arguments).map(\.index).filter { $0 < arguments.count }
         default: []
         }
-    }
-}
-
-// What a script or a SORT pattern may reach depends on hash tags only. So it doesn't change with the number of shards.
-// The errors are not CROSSSLOT, which promises that nothing was executed: a script may have written before.
-extension Execution {
-    /// Call when a script begins, with the number of keys that follow its count in `arguments`.
-    package func noteDeclaredKeys(_ count: Int) {
-        guard let shard else { return }
-        shard.declaredTags.removeAll(keepingCapacity: true)
-        for index in 3..<3 + count { shard.declaredTags.append(hash(KeySlot.tag(of: arguments[index]), seed: seed)) }
-        if count > 1 { shard.declaredTags = shard.declaredTags.ordered() }
-    }
-
-    /// The error if the running script may not make this call in a sharded cluster; otherwise nil.
-    package func refusalInShard(ofCall command: Command, _ arguments: Arguments) -> StaticString? {
-        guard let shard else { return nil }
-        switch command.placement {
-        case .anyShard, .publish: return nil
-        case .firstKey, .keys:
-            if command.routingKeys(in: arguments).allSatisfy({ isDeclared(arguments[$0], in: shard) }) { return nil }
-            return """
-                ERR in a sharded cluster a script may only use the keys that it declares, and keys with the hash tag of a \
-                declared key
-                """
-        default: return "ERR in a sharded cluster a script can't call a command that involves other shards"
-        }
-    }
-
-    private func isDeclared(_ key: ByteView, in shard: ShardState) -> Bool {
-        let tag: UInt64 = hash(KeySlot.tag(of: key), seed: seed)
-        var (low, high): (Int, Int) = (0, shard.declaredTags.count)
-        while low < high {
-            let middle: Int = (low + high) / 2
-            if shard.declaredTags[middle] < tag { low = middle + 1 } else { high = middle }
-        }
-        return low < shard.declaredTags.count && shard.declaredTags[low] == tag
-            && shard.record.slots.owner(of: key) == shard.record.shard
-    }
-
-    /// For SORT: replies with an error if a pattern may name keys that lack the hash tag of the sorted key.
-    package func refusesSortPattern(_ pattern: ByteView, of option: StaticString) -> Bool {
-        guard shard != nil, let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return false }
-        let prefix: ByteView = pattern.slice(0, star)
-        let tag: ByteView = KeySlot.tag(of: prefix)
-        if tag.count < prefix.count && tag.equals(KeySlot.tag(of: arguments[1])) { return false }
-        reply.error(text: "ERR in a sharded cluster, the \(option) pattern of SORT needs the key's hash tag before its '*'")
-        return true
     }
 }

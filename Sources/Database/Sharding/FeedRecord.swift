@@ -20,6 +20,8 @@ package struct FeedRecord {
         case subscriptions = 6
         /// A transaction of the connection `subject` has selected the database `detail`.
         case selected = 7
+        /// The command numbered `subject` waits for locks or for other shards. Its `reply` or `blocked` follows out of order.
+        case parked = 8
     }
 
     static let headerBytes: Int = 21

@@ -103,11 +103,17 @@ package final class ShardState {
     /// Counts SCRIPT FLUSH since the state was loaded. Not replicated.
     package internal(set) var scriptFlushes: UInt64 = 0
     package let outboxes: Outboxes
-    /// The hashes of the hash tags of the running script's declared keys.
-    var declaredTags: [UInt64] = []
+    package let transactions: CrossShardTransactions
+    /// The keys that the running script may use.
+    var declaredKeys: DeclaredKeys = DeclaredKeys()
+    /// Whether the running command belongs to a transaction across shards, whose replies are replicated.
+    var isRunningShare: Bool = false
+    /// Set while such a transaction's gathered commands run.
+    var gathering: Gathering?
 
-    fileprivate init(_ record: ShardRecord) {
+    fileprivate init(_ record: ShardRecord, _ execution: Execution) {
         self.record = record
+        transactions = CrossShardTransactions(execution, record)
         directory = Array(repeating: nil, count: record.slots.shardCount)
         outboxes = Outboxes(shardCount: record.slots.shardCount)
     }
@@ -126,7 +132,7 @@ package final class ShardState {
 extension Execution {
     func setShardRecord(_ record: ShardRecord) {
         record.encoded.withView { setSystemKey(.shard, .empty, $0) }
-        if let shard { shard.record = record } else { shard = ShardState(record) }
+        if let shard { shard.record = record } else { shard = ShardState(record, self) }
     }
 
     /// Stores the report in `value`, unless it is older than the stored one or comes from a shard with another identity.
@@ -181,7 +187,7 @@ struct ShardSystemTable: SystemTable {
 
     static func index(_ execution: Execution) {
         guard let record = execution.systemValue(kind, .empty).flatMap(ShardRecord.init) else { return }
-        let shard: ShardState = ShardState(record)
+        let shard: ShardState = ShardState(record, execution)
         execution.forEachSystemKey(kind) { key, value, _ in
             if !key.isEmpty, let members = ShardMembers(value) { shard.store(members) }
         }

@@ -2,7 +2,7 @@ import Base
 import RESP
 
 /// Answers the node-local commands in a guest's transaction. The guest sends only those that need no connection.
-private final class GuestTransactionHost: TransactionHost {
+final class GuestTransactionHost: TransactionHost {
     func answer(_ command: Command, _ arguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         if command.kind == .ping && arguments.count == 1 {
             reply.simple("PONG")
@@ -35,8 +35,10 @@ extension StateMachine {
     @inline(never)
     private func executeForGuest(discarding writer: ReplyWriter) {
         let item: Item = current
-        // Of the internal commands only a setting gets a reply. Others may trim or remove the feed while it is being written.
-        let isAnswered: Bool = item.kind != .internalCommand || arguments[0].array == [InternalCommand.changeSetting.rawValue]
+        // Other internal commands get no reply, and may trim or remove the feed while it is being written.
+        let isAnswered: Bool =
+            item.kind != .internalCommand || TransactionRequest.isRequest(arguments)
+            || arguments[0].array == [InternalCommand.changeSetting.rawValue]
         guard isAnswered, item.connection != 0, let feeds, let feed = feeds.feed(of: item.owner, item.incarnation) else {
             return execute(reply: writer)
         }
@@ -69,6 +71,11 @@ extension StateMachine {
         }
         if isWaiting || pendingDelivery != 0 {
             FeedRecord.rewrite(start, kind: isWaiting ? .blocked : .reply, detail: pendingDelivery, in: output)
+        }
+        if item.kind == .internalCommand && output.count == start + FeedRecord.headerBytes
+            && TransactionRequest.isRequest(arguments)
+        {
+            FeedRecord.rewrite(start, kind: .parked, detail: 0, in: output)
         }
         FeedRecord.end(start, in: output)
         feeds?.openReplyBytes += output.count - start

@@ -12,6 +12,7 @@ package struct ClusterParameter: Sendable {
         package var access = AccessParameters()
         package var memory: MemoryParameters = MemoryParameters()
         package var reads: ReadParameters = ReadParameters()
+        package var crossShard: CrossShardParameters = CrossShardParameters()
         var budget: MemoryBudget = MemoryBudget()
     }
 
@@ -59,7 +60,7 @@ package struct ClusterParameter: Sendable {
 
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
-        + ReadParameters.parameters
+        + ReadParameters.parameters + CrossShardParameters.parameters
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
@@ -98,7 +99,7 @@ extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
-            memory: memory, reads: configuration.reads, budget: budget)
+            memory: memory, reads: configuration.reads, crossShard: crossShard, budget: budget)
     }
 
     /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal

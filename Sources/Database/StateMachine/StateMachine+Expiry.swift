@@ -8,6 +8,7 @@ extension StateMachine {
     package var nextExpiryTime: WallTime? {
         var next: Int64? = earliest?.expiryTime
         if !execution.configuration.removesExpiredKeys, let passive = nextPassiveExpiryTime { next = min(next ?? .max, passive) }
+        if let timeout = execution.shard?.transactions.nextTimeout { next = min(next ?? .max, timeout) }
         guard let next else { return nil }
         let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)
@@ -52,12 +53,18 @@ extension StateMachine {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
         let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.configuration.isExpirySuspended
         for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)...] where keyspace.count > 0 {
-            guard let expiryTime = keyspace.nextExpiryTime else { continue }
+            guard var expiryTime = keyspace.nextExpiryTime else { continue }
+            if expiryTime <= time.milliseconds, hasLocks(in: keyspace) {
+                guard let next = execution.nextUnlockedExpiry(in: keyspace, time: time.milliseconds) else { continue }
+                expiryTime = next.time
+            }
             if let known = earliest, known.expiryTime <= expiryTime { continue }
             earliest = (expiryTime, keyspace)
         }
         return earliest
     }
+
+    private func hasLocks(in keyspace: Keyspace) -> Bool { execution.heldLocks != nil && keyspace !== execution.system }
 
     /// The maximum number of hash fields that one step removes.
     private static let expiredFieldsPerStep = 8
@@ -72,7 +79,12 @@ extension StateMachine {
                 continue
             }
             guard let (expiryTime, keyspace) = earliest, expiryTime <= now else { return }
-            if let first = keyspace.heap.first, first.expiryTime == expiryTime {
+            if hasLocks(in: keyspace), let (_, key, isField) = execution.nextUnlockedExpiry(in: keyspace, time: now) {
+                key.withView {
+                    if !isField { return execution.expire($0, in: keyspace) }
+                    execution.expireFields($0, in: keyspace, limit: StateMachine.expiredFieldsPerStep)
+                }
+            } else if let first = keyspace.heap.first, first.expiryTime == expiryTime {
                 execution.expire(first.entry.key, in: keyspace)
             } else if let key = keyspace.nextFieldKey {
                 key.withView { execution.expireFields($0, in: keyspace, limit: StateMachine.expiredFieldsPerStep) }

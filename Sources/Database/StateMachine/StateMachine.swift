@@ -86,8 +86,10 @@ import RESP
     var host: (any TransactionHost)?
     /// The database of the last SELECT in a transaction, for a guest's feed.
     var databaseSelectedByTransaction: Int?
-    /// Whether the current batch comes from a guest (`GuestFeeds`).
-    private(set) var isGuestBatch: Bool = false
+    /// Whether the current item may come from a guest (`GuestFeeds`).
+    var isGuestBatch: Bool = false
+    /// Holds the current item's arguments if it does not come from the log.
+    var resumed: ResumedItem?
     var feedBytesMax: Int = GuestFeeds.defaultBytesMax
 
     var table: CommandTable
@@ -135,16 +137,32 @@ import RESP
         // The entry is changed in place: a copy out and back for every item is expensive.
         check(open != nil, "items are read between begin and end")
         check(!open!.itemIsOpen && !execution.isSuspended, "every item is executed")
+        return execution.isSharded ? nextItemInShard() : nextLoggedItem()
+    }
+
+    @inline(__always)
+    func nextLoggedItem() -> Bool {
         fragments.executed()
         let found: Item? = advance()
         if !newIncarnations.isEmpty { endEarlierIncarnations() }
         guard let found else { return false }
-        execution.origin.setItem(found)
-        resolved = found.kind == .command ? unretainedTable._withUnsafeGuaranteedRef { $0.command(for: arguments.views) } : nil
-        if resolved == nil { failedResolution = found.kind == .command ? table.resolve(arguments) : .unknownCommand }
-        open!.itemIsOpen = true
+        openItem(found)
         return true
     }
+
+    /// Makes the item in `arguments` the current one.
+    @inline(__always)
+    func openItem(_ item: Item) {
+        execution.origin.setItem(item)
+        resolved = item.kind == .command ? unretainedTable._withUnsafeGuaranteedRef { $0.command(for: arguments.views) } : nil
+        if resolved == nil { failedResolution = item.kind == .command ? table.resolve(arguments) : .unknownCommand }
+        open!.itemIsOpen = true
+    }
+
+    var resolvedCommand: Command? { resolved?.takeUnretainedValue() }
+
+    /// Keeps the current item's command from being executed or counted.
+    func forgetCommand() { (resolved, failedResolution) = (nil, .unknownCommand) }
 
     @inline(__always) private var unretainedTable: Unmanaged<CommandTable> { .passUnretained(table) }
 
@@ -266,6 +284,7 @@ import RESP
     /// Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
     @inline(never)
     private func refuseUnknownCommand(_ reply: ReplyWriter) {
+        if answerResumedItem(reply) { return }
         if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command can't be executed from the Raft log") }
     }
 

@@ -78,6 +78,10 @@ package enum InternalCommand: UInt8, Sendable {
     case changeSetting = 196
     /// A message that was published in another shard. Arguments: 1 for a keyspace event (one byte), the channel and the message.
     case publishRelayed = 197
+    /// Starts a client's command or transaction across shards (`TransactionRequest`).
+    case transactionRequested = 198
+    /// A step of such a transaction (`TransactionMessage`).
+    case transactionMessage = 199
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
     var listedName: String {
@@ -102,6 +106,7 @@ package enum InternalCommand: UInt8, Sendable {
 extension StateMachine {
     /// Executes the internal command that `nextItem` found. Every node ignores one that is malformed or unknown to this release.
     func executeInternalCommand(_ reply: ReplyWriter) {
+        if isResumed && answerResumedItem(reply) { return }
         let item = execution.item
         guard arguments[0].count == 1, let internalCommand = InternalCommand(rawValue: arguments[0][0]) else { return }
         if internalCommand == .cacheScript { return applyCacheScript() }
@@ -114,6 +119,10 @@ extension StateMachine {
         }
         if internalCommand == .changeSetting { return changeSetting(reply) }
         if internalCommand == .publishRelayed { return publishRelayed() }
+        if internalCommand == .transactionRequested {
+            return shard?.transactions.coordinator.begin(arguments)?.write(to: reply) ?? ()
+        }
+        if internalCommand == .transactionMessage { return shard?.transactions.receive(arguments, from: item.owner) ?? () }
         if internalCommand == .shardMembers && arguments.count == 2 { return execution.storeShardMembers(arguments[1]) }
         var numbers: [UInt64] = []
         for index in 1..<arguments.count {
@@ -156,7 +165,7 @@ extension StateMachine {
             raiseVersion(to: numbers[0])
             execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
         case .memoryBudget: applyMemoryBudget(numbers)
-        case .incarnationEnds: incarnationsEnded(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
+        case .incarnationEnds: clientsClosing(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
@@ -165,7 +174,8 @@ extension StateMachine {
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,
             .contactLost,
             .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict,
-            .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed:
+            .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed, .transactionRequested,
+            .transactionMessage:
             return
         }
     }

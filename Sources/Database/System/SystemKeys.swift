@@ -34,10 +34,18 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case userOnceReply = 17
     /// The state of a live import. Since cluster version 5.
     case importState = 20
-    /// A shard's description of itself, or of another shard. Since cluster version 5, like the next case.
+    /// A shard's description of itself, or of another shard. Since cluster version 5, like the following cases.
     case shard = 21
     /// A message for another shard.
     case outbox = 22
+    /// A command that waits for a lock.
+    case parkedCommand = 23
+    /// This shard's share of a transaction across shards, with its locks.
+    case share = 24
+    /// A transaction that this shard coordinates.
+    case transaction = 25
+    /// A key whose blocked clients were skipped because of a lock.
+    case skippedKey = 26
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -69,6 +69,10 @@ enum SystemTables {
         ImportSystemTable.self,
         ShardSystemTable.self,
         OutboxSystemTable.self,
+        ParkedCommandSystemTable.self,
+        ShareSystemTable.self,
+        TransactionSystemTable.self,
+        SkippedKeySystemTable.self,
     ]
 
     /// The table of a kind.
@@ -106,6 +110,9 @@ enum SystemTables {
             let number = key.integer(at: 0, as: UInt64.self).bigEndian
             return number <= changes ? number : nil
         }
+
+        /// Whether a number can be a log time in microseconds.
+        func isTime(_ time: Int64) -> Bool { UInt64(bitPattern: time) < StateLoader.counterLimit }
 
         /// Whether a key written by `Execution.sequenceKey` holds a node id.
         func isNode(_ key: ByteView) -> Bool {
@@ -168,6 +175,12 @@ extension StateMachine {
 
     /// Removes the state of all connections of a node's earlier incarnations.
     func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
+        execution.shard?.transactions.forgetClients(of: owner, before: incarnation)
+        clientsClosing(of: owner, before: incarnation)
+    }
+
+    /// The same for a node that is shutting down, and still takes the replies to its commands.
+    func clientsClosing(of owner: NodeID, before incarnation: Incarnation) {
         for table in SystemTables.all { table.incarnationsEnded(of: owner, before: incarnation, execution) }
         execution.deliveries.note(owner, hasTrackingClients: false)
     }

@@ -34,6 +34,8 @@ package final class Command: Sendable {
     let claimsEntries: Bool
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
     package let runsScript: Bool
+    /// Whether it is one of the (un)subscribe commands. Their replies are messages, which CLIENT REPLY does not turn off.
+    package let changesSubscriptions: Bool
     /// Whether its scope depends on its arguments.
     package let isConditional: Bool
     /// Whether the command has subcommands.
@@ -72,6 +74,7 @@ package final class Command: Sendable {
         movesElement = definition.traits.contains(.movesElement)
         claimsEntries = definition.traits.contains(.claimsEntries)
         runsScript = categories.contains(.scripting) && container == nil
+        changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)
         isConditional = !definition.readsWithout.isEmpty
         isContainer = !definition.subcommands.isEmpty
         body = definition.body?.function

@@ -41,17 +41,13 @@ extension Execution {
         }
         if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }
         if inner.body == nil || inner === command || inner.categories.contains(.transaction)
-            || inner.flags.contains(.pubsub) && inner.flags.contains(.noScript)
+            || inner.changesSubscriptions
         {
             return reply.error(
                 text: "ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not '\(inner.fullName)'; "
                     + "nothing was executed")
         }
-        var digest = Array(inner.fullName.utf8).withView { Digest($0, seed: seed) }
-        digest.append(UInt64(database))
-        appendUser(to: &digest)
-        for index in inner.words..<commandArguments.count { digest.append(Digest(commandArguments[index], seed: seed)) }
-        let sent = OnceID(id: id.array, digest: digest, user: item.user)
+        let sent: OnceID = onceID(id, of: inner, commandArguments)
         if repeatReply(of: sent, reply) { return }
         if refuses(inner, commandArguments.views, forMemory: reply) { return }
         let outer = reply
@@ -60,6 +56,26 @@ extension Execution {
             return call(inner, commandArguments.views, reply: outer)
         }
         once(sent, outer) { call(inner, commandArguments.views, reply: $0, mayWait: blocking.mayBlock) }
+    }
+
+    /// The id of a command in the selected database.
+    func onceID(_ id: ByteView, of command: Command, _ arguments: Arguments) -> OnceID {
+        var digest: Digest = Array(command.fullName.utf8).withView { Digest($0, seed: seed) }
+        digest.append(UInt64(database))
+        appendUser(to: &digest)
+        for index in command.words..<arguments.count { digest.append(Digest(arguments[index], seed: seed)) }
+        return OnceID(id: id.array, digest: digest, user: item.user)
+    }
+
+    /// The id of a `TransactionItem`.
+    func onceID(_ id: ByteView, ofTransaction arguments: Arguments) -> OnceID {
+        var digest: Digest = Digest()
+        digest.append(UInt64(item.database))
+        appendUser(to: &digest)
+        for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
+        // Exclude the flags, because a retry need not watch anything.
+        digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
+        return OnceID(id: id.array, digest: digest, user: item.user)
     }
 
     /// The error for an invalid id; nil if it is valid.
@@ -164,9 +180,9 @@ extension Execution {
     private func scope(of once: OnceID) -> UInt64? { clusterVersion >= .fourth ? once.user : nil }
 
     /// Stores the captured reply under the id.
-    private func rememberCaptured(_ once: OnceID) {
-        let reply: ByteView = onceCapture.reply
-        indexes.onceReplies.remember(
-            once, reply, as: reply.count <= Execution.onceReplyBytesMax ? onceCapture.form : .tooLong, self)
+    private func rememberCaptured(_ once: OnceID) { remember(once, onceCapture.reply, as: onceCapture.form) }
+
+    func remember(_ once: OnceID, _ reply: ByteView, as form: OnceForm) {
+        indexes.onceReplies.remember(once, reply, as: reply.count <= Execution.onceReplyBytesMax ? form : .tooLong, self)
     }
 }

@@ -71,7 +71,7 @@ extension Execution {
     @discardableResult
     package func stopWatching(_ client: ClientReference) -> Bool {
         guard let watcher = indexes.watches.watcher(client) else { return true }
-        let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isUnexpiredSinceWatch)
+        let isIntact: Bool = isIntact(watcher)
         if watcher.isBroken && watcher.keys.isEmpty {
             removeSystemKey(.watch, systemKeys.client(client))
         } else {
@@ -80,6 +80,13 @@ extension Execution {
         indexes.watches.remove(watcher)
         if indexes.watches.isEmpty { changeTracker.set(.watches, isActive: false) }
         return isIntact
+    }
+
+    /// Whether a client watches keys, and none of them has changed.
+    func hasIntactWatches(_ client: ClientReference) -> Bool { indexes.watches.watcher(client).map(isIntact) ?? false }
+
+    private func isIntact(_ watcher: WatchTable.Watcher) -> Bool {
+        !watcher.isBroken && watcher.keys.allSatisfy(isUnexpiredSinceWatch)
     }
 
     /// Whether the key and its hash fields have not expired since WATCH. Expiry can happen without any command.

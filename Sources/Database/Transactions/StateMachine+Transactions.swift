@@ -20,6 +20,7 @@ package protocol TransactionHost: AnyObject {
 extension StateMachine {
     /// Executes the transaction in `arguments`. As in Redis, a failing command neither rolls back nor stops the others.
     func executeTransaction(_ reply: ReplyWriter) {
+        if isResumed && answerResumedItem(reply) { return }
         execution.select(execution.item.database)
         guard let item = TransactionItem.Reader(arguments) else {
             return reply.error("ERR the transaction can't be read, nothing of it was executed")
@@ -27,14 +28,8 @@ extension StateMachine {
         let client = execution.item.client
         var once: OnceID?
         if let id = item.id {
-            var digest = Digest()
-            digest.append(UInt64(execution.item.database))
-            execution.appendUser(to: &digest)
-            for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
-            // Exclude the flags, because a retry need not watch anything.
-            digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
             let watches = item.flags & TransactionItem.watches != 0
-            let sent = OnceID(id: id.array, digest: digest, user: execution.item.user)
+            let sent = execution.onceID(id, ofTransaction: arguments)
             once = sent
             if !execution.mayReuseID(sent, watches: watches), execution.repeatReply(of: sent, reply) {
                 execution.stopWatching(client)
@@ -43,7 +38,7 @@ extension StateMachine {
         }
         if let error = execution.memoryRefusal(of: item, arguments, innerArguments) {
             execution.stopWatching(client)
-            execution.refuse("EXECABORT Transaction discarded because of: \(error)", reply)
+            execution.refuse(TransactionItem.abortPrefix + error, reply)
             return
         }
         // If the client claims to watch keys but has no watch here, its WATCH was refused, so the transaction must abort.
@@ -113,12 +108,19 @@ extension StateMachine {
 
     /// Applies SELECT to the rest of the transaction. The client's node then adopts the database for the connection.
     private func selectInTransaction(_ reply: ReplyWriter) {
-        guard let number = parseInteger(innerArguments[1]) else { return reply.error(StateMachine.notInteger) }
-        if number < 0 || number >= Int64(Execution.databases) { return reply.error("ERR DB index is out of range") }
-        execution.select(Int(number))
-        databaseSelectedByTransaction = Int(number)
-        reply.ok()
+        guard let number = StateMachine.database(selectedBy: innerArguments[1], reply) else { return }
+        execution.select(number)
+        databaseSelectedByTransaction = number
     }
 
-    private static let notInteger: StaticString = "ERR value is not an integer or out of range"
+    /// Replies to SELECT with this argument. Returns nil after an error.
+    static func database(selectedBy word: ByteView, _ reply: ReplyWriter) -> Int? {
+        let number: Int64? = parseInteger(word)
+        if let number, number >= 0, number < Int64(Execution.databases) {
+            reply.ok()
+            return Int(number)
+        }
+        reply.error(number == nil ? "ERR value is not an integer or out of range" : "ERR DB index is out of range")
+        return nil
+    }
 }

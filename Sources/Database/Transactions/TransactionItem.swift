@@ -13,6 +13,9 @@ package enum TransactionItem {
     /// Flag: the table ends with a KV.ONCE id.
     package static let once: UInt8 = 2
 
+    /// What precedes the reason for which EXEC has executed nothing.
+    package static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
+
     /// Begins the table.
     package static func beginTable(flags: UInt8, commands: Int, to buffer: ByteBuffer) {
         buffer.append(byte: flags)
@@ -43,6 +46,16 @@ package enum TransactionItem {
             let rest = counts.view.dropFirst(counts.offset)
             id = flags & TransactionItem.once == 0 ? nil : rest
             if words != UInt64(arguments.count - 1) || rest.isEmpty != (id == nil) { return nil }
+        }
+
+        /// The arguments of each command. Only for a reader that is at its start.
+        var ranges: [Range<Int>] {
+            var (reader, end): (Reader, Int) = (self, 0)
+            return (0..<commands).map { _ in
+                let start: Int = end
+                end += reader.next()
+                return start..<end
+            }
         }
 
         /// The argument count of the next command.

@@ -21,7 +21,7 @@ final class ClientConnection {
         case file
         /// WAIT and WAITAOF.
         case replicas
-        /// A command for all shards (`ClusterWideCommands`).
+        /// A command for several shards (`ShardRequests`).
         case shards
     }
 

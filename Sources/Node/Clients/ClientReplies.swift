@@ -25,7 +25,7 @@ final class ClientReplies: ReplySink {
     private let deliveries: DeliveryRouter
     private let reads: ReadServer
     private let transaction: RunningTransaction
-    private let clusterWide: ClusterWideCommands?
+    private let requests: ShardRequests?
     private var suspended: SuspendedCommand?
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
@@ -33,7 +33,7 @@ final class ClientReplies: ReplySink {
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
         _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
         _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction,
-        _ clusterWide: ClusterWideCommands?
+        _ requests: ShardRequests?
     ) {
         self.context = context
         self.replica = replica
@@ -47,16 +47,18 @@ final class ClientReplies: ReplySink {
         self.deliveries = deliveries
         self.reads = reads
         self.transaction = transaction
-        self.clusterWide = clusterWide
+        self.requests = requests
     }
 
     // MARK: writes
 
     func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
         guard let connection = clients.unretained(item.connection) else {
-            if item.kind == .internalCommand, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
-            // This is an internal command, a part of a command for all shards, or the client has disconnected. Execute it anyway.
-            machine.execute(reply: clusterWide?.writer(for: item, on: machine) ?? discardingWriter)
+            if item.kind == .internalCommand, !machine.isResumed, let taken = proposer.takenAt(item.number) {
+                proposer.noteContact(taken)
+            }
+            // This is an internal command, a part of a command for several shards, or the client has disconnected. Execute it anyway.
+            machine.execute(reply: requests?.writer(for: item, on: machine) ?? discardingWriter)
             return false
         }
         connection._withUnsafeGuaranteedRef { execute(item, for: $0, machine) }
@@ -82,7 +84,7 @@ final class ClientReplies: ReplySink {
         if !machine.isPlainWrite { clients.limitReply(connection) }
         if case .transaction = item.kind {
             transaction.begin(
-                connection, database: item.database, taken: proposer.takenAt(item.number), discards: writer.discards)
+                connection, database: item.database, taken: takenAt(item, connection, machine), discards: writer.discards)
             machine.execute(reply: writer, host: transaction)
         } else {
             machine.execute(reply: writer)
@@ -106,8 +108,7 @@ final class ClientReplies: ReplySink {
             tracker.noteFinished(command, by: connection)
         }
         let index: Int? = machine.commandIndex
-        let taken: Instant? = index == nil ? nil : proposer.takenAt(item.number)
-        if let taken { proposer.noteContact(taken) }
+        let taken: Instant? = index == nil ? nil : takenAt(item, connection, machine)
         if machine.isWaiting {
             if discards { connection.skippedProposal = item.number }
             return blocked.block(connection)
@@ -120,6 +121,15 @@ final class ClientReplies: ReplySink {
         if !discards { clients.didReply(connection) }
         // A proposal that only caches a script's source does not answer the script command.
         if !connection.hasOfferedScript { clients.didAnswer(connection) }
+    }
+
+    /// When an item was dispatched, which also renews the delivery lease. The proposal queue has forgotten a parked item.
+    @inline(__always)
+    private func takenAt(_ item: StateMachine.Item, _ connection: ClientConnection, _ machine: StateMachine) -> Instant? {
+        if requests != nil && machine.isResumed { return connection.lastCommandAt }
+        let taken: Instant? = proposer.takenAt(item.number)
+        if let taken, case .command = item.kind { proposer.noteContact(taken) }
+        return taken
     }
 
     func deliver(after item: StateMachine.Item?) { deliveries.deliver(after: item) }
@@ -214,7 +224,7 @@ final class ClientReplies: ReplySink {
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
         // This comes first, because a RESP2 client would take an invalidation for a missing reply.
-        closeClientsWithUnknownReplies(machine)
+        closeClientsWithUnknownReplies(machine, parked: old.shard?.transactions.parkedClients ?? [])
         // This node does not know which keys differ between the old state and the new one.
         tracker.invalidateAll()
         authenticator.applyUserChanges()
@@ -224,14 +234,15 @@ final class ClientReplies: ReplySink {
     /// Closes the connections whose commands were executed before the installed state file was taken. The file does not contain
     /// their replies, so the outcome stays unknown to the client (docs/design.md, 4.5). Connections with only later commands are
     /// unaffected.
-    private func closeClientsWithUnknownReplies(_ machine: StateMachine) {
+    private func closeClientsWithUnknownReplies(_ machine: StateMachine, parked: [ClientReference]) {
         guard let last = machine.lastApplied(of: context.id), last.incarnation == context.incarnation else { return }
         let served: [UInt64] = clients.all.filter {
             ($0.isBlocked || $0.claimed != nil) && !$0.isForwarding && !blocked.isBlockedInState($0)
         }.map(
             \.id.rawValue)
+        let waited: [UInt64] = parked.filter { $0.owner == context.id && $0.incarnation == context.incarnation }.map(\.connection)
         var closed: Int = 0
-        for number in Set(proposer.queue.connections(through: last.number) + served).ordered() {
+        for number in Set(proposer.queue.connections(through: last.number) + served + waited).ordered() {
             guard let connection = clients.open(number) else { continue }
             if blocked.isBlockedInState(connection) {
                 if !connection.isBlocked { blocked.block(connection) }

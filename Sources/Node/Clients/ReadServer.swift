@@ -19,6 +19,9 @@ final class ReadServer: NodeComponent {
         let wall: WallTime
     }
 
+    /// A read that goes into the log after it has waited for its index is not sent in fragments.
+    private static let loggedBytesMax: Int = 8 << 20
+
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -33,6 +36,7 @@ final class ReadServer: NodeComponent {
     private let writes: WriteSubmitter
     private let local: LocalCommands
     private let misses: MissedKeys
+    private let isSharded: Bool
     private(set) var suspended: SuspendedRead?
     /// Connections whose postponed reads are retried in the next turn that has no suspended script.
     private var awaitingScript: Set<ConnectionID> = []
@@ -63,6 +67,7 @@ final class ReadServer: NodeComponent {
         self.writes = writes
         self.local = local
         self.misses = misses
+        isSharded = context.options.slots != nil
     }
 
     // MARK: taking
@@ -175,6 +180,7 @@ final class ReadServer: NodeComponent {
     ) {
         check(replica.resync == nil, "a state that is being replaced is not read")
         let database: Int = read.database
+        if isSharded && waitsForLock(read, connection, machine) { return }
         guard let command = read.command else {
             return executeTransaction(for: connection, database: database, of: batch, machine)
         }
@@ -184,6 +190,26 @@ final class ReadServer: NodeComponent {
             run(command, arguments, for: connection, database: database, of: batch, machine)
             finish(connection, command, database: database, since: batch.since, from: start, machine)
         }
+    }
+
+    /// Sends the read in `arguments` through the log if a transaction across shards has locked one of its keys.
+    @inline(never)
+    private func waitsForLock(_ read: ReadQueue.Read, _ connection: ClientConnection, _ machine: StateMachine) -> Bool {
+        guard machine.isLocked(read.command?.takeUnretainedValue(), arguments) else { return false }
+        connection.hasOfferedScript = false
+        if replica.isRefusingCommands {
+            refuseNext(connection, replica.refusal)
+        } else if arguments.byteCount > ReadServer.loggedBytesMax {
+            refuseNext(
+                connection,
+                "CLUSTERDOWN a command across shards has locked a key, and a read of more than \(ReadServer.loggedBytesMax) bytes "
+                    + "can't wait for it; try again")
+        } else if let command = read.command?.takeUnretainedValue(), command.runsScript {
+            proposeScript(command, connection, database: read.database)
+        } else {
+            propose(read.isTransaction ? .transaction : .command, for: connection, database: read.database)
+        }
+        return true
     }
 
     @inline(never)
@@ -406,7 +432,11 @@ final class ReadServer: NodeComponent {
         if space.refused == .all || space.refused == .growing && replica.machine.scriptMayGrow(command, arguments) {
             return refuseNext(connection, space.error)
         }
-        writes.propose(.command, arguments, for: connection, database: database)
+        propose(.command, for: connection, database: database)
+    }
+
+    private func propose(_ kind: CommandBatch.ItemKind, for connection: ClientConnection, database: Int) {
+        writes.propose(kind, arguments, for: connection, database: database)
         connection.readsInFlight -= 1
         holdReads(of: connection)
     }

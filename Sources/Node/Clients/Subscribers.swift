@@ -242,8 +242,3 @@ extension NodeContext {
         ClientReference(owner: id, incarnation: incarnation, connection: connection.id.rawValue)
     }
 }
-
-extension Command {
-    /// Whether it is one of the (un)subscribe commands. Their replies are messages, which CLIENT REPLY does not turn off.
-    @inline(__always) var changesSubscriptions: Bool { flags.contains(.pubsub) && flags.contains(.noScript) }
-}

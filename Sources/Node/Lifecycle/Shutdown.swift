@@ -98,6 +98,8 @@ final class Shutdown: NodeComponent {
     private var isAllAnswered: Bool {
         if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding || sharding?.isDrained == false { return false }
         if clients.all.contains(where: { $0.isSlowReader && !$0.isClosing }) { return false }
+        // A command that waits for locks or other shards is in no queue.
+        if sharding != nil && clients.all.contains(where: \.awaitsShards) { return false }
         return replica.raft.role == .leader ? transport.peers.isEmpty : reads.isEmpty
     }
 }

@@ -33,6 +33,10 @@ struct NodeStatistics {
     var entriesApplied: UInt64 = 0
     /// Commands of this node's clients that were sent to another shard.
     var commandsForwardedToShards: UInt64 = 0
+    /// Commands of this node's clients across shards: transactions, reads without locks, and reads that then needed locks.
+    var crossShardTransactions: UInt64 = 0
+    var crossShardReads: UInt64 = 0
+    var crossShardReadFallbacks: UInt64 = 0
     var proposalsForwarded: UInt64 = 0
     var peerFramesIn: UInt64 = 0
     var peerFramesOut: UInt64 = 0
@@ -97,6 +101,7 @@ struct NodeStatistics {
         bytesIn = 0
         commandsDispatched = 0
         commandsForwardedToShards = 0
+        (crossShardTransactions, crossShardReads, crossShardReadFallbacks) = (0, 0, 0)
         errors = []
         errorReplies = 0
         replaced = DatabaseStatistics()

@@ -11,15 +11,15 @@ final class ConnectionRouting {
     var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
-    /// The shard of the watched keys, and its session unless it is the node's own. Valid while `ClientConnection.isWatching`.
-    var watch: (shard: ShardID, session: ShardSession?) = (.first, nil)
+    /// The shards of the watched keys. Valid while `ClientConnection.isWatching`.
+    var watched: [ShardID] = []
     /// The owner of the shard channels that it has last subscribed to.
     var shardChannelOwner: ShardID?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
     /// What `ClientConnection.answeredCount` will be once its last forwarded change of subscriptions is answered.
     var subscribesThrough: UInt64 = 0
-    /// It has lost its login while it waits for the reply to a command for all shards.
+    /// It has lost its login while it waits for the reply to a command for several shards.
     var closesAfterReply: Bool = false
     /// The other shards whose logs have commands of the connection.
     private var written: [ShardSession] = []
@@ -66,6 +66,9 @@ extension SubscriptionCounts {
 extension ClientConnection {
     /// Whether its unanswered commands are in another shard.
     var isForwarding: Bool { routing?.session != nil && proposalsInFlight > 0 }
+
+    /// Whether it has an unanswered command that ends without any action by a client.
+    var awaitsShards: Bool { !isClosing && (waiting == .shards || proposalsInFlight > 0 && !isBlocked) }
 
     /// Whether it has subscriptions in other shards, or may get some from a command in flight.
     var maySubscribeInOtherShards: Bool {

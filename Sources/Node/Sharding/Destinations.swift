@@ -7,6 +7,8 @@ enum Destination: Equatable {
     /// It needs no particular shard, and runs in this node's.
     case anyShard
     case shard(ShardID)
+    /// It must be atomic in these shards, which are in ascending order (`CrossShardCommands`).
+    case acrossShards([ShardID])
     /// It involves all shards (`ClusterWideCommands`).
     case cluster
     case refused(String)
@@ -14,10 +16,9 @@ enum Destination: Equatable {
 
 /// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.
 final class Destinations {
-    static let crossShardError: String =
-        "CROSSSLOT Keys in request belong to different shards, the command was not executed; give them the same {hash tag}"
+    static let shardChannelsError: String = "CROSSSLOT the shard channels of one connection must belong to one shard"
     static let wrappedError: String =
-        "CROSSSLOT a command for all shards can't be in a transaction or in KV.ONCE; it was not executed"
+        "CROSSSLOT a change of users, functions, scripts or parameters can't be in a transaction or in KV.ONCE; it was not executed"
 
     private let context: NodeContext
     private let replica: Replica
@@ -32,11 +33,17 @@ final class Destinations {
         (slots, own) = (links.slots, context.id.shard)
     }
 
+    var allShards: [ShardID] { slots.shards }
+
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
         let isClusterPort: Bool = connection.listener == .cluster
         switch command.placement {
         case .firstKey: return ofSlot(KeySlot.of(arguments[1]), connection)
-        case .keys, .watch, .shardChannels: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
+        case .keys, .watch: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
+        case .shardChannels:
+            let destination: Destination = ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
+            if case .acrossShards = destination { return .refused(Destinations.shardChannelsError) }
+            return destination
         case .anyShard: return command.scope == .local ? ofLocal(command, arguments, connection) : .anyShard
         case .slot:
             guard !isClusterPort, let slot = parseInteger(arguments[2]), (0..<Int64(KeySlot.count)).contains(slot) else {
@@ -44,7 +51,7 @@ final class Destinations {
             }
             return .shard(slots.owner(ofSlot: Int(slot)))
         case .wrapped: return ofWrapped(arguments, connection)
-        case .unwatch: return connection.isWatching ? .shard(connection.shardRouting.watch.shard) : .anyShard
+        case .unwatch: return connection.watchedShards.first.map(Destination.shard) ?? .anyShard
         case .publish: return .shard(.first)
         case .channels:
             guard isClusterPort, command.changesSubscriptions, command.access != .plain,
@@ -55,7 +62,9 @@ final class Destinations {
             let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
             return target?.isForwarding == true ? .shard(target?.routing?.session?.shard ?? own) : .anyShard
         case .setting: return .cluster
-        case .allShards: return isClusterPort ? ofOwnKeyspace(connection) : .cluster
+        case .allShards where isClusterPort:
+            return command.name == "swapdb" ? .refused("ERR SWAPDB is not allowed in cluster mode") : ofOwnKeyspace(connection)
+        case .allShards: return command.scope == .write ? .acrossShards(slots.shards) : .cluster
         case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
         }
     }
@@ -72,23 +81,23 @@ final class Destinations {
         inner.take(arguments.views, from: 2, count: arguments.count - 2)
         guard let command = replica.table.command(for: inner.views)?.takeUnretainedValue() else { return .anyShard }
         switch command.placement {
-        case .setting, .allShards: return .refused(Destinations.wrappedError)
+        case .setting: return .refused(Destinations.wrappedError)
         // KV.ONCE refuses these.
         case .wrapped, .watch, .unwatch, .shardChannels: return .anyShard
         default:
             let destination: Destination = of(command, inner, from: connection)
-            return destination == .anyShard ? .shard(.first) : destination
+            return destination == .anyShard ? .shard(.first) : destination == .cluster ? .acrossShards(slots.shards) : destination
         }
     }
 
     private func ofKeys(_ indexes: [Int], in arguments: Arguments, _ connection: ClientConnection) -> Destination {
         guard let first = indexes.first else { return .anyShard }
         let slot: Int = KeySlot.of(arguments[first])
-        let owner: ShardID = slots.owner(ofSlot: slot)
-        guard indexes.dropFirst().allSatisfy({ slots.owner(of: arguments[$0]) == owner }) else {
-            return .refused(Destinations.crossShardError)
-        }
-        return ofSlot(slot, connection)
+        let destination: Destination = ofSlot(slot, connection)
+        guard case .shard(let owner) = destination,
+            indexes.dropFirst().contains(where: { slots.owner(of: arguments[$0]) != owner })
+        else { return destination }
+        return .acrossShards(Set(indexes.map { slots.owner(of: arguments[$0]) }).ordered())
     }
 
     private func ofSlot(_ slot: Int, _ connection: ClientConnection) -> Destination {

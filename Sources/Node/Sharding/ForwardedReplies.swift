@@ -54,7 +54,9 @@ final class ForwardedReplies {
         var reader: ByteReader = ByteReader(records)
         while reader.remaining > 0 {
             guard let record = FeedRecord(&reader) else { return false }
-            if record.kind == .reply || record.kind == .blocked, record.subject == 0 || !session.isSealed(record.subject) {
+            if record.kind == .reply || record.kind == .blocked || record.kind == .parked,
+                record.subject == 0 || !session.isSealed(record.subject)
+            {
                 return false
             }
         }
@@ -63,7 +65,10 @@ final class ForwardedReplies {
 
     private func take(_ record: FeedRecord, of session: ShardSession) {
         switch record.kind {
-        case .reply, .blocked:
+        case .reply, .blocked, .parked:
+            if !session.parked.isEmpty, let request = session.parked.removeValue(forKey: record.subject) {
+                return take(record, for: request, of: session)
+            }
             giveUpWrites(through: record.subject - 1, of: session)
             guard let request = session.takeWrite(through: record.subject) else {
                 return session.noteApplied(through: record.subject)
@@ -71,7 +76,7 @@ final class ForwardedReplies {
             if record.kind == .blocked || recorder.isSlow(since: request.taken) { session.copyItem(ofWrite: request, to: item) }
             defer { if !item.isEmpty { item.removeAll() } }
             session.noteApplied(through: record.subject)
-            if record.kind == .reply { answer(request, record.bytes, delivery: record.detail) } else { block(request) }
+            take(record, for: request, of: session)
         case .unblocked:
             guard isWaiting(record.subject, in: session), clients[record.subject]?.claimed == nil else { return }
             blocked.answer(record.subject, record.bytes, delivery: record.detail)
@@ -89,6 +94,15 @@ final class ForwardedReplies {
         case .subscriptions:
             clients[record.subject]?.routing?.setSubscriptions(SubscriptionCounts(packed: record.detail), in: session)
         case .selected: clients[record.subject]?.database = Int(record.detail)
+        }
+    }
+
+    @inline(__always)
+    private func take(_ record: FeedRecord, for request: ShardSession.Request, of session: ShardSession) {
+        switch record.kind {
+        case .reply: answer(request, record.bytes, delivery: record.detail)
+        case .blocked: block(request)
+        default: session.parked[request.number] = request
         }
     }
 
@@ -111,7 +125,15 @@ final class ForwardedReplies {
         return true
     }
 
+    /// An empty reply says that a key is locked. The read then waits in the log, and the connection's later reads follow it.
     private func answerNextRead(of session: ShardSession, _ reply: ByteView) {
+        if let request = session.reads.first, request.completion == nil,
+            let connection = clients.open(request.connection.rawValue),
+            let routing = connection.routing, reply.isEmpty || connection.proposalsInFlight > routing.readsInFlight
+        {
+            routing.readsInFlight -= 1
+            return session.moveNextReadIntoLog()
+        }
         if let taken = session.reads.first?.taken, recorder.isSlow(since: taken) { session.copyItemOfNextRead(to: item) }
         defer { if !item.isEmpty { item.removeAll() } }
         guard let request = session.takeRead() else { return }
@@ -176,9 +198,9 @@ final class ForwardedReplies {
     func giveUp(on session: ShardSession) {
         scratch.removeAll()
         ReplyWriter(scratch).error(text: session.refusal)
-        while !session.reads.isEmpty { answerNextRead(of: session, scratch.view) }
         giveUpWrites(through: .max - 1, of: session)
         closeWaitingClients(of: session, because: "the shard has no known leader")
+        while !session.reads.isEmpty { answerNextRead(of: session, scratch.view) }
     }
 
     /// Closes the connections of the unanswered writes up to a number.
@@ -189,8 +211,14 @@ final class ForwardedReplies {
 
     @inline(never)
     private func closeWriters(through number: UInt64, of session: ShardSession) {
+        var requests: [ShardSession.Request] = []
+        while let request = session.takeWrite(through: number) { requests.append(request) }
+        close(requests, of: session)
+    }
+
+    private func close(_ requests: [ShardSession.Request], of session: ShardSession) {
         var closed: Int = 0
-        while let request = session.takeWrite(through: number) {
+        for request in requests {
             if let completion = request.completion {
                 completion(nil)
             } else if let connection = clients.open(request.connection.rawValue) {
@@ -204,6 +232,7 @@ final class ForwardedReplies {
     }
 
     private func closeWaitingClients(of session: ShardSession, because reason: String) {
+        close(exchange(&session.parked, with: NumberMap()).values.ordered { $0.number < $1.number }, of: session)
         var closed: Int = 0
         for connection in clients.ordered where !connection.isClosing {
             if isWaiting(connection.id.rawValue, in: session) {

@@ -94,7 +94,7 @@ final class Forwarder: NodeComponent {
         return isFull(session) && session.unavailableSince == nil ? .noCapacity : nil
     }
 
-    private func isFull(_ session: ShardSession) -> Bool { session.bytes > context.options.limits.proposalBytesMax }
+    func isFull(_ session: ShardSession) -> Bool { session.bytes > context.options.limits.proposalBytesMax }
 
     /// The error if the shard can't take a command now; otherwise nil.
     func refusal(by session: ShardSession, bytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? {
@@ -174,7 +174,7 @@ final class Forwarder: NodeComponent {
     func receiveFeed(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
         guard let session = self[shard], session.attachment?.link === link else { return true }
         let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
-        // A write for all shards waits until each has answered.
+        // A transaction waits until all its shards have answered.
         if session.unavailableSince != nil { clients.capacityIsFree() }
         defer { noteProgress(of: session, wasFull: wasFull) }
         return replies.takeFeed(payload, of: session)
@@ -240,5 +240,7 @@ final class Forwarder: NodeComponent {
         hasEndedIncarnation && sessions.allSatisfy { $0.isIdle || $0.attachment == nil && $0.writes.isEmpty && $0.reads.isEmpty }
     }
 
-    var leak: String? { sessions.first { !$0.isIdle || !$0.writes.isEmpty }.map { "commands for shard \($0.shard)" } }
+    var leak: String? {
+        sessions.first { !$0.isIdle || !$0.writes.isEmpty || !$0.parked.isEmpty }.map { "commands for shard \($0.shard)" }
+    }
 }

@@ -31,6 +31,9 @@ final class GuestReads: NodeComponent {
 
     /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
     private static let windowBytes: Int = 4 << 20
+    /// A stamp is this byte, with which no reply begins, and a `Digest`.
+    static let stampMark: UInt8 = 0
+    static let stampBytes: Int = 17
 
     private let context: NodeContext
     private let replica: Replica
@@ -74,7 +77,21 @@ final class GuestReads: NodeComponent {
         let backlog: Backlog = backlogs.first { $0.guest == guest } ?? Backlog(guest)
         if backlog.requests.isEmpty { backlogs.append(backlog) }
         backlog.requests.append(request)
-        if !backlog.isPaused { awaitReadIndex(for: backlog) }
+        if backlog.requests.count == 1 && !replica.holdsBackReads && wantsOnlyStamps(request) {
+            serveFirstRequest(of: backlog, .confirmed(context.now.wall))
+        } else if !backlog.isPaused {
+            awaitReadIndex(for: backlog)
+        }
+    }
+
+    private func wantsOnlyStamps(_ request: Request) -> Bool {
+        request.items.withView { items in
+            var reader: ByteReader = ByteReader(items)
+            while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
+                if !GuestReadOptions(rawValue: item.connection).contains(.stampOnly) { return false }
+            }
+            return true
+        }
     }
 
     private func awaitReadIndex(for backlog: Backlog) {
@@ -135,6 +152,10 @@ final class GuestReads: NodeComponent {
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
+        // An empty reply sends the read through the log.
+        if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
+        if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
+        if options.contains(.stampOnly) { return }
         let start: Int = replies.count
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)
@@ -146,6 +167,16 @@ final class GuestReads: NodeComponent {
             writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: false))
         }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
+        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+    }
+
+    private func appendStamp(of command: Command, database: Int, _ machine: StateMachine) {
+        var stamp: Digest = machine.readStamp(of: command, arguments, database: database)
+        // Another state machine has counted other removals.
+        for number in [UInt64(context.id.rawValue), context.incarnation.rawValue, replica.generation] { stamp.append(number) }
+        replies.append(byte: GuestReads.stampMark)
+        replies.append(integer: stamp.high)
+        replies.append(integer: stamp.low)
         if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
     }
 }

@@ -14,6 +14,10 @@ final class OutboxSender: NodeComponent {
         var proposal: UInt64 = 0
     }
 
+    /// An acknowledgement takes a log write, which would delay the next step of a transaction. So small ones are collected.
+    private static let acknowledgementDelay: Nanoseconds = .milliseconds(100)
+    private static let unacknowledgedBytesMax: Int = 256 << 10
+
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -22,6 +26,8 @@ final class OutboxSender: NodeComponent {
     private let forwarder: Forwarder
     private var progress: [Progress]
     private let items: ByteBuffer = ByteBuffer()
+    /// When the messages that have been applied by then are acknowledged.
+    private(set) var activeDeadline: Instant = .never
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ directory: ShardDirectory,
@@ -39,11 +45,17 @@ final class OutboxSender: NodeComponent {
     }
 
     func beforeProposing() {
+        let isDue: Bool = activeDeadline <= context.now.instant
+        if isDue { activeDeadline = .never }
         guard let outboxes else { return }
         for session in forwarder.sessions
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
             && proposer.queue.appliedThrough >= progress[session.shard.rawValue].proposal
         {
+            guard isDue || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
+                activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
+                continue
+            }
             proposer.propose(
                 .messagesAcknowledged, UInt64(session.shard.rawValue), min(session.appliedMessages, outboxes[session.shard].last))
             progress[session.shard.rawValue].proposal = proposer.lastNumber

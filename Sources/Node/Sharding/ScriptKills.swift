@@ -52,17 +52,17 @@ final class ScriptKillSender: NodeComponent {
     private let clients: ClientTable
     private let recorder: CommandRecorder
     private let links: ShardLinks
-    private let clusterWide: ClusterWideCommands
+    private let requests: ShardRequests
     private var round: Round?
     /// The clients for later rounds.
     private var waiting: [(client: ConnectionID, isFunction: Bool)] = []
 
     init(
         _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ links: ShardLinks,
-        _ clusterWide: ClusterWideCommands
+        _ requests: ShardRequests
     ) {
         (self.context, self.clients, self.recorder) = (context, clients, recorder)
-        (self.links, self.clusterWide) = (links, clusterWide)
+        (self.links, self.requests) = (links, requests)
     }
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
@@ -119,10 +119,10 @@ final class ScriptKillSender: NodeComponent {
 
     private func answer(_ client: ConnectionID, _ outcome: KillOutcome) {
         switch outcome {
-        case .killed: clusterWide.finish(client) { $0.ok() }
-        case .notBusy: clusterWide.finish(client) { $0.error(text: ScriptSupervisor.notBusyError) }
-        case .refused(let error): clusterWide.finish(client) { $0.error(text: error) }
-        case .unknown: clusterWide.giveUp(on: client)
+        case .killed: requests.finish(client) { $0.ok() }
+        case .notBusy: requests.finish(client) { $0.error(text: ScriptSupervisor.notBusyError) }
+        case .refused(let error): requests.finish(client) { $0.error(text: error) }
+        case .unknown: requests.giveUp(on: client)
         }
     }
 

@@ -9,6 +9,7 @@ final class ShardComponents {
     let reads: GuestReads
     let host: GuestHost
     let outbox: OutboxSender
+    let requests: ShardRequests
     let clusterWide: ClusterWideCommands
     let killSender: ScriptKillSender
     let killReceiver: ScriptKillReceiver
@@ -29,12 +30,17 @@ final class ShardComponents {
         reads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
-        clusterWide = ClusterWideCommands(context, replica, proposer, space, clients, recorder, links, forwarder, reads)
-        killSender = ScriptKillSender(context, clients, recorder, links, clusterWide)
+        requests = ShardRequests(context, replica, proposer, space, clients, recorder, writes, forwarder, reads)
+        clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests)
+        let sources: ScriptSources = ScriptSources(context, replica, proposer, forwarder)
+        let watches: ShardWatches = ShardWatches(replica, proposer, clients, writes, forwarder, requests, links.slots)
+        let crossShard: CrossShardCommands = CrossShardCommands(
+            context, replica, space, clients, blocked, forwarder, requests, sources, watches, links.slots)
+        killSender = ScriptKillSender(context, clients, recorder, links, requests)
         killReceiver = ScriptKillReceiver(context, replica, scripts, links)
         router = ShardRouter(
             context, replica, clients, recorder, subscribers, writes, Destinations(context, replica, clients, links), forwarder,
-            clusterWide, ScriptSources(context, replica, proposer, forwarder), killSender)
+            clusterWide, crossShard, watches, sources, killSender)
         frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots)
         links.transport.delegate = frames
     }
@@ -50,6 +56,7 @@ final class ShardComponents {
         visitor.visit(outbox)
         visitor.visit(killReceiver)
         visitor.visit(killSender)
+        visitor.visit(requests)
         visitor.visit(clusterWide)
     }
 
@@ -60,5 +67,5 @@ final class ShardComponents {
     }
 
     /// Whether a stopping node has nothing more to wait for from other shards.
-    var isDrained: Bool { forwarder.isDrained && clusterWide.isIdle }
+    var isDrained: Bool { forwarder.isDrained }
 }

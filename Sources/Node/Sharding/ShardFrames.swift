@@ -164,6 +164,10 @@ struct GuestReadOptions: OptionSet {
     static let noTouch: GuestReadOptions = GuestReadOptions(rawValue: 1)
     /// PUBSUB counts only the guest's own subscribers, as on its cluster port.
     static let ownSubscribers: GuestReadOptions = GuestReadOptions(rawValue: 2)
+    /// The reply begins with a stamp of the keys (`CrossShardReads`).
+    static let stamped: GuestReadOptions = GuestReadOptions(rawValue: 4)
+    /// The reply is only the stamp, which needs no read index.
+    static let stampOnly: GuestReadOptions = GuestReadOptions(rawValue: 8)
 }
 
 extension ByteBuffer {

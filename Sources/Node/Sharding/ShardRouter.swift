@@ -11,6 +11,7 @@ final class ShardRouter {
         case wait(Dispatch)
         case abort(reason: String)
         case forward(ShardSession)
+        case acrossShards
     }
 
     private let context: NodeContext
@@ -22,6 +23,8 @@ final class ShardRouter {
     private let destinations: Destinations
     private let forwarder: Forwarder
     private let clusterWide: ClusterWideCommands
+    private let crossShard: CrossShardCommands
+    private let watches: ShardWatches
     private let sources: ScriptSources
     private let kills: ScriptKillSender
     private let own: ShardID
@@ -30,11 +33,12 @@ final class ShardRouter {
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ subscribers: Subscribers,
         _ writes: WriteSubmitter, _ destinations: Destinations, _ forwarder: Forwarder, _ clusterWide: ClusterWideCommands,
-        _ sources: ScriptSources, _ kills: ScriptKillSender
+        _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources, _ kills: ScriptKillSender
     ) {
         (self.context, self.replica, self.clients, self.recorder) = (context, replica, clients, recorder)
         (self.subscribers, self.writes, self.destinations, self.forwarder) = (subscribers, writes, destinations, forwarder)
         (self.clusterWide, self.sources, self.kills, own) = (clusterWide, sources, kills, context.id.shard)
+        (self.crossShard, self.watches) = (crossShard, watches)
     }
 
     // MARK: single commands
@@ -42,10 +46,11 @@ final class ShardRouter {
     /// Nil if the command is for this shard or this node, and may proceed.
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
         var shard: ShardID = own
-        if command.placement == .unwatch { releaseWatchInMissingShard(connection) }
+        if command.placement == .unwatch && !prepareUnwatch(connection) { return .mustWait }
         switch destinations.of(command, arguments, from: connection) {
         case .refused(let error): return refuse(command, connection, error)
         case .cluster: return clusterWide.take(command, arguments, from: connection)
+        case .acrossShards(let shards): return takeAcross(shards, command, arguments, from: connection)
         case .shard(let owner): shard = owner
         case .anyShard:
             if command.scope == .local { return nil }
@@ -68,6 +73,22 @@ final class ShardRouter {
         return session.map { forwarder.take(command, arguments, from: connection, to: $0) }
     }
 
+    private func takeAcross(_ shards: [ShardID], _ command: Command, _ arguments: Arguments, from connection: ClientConnection)
+        -> Dispatch
+    {
+        if !connection.isIdle { return .mustWait }
+        if command.placement == .watch { return watches.watch(command, arguments, in: shards, from: connection) }
+        let scripts: [[UInt8]] = noteScript(command, arguments, from: connection).map { [$0] } ?? []
+        return crossShard.take(command, arguments, in: shards, scripts: scripts, from: connection)
+    }
+
+    /// Remembers the source of an EVAL, and returns the hash of an EVALSHA.
+    private func noteScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> [UInt8]? {
+        guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments) else { return nil }
+        if inner.kind == .eval { sources.remember(words[1]) }
+        return inner.kind == .evalSHA && words[1].count == 40 ? words[1].array : nil
+    }
+
     /// A better error than "unknown subcommand" for the commands with which Redis Cluster's tools move slots; nil for others.
     func refusalOfSlotChange(_ resolution: CommandResolution, _ arguments: Arguments) -> String? {
         let names: [StaticString] = ["setslot", "addslots", "addslotsrange", "delslots", "delslotsrange", "flushslots", "meet"]
@@ -82,16 +103,23 @@ final class ShardRouter {
         switch destinations.of(command, arguments, from: connection) {
         case .refused: true
         case .shard(let shard): shard != own
+        case .acrossShards(let shards): !shards.contains(own)
         case .anyShard, .cluster: false
         }
     }
 
-    /// UNWATCH can't fail, and the watch would keep the connection's transactions from all other shards.
-    private func releaseWatchInMissingShard(_ connection: ClientConnection) {
-        guard connection.isWatching, connection.isIdle, let session = connection.routing?.watch.session,
-            session.unavailableSince != nil
-        else { return }
-        session.propose(.unwatched, [connection.id.rawValue])
+    /// Removes the watches without a reply, unless they are all in one shard that can answer: UNWATCH can't fail. Returns false if
+    /// it must wait.
+    private func prepareUnwatch(_ connection: ClientConnection) -> Bool {
+        let watched: [ShardID] = connection.watchedShards
+        if watched.count <= 1 && watched.first.flatMap({ forwarder[$0]?.unavailableSince }) == nil { return true }
+        if !connection.isIdle { return false }
+        unwatch(connection)
+        return true
+    }
+
+    func unwatch(_ connection: ClientConnection) {
+        watches.release(connection.watchedShards, of: connection.id)
         connection.isWatching = false
     }
 
@@ -101,10 +129,7 @@ final class ShardRouter {
     {
         switch command.placement {
         case .watch:
-            if connection.isWatching && connection.shardRouting.watch.shard != shard {
-                return refuse(command, connection, Destinations.crossShardError)
-            }
-            connection.shardRouting.watch = (shard, forwarder[shard])
+            watches.note(shard, of: connection)
         case .shardChannels:
             if let outcome = moveShardChannels(command, of: connection, to: shard) { return outcome }
         default:
@@ -127,7 +152,7 @@ final class ShardRouter {
         if let owner = connection.shardRouting.shardChannelOwner, owner != shard {
             if !connection.isIdle { return .mustWait }
             if subscribers.counts(of: connection).shards > 0 {
-                return refuse(command, connection, "CROSSSLOT the shard channels of one connection must belong to one shard")
+                return refuse(command, connection, Destinations.shardChannelsError)
             }
         }
         connection.shardRouting.shardChannelOwner = shard
@@ -149,12 +174,13 @@ final class ShardRouter {
     {
         switch destinations.of(command, arguments, from: connection) {
         case .refused(let error): return error
+        case .cluster where command.placement == .allShards: transaction.sharding.add(destinations.allShards)
         case .cluster: return Destinations.wrappedError
+        case .acrossShards(let shards): transaction.sharding.add(shards)
         case .shard where command.placement == .publish: transaction.sharding.publishes = true
         case .shard where command.placement == .unwatch: break
         case .shard(let shard):
-            if transaction.sharding.shard ?? shard != shard { return Destinations.crossShardError }
-            transaction.sharding.shard = shard
+            transaction.sharding.add([shard])
             // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
             if command.growthFactor != 0, connection.proposalsInFlight == 0,
                 forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
@@ -170,41 +196,56 @@ final class ShardRouter {
             return "ERR a sharded cluster does not support SSUBSCRIBE and SUNSUBSCRIBE in a transaction"
         }
         if command.changesSubscriptions { transaction.sharding.subscribes = true }
-        guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments) else { return nil }
-        if inner.kind == .eval { sources.remember(words[1]) }
-        if inner.kind == .evalSHA && words[1].count == 40 { transaction.sharding.scripts.insert(words[1].array) }
+        if let hash = noteScript(command, arguments, from: connection) { transaction.sharding.scripts.insert(hash) }
         return nil
     }
 
     /// Whether the commands that a transaction has so far may run in this shard.
-    func mayStayHere(_ transaction: QueuedTransaction) -> Bool { transaction.sharding.shard ?? own == own }
+    func mayStayHere(_ transaction: QueuedTransaction) -> Bool { transaction.sharding.shards.allSatisfy { $0 == own } }
 
     func decide(on transaction: QueuedTransaction, of connection: ClientConnection, isOnce: Bool) -> Execution {
-        let needs: QueuedTransaction.Sharding = transaction.sharding
-        let watched: ShardID? = connection.isWatching ? connection.shardRouting.watch.shard : nil
+        var needs: QueuedTransaction.Sharding = transaction.sharding
         // A retry may come through any node and without the watch, and must find its id.
-        let fixed: ShardID? = needs.shard ?? (isOnce ? .first : nil)
-        if let watched, fixed ?? watched != watched { return .abort(reason: Destinations.crossShardError) }
-        let shard: ShardID = fixed ?? watched ?? (needs.publishes && needs.localCommand == nil ? .first : own)
+        if isOnce && needs.shards.isEmpty { needs.add([.first]) }
+        needs.add(connection.watchedShards)
+        if needs.shards.count > 1 { return decideAcross(needs, transaction, connection) }
+        let shard: ShardID = needs.shards.first ?? (needs.publishes && needs.localCommand == nil ? .first : own)
         let session: ShardSession? = forwarder[shard]
         if connection.routing?.session !== session {
             if !connection.isIdle { return .wait(.mustWait) }
             connection.routing?.session = nil
         }
-        for hash in needs.scripts.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
-            hash.withView { sources.supply($0, to: shard) }
-        }
+        for hash in needs.orderedScripts { hash.withView { sources.supply($0, to: shard) } }
         guard let session else { return .inOwnShard }
-        if let name = needs.localCommand {
-            return .abort(
-                reason: "ERR this node answers '\(name)' itself, so it can't be in a transaction on another shard's keys")
-        }
+        if let error = needs.localCommandError { return .abort(reason: error) }
         if let wait = forwarder.wait(for: session, connection, isRead: false, mayReplyLarge: transaction.expectedBytes != nil) {
             return .wait(wait)
         }
         let error: String? = forwarder.refusal(
             by: session, bytes: transaction.bytes.count, isWrite: transaction.hasWrites, mayGrow: transaction.mayGrow)
         return error.map { .abort(reason: $0) } ?? .forward(session)
+    }
+
+    private func decideAcross(
+        _ needs: QueuedTransaction.Sharding, _ transaction: QueuedTransaction, _ connection: ClientConnection
+    )
+        -> Execution
+    {
+        if !connection.isIdle { return .wait(.mustWait) }
+        let error: String? =
+            needs.localCommandError
+            ?? crossShard.refusal(
+                by: needs.shards, transaction.commandArguments, bytes: transaction.bytes.count, isWrite: transaction.hasWrites,
+                mayGrow: transaction.mayGrow, isTracked: connection.tracking != nil)
+        return error.map { .abort(reason: $0) } ?? (crossShard.mustWait(for: needs.shards) ? .wait(.noCapacity) : .acrossShards)
+    }
+
+    /// Starts a closed transaction across shards.
+    func executeAcrossShards(
+        _ transaction: QueuedTransaction, _ exec: Command, _ arguments: Arguments, watched: [ShardID],
+        of connection: ClientConnection
+    ) {
+        crossShard.execute(transaction, exec, arguments, watched: watched, from: connection)
     }
 
     /// Sends a closed transaction to another shard.
@@ -217,13 +258,21 @@ final class ShardRouter {
 extension QueuedTransaction {
     /// What decides where a transaction runs in a sharded cluster.
     struct Sharding {
-        /// The shard that its commands need.
-        var shard: ShardID?
+        /// The shards that its commands need.
+        private(set) var shards: [ShardID] = []
         var publishes: Bool = false
         var subscribes: Bool = false
         /// A command that only the client's node can answer.
         var localCommand: String?
         /// The hashes in its EVALSHA commands.
         var scripts: Set<[UInt8]> = []
+
+        var orderedScripts: [[UInt8]] { scripts.ordered { $0.lexicographicallyPrecedes($1) } }
+
+        var localCommandError: String? {
+            localCommand.map { "ERR this node answers '\($0)' itself, so it can't be in a transaction on another shard's keys" }
+        }
+
+        mutating func add(_ needed: [ShardID]) { for shard in needed where !shards.contains(shard) { shards.append(shard) } }
     }
 }

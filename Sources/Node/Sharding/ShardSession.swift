@@ -45,6 +45,8 @@ final class ShardSession: DeliveryHost {
     private let buffer: BatchBuffer
     private(set) var queue: ProposalQueue
     private(set) var writes: RingBuffer<Request> = RingBuffer()
+    /// Writes that the shard has applied, and that wait there for locks or other shards.
+    var parked: NumberMap<Request> = NumberMap()
     private(set) var reads: RingBuffer<Request> = RingBuffer()
     /// The items of `reads`, and how many of those reads and bytes were sent to the current leader.
     private let readItems: ByteBuffer = ByteBuffer()
@@ -99,14 +101,35 @@ final class ShardSession: DeliveryHost {
     /// Adds a command or a transaction that goes through the shard's log.
     func addWrite(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection) {
         connection.shardRouting.noteWrite(in: self)
+        addWrite(
+            CommandBatch.Item(
+                kind: kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
+                user: connection.login.user), arguments, request)
+    }
+
+    /// Sends the oldest unanswered read through the log instead.
+    func moveNextReadIntoLog() {
+        var reader: ByteReader = ByteReader(readItems.view)
+        let arguments: Arguments = Arguments()
+        guard var request = reads.first, var item = CommandBatch.item(&reader, end: request.itemBytes, arguments: arguments)
+        else {
+            unreachable("a read that this node encoded is well-formed")
+        }
+        (item.connection, request.itemBytes) = (request.connection.rawValue, 0)
+        addWrite(item, arguments, request)
+        _ = takeRead()
+    }
+
+    @inline(__always)
+    private func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ request: Request) {
         var request: Request = request
         let limits: NodeLimits = context.options.limits
         if arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
-            kind != .internalCommand
+            header.kind != .internalCommand
         {
             var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
-                kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
-                user: connection.login.user, arguments: arguments)
+                header.kind, database: header.database, connection: header.connection, version: header.version,
+                user: header.user, arguments: arguments)
             while !item.isComplete {
                 item.appendFragment(
                     arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: queue.openBuffer)
@@ -115,8 +138,8 @@ final class ShardSession: DeliveryHost {
         } else {
             request.itemOffset = queue.openBytes
             CommandBatch.appendItem(
-                kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
-                user: connection.login.user, arguments: arguments, to: queue.openBuffer)
+                header.kind, database: header.database, connection: header.connection, version: header.version,
+                user: header.user, arguments: arguments, to: queue.openBuffer)
             request.itemBytes = queue.openBytes - request.itemOffset
             itemAdded()
         }

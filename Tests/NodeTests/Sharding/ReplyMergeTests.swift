@@ -11,7 +11,7 @@ import Testing
     private func merge(_ kind: ReplyMerge, _ replies: String..., random: UInt64 = 0, version: RESPVersion = .two) -> String {
         let output: ByteBuffer = ByteBuffer()
         let encoded: [[UInt8]] = replies.map { Array($0.replacing("|", with: "\r\n").utf8) }
-        kind.write(encoded, StateMachine(seed: 1), random: random, to: ReplyWriter(output, version: version))
+        kind.write(encoded, StateMachine(seed: 1).execution, random: random, to: ReplyWriter(output, version: version))
         return output.view.text.replacing("\r\n", with: "|")
     }
 

@@ -5,8 +5,6 @@ import RESP
 /// Handles the commands from MULTI to EXEC. They are checked and queued here, and EXEC proposes them as one item
 /// (`TransactionItem`). A read-only transaction takes the read path instead.
 final class Transactions: NodeComponent {
-    private static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
-
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -100,8 +98,8 @@ final class Transactions: NodeComponent {
     }
 
     func unwatch(_ connection: ClientConnection) {
-        let host: any DeliveryHost = connection.routing?.watch.session ?? proposer
-        if connection.isWatching { host.propose(.unwatched, [connection.id.rawValue]) }
+        if let router { return router.unwatch(connection) }
+        if connection.isWatching { proposer.propose(.unwatched, connection.id.rawValue) }
         connection.isWatching = false
     }
 
@@ -127,7 +125,7 @@ final class Transactions: NodeComponent {
 
     /// Refuses EXEC, which ends the transaction.
     func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, because reason: String) -> Dispatch {
-        abort(command, arguments, connection, error: Transactions.abortPrefix + reason)
+        abort(command, arguments, connection, error: TransactionItem.abortPrefix + reason)
     }
 
     private func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, error: String) -> Dispatch {
@@ -275,6 +273,11 @@ final class Transactions: NodeComponent {
         case nil, .inOwnShard: break
         case .wait(let wait): return wait
         case .abort(let reason): return abort(command, arguments, connection, because: reason)
+        case .acrossShards:
+            let watched: [ShardID] = connection.watchedShards
+            close(transaction, of: connection, once: id)
+            router?.executeAcrossShards(transaction, command, arguments, watched: watched, of: connection)
+            return .taken
         case .forward(let session):
             recorder.noteDispatched(command, arguments, from: connection)
             close(transaction, of: connection, once: id)

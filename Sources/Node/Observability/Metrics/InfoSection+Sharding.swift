@@ -25,6 +25,46 @@ extension InfoSection {
             .gauge("shard_outbox_messages", "Messages from this shard that other shards have not acknowledged.") {
                 $0.machine.shard?.outboxes.messageCount ?? 0
             },
+            .counter(
+                "cross_shard_transactions", "Commands and transactions across shards that this node's clients started with locks."
+            ) {
+                $0.statistics.crossShardTransactions
+            },
+            .counter("cross_shard_reads", "MGET, EXISTS and TOUCH across shards that this node tried without locks.") {
+                $0.statistics.crossShardReads
+            },
+            .counter("cross_shard_read_fallbacks", "Those of them that needed locks, because a key was locked or kept changing.")
+            {
+                $0.statistics.crossShardReadFallbacks
+            },
+            .counter("cross_shard_commits", "Transactions across shards that this shard coordinated and committed.") {
+                $0.machine.execution.statistics.transactionsCommitted
+            },
+            .counter("cross_shard_aborts", "Those that it aborted: for a watched key, a limit or a timeout.") {
+                $0.machine.execution.statistics.transactionsAborted
+            },
+            .gauge("cross_shard_open", "Transactions across shards that this shard is coordinating.") {
+                $0.machine.shard?.transactions.openCount ?? 0
+            },
+            .gauge("shard_locks", "Keys and hash tags that are locked in this shard.") {
+                $0.machine.shard?.transactions.lockCount ?? 0
+            },
+            .gauge("shard_parked_commands", "Commands that are waiting for a lock in this shard.") {
+                $0.machine.shard?.transactions.parkedCount ?? 0
+            },
+            .counter("shard_lock_waits", "Commands and transactions that had to wait for a lock in this shard.") {
+                $0.machine.execution.statistics.lockWaits
+            },
+            .counter("shard_lock_wait_usec", "Total time that they waited, in microseconds.") {
+                $0.machine.execution.statistics.lockWaitMicroseconds
+            },
+            .counter("shard_lock_conflicts", "How often a transaction of this shard met a lock, and had to lock shard by shard.")
+            {
+                $0.machine.execution.statistics.lockConflicts
+            },
+            .counter("shard_lock_timeouts", "Commands and transactions that were refused after cross-shard-timeout-ms.") {
+                $0.machine.execution.statistics.lockTimeouts
+            },
             .rows("shard", "Per shard: 1 if it is available, and the node ID of its leader (0 if none is known).") { source in
                 source.node.shards.map {
                     Metric.Row(

@@ -1,9 +1,8 @@
 import Base
-import Database
 import RESP
 
 /// How the RESP2 replies of all shards to one command become one reply.
-enum ReplyMerge {
+package enum ReplyMerge {
     /// Every shard answers OK.
     case status
     /// The integers are added.
@@ -17,9 +16,9 @@ enum ReplyMerge {
     /// A page of SCAN ends at the smallest cursor of any shard. The keys beyond it come again in the next page.
     case scan
 
-    init(_ command: Command) {
+    package init(_ command: Command) {
         switch command.fullName {
-        case "dbsize": self = .sum
+        case "dbsize", "exists", "touch", "del", "unlink": self = .sum
         case "keys", "pubsub|shardchannels": self = .union
         case "randomkey": self = .random
         case "pubsub|shardnumsub": self = .counts
@@ -29,7 +28,7 @@ enum ReplyMerge {
     }
 
     /// Writes the merged reply, or the first error.
-    func write(_ encoded: [[UInt8]], _ machine: StateMachine, random: UInt64, to writer: ReplyWriter) {
+    package func write(_ encoded: [[UInt8]], _ execution: Execution, random: UInt64, to writer: ReplyWriter) {
         if let error = encoded.first(where: { $0.first == UInt8(ascii: "-") }) {
             return error.withView { writer.preformatted($0) }
         }
@@ -43,7 +42,7 @@ enum ReplyMerge {
             if keys.isEmpty { return writer.null() }
             keys[Int(random % UInt64(keys.count))].bytes.withView { writer.bulk($0) }
         case .counts: writeCounts(replies.map { $0.elements ?? [] }, to: writer)
-        case .scan: writePage(replies.map { $0.elements ?? [] }.filter { $0.count == 2 }, machine, to: writer)
+        case .scan: writePage(replies.map { $0.elements ?? [] }.filter { $0.count == 2 }, execution, to: writer)
         }
     }
 
@@ -76,10 +75,10 @@ enum ReplyMerge {
         }
     }
 
-    private func writePage(_ pages: [[Reply]], _ machine: StateMachine, to writer: ReplyWriter) {
+    private func writePage(_ pages: [[Reply]], _ execution: Execution, to writer: ReplyWriter) {
         let cursor: Int64 = pages.compactMap { $0[0].bytes.withView { parseInteger($0) } }.filter { $0 > 0 }.min() ?? 0
         let keys: [[UInt8]] = pages.flatMap { $0[1].elements ?? [] }.map(\.bytes).filter { key in
-            key.withView { machine.isScanned($0, before: UInt64(cursor)) }
+            key.withView { execution.isScanned($0, before: UInt64(cursor)) }
         }
         writer.array(2)
         writer.bulk(decimal: cursor)

@@ -1,0 +1,60 @@
+import Base
+import RESP
+
+/// A command that each shard can execute for its own keys, so that no value has to travel.
+package struct CommandSplit {
+    package struct Part {
+        package let shard: ShardID
+        /// The arguments of the part, as indexes into those of the command.
+        package fileprivate(set) var indexes: [Int]
+    }
+
+    /// In the order of their shards.
+    package private(set) var parts: [Part] = []
+    private let command: Command
+    /// The shard of each key.
+    private var owners: [ShardID] = []
+
+    /// Nil if the command can't be split.
+    package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap) {
+        self.command = command
+        if command.placement == .allShards {
+            parts = slots.shards.map { Part(shard: $0, indexes: Array(0..<arguments.count)) }
+            return
+        }
+        let step: Int
+        switch command.fullName {
+        case "mget", "exists", "touch", "del", "unlink": step = 1
+        case "mset" where arguments.count % 2 == 1: step = 2
+        default: return nil
+        }
+        var indexes: [[Int]] = Array(repeating: [], count: slots.shardCount)
+        for key in stride(from: 1, to: arguments.count, by: step) {
+            let owner: ShardID = slots.owner(of: arguments[key])
+            owners.append(owner)
+            indexes[owner.rawValue] += key..<key + step
+        }
+        parts = zip(slots.shards, indexes).filter { !$1.isEmpty }.map { Part(shard: $0, indexes: [0] + $1) }
+    }
+
+    /// Writes the command's reply, given the RESP2 reply of each part.
+    package func merge(_ replies: [[UInt8]], _ execution: Execution, random: UInt64, to writer: ReplyWriter) {
+        guard command.fullName == "mget", !replies.contains(where: { $0.first == UInt8(ascii: "-") }) else {
+            return ReplyMerge(command).write(replies, execution, random: random, to: writer)
+        }
+        var positions: [Int] = Array(repeating: 0, count: (parts.last?.shard.rawValue ?? 0) + 1)
+        for (position, part) in parts.enumerated() { positions[part.shard.rawValue] = position }
+        var offsets: [Int] = replies.map { $0.firstIndex(of: 0x0A).map { $0 + 1 } ?? $0.count }
+        writer.array(owners.count)
+        for owner in owners {
+            let position: Int = positions[owner.rawValue]
+            replies[position].withView { reply in
+                let rest: ByteView = reply.dropFirst(offsets[position])
+                var scanner: ReplyScanner = ReplyScanner()
+                guard case .reply(let count, _) = scanner.next(in: rest) else { return writer.null() }
+                offsets[position] += count
+                if rest[1] == UInt8(ascii: "-") { writer.null() } else { writer.preformatted(rest.slice(0, count)) }
+            }
+        }
+    }
+}

@@ -1,0 +1,272 @@
+import Base
+import RESP
+
+/// Runs the two-phase commit of the transactions whose home is this shard (docs/internals/cross-shard-commands.md).
+///
+/// A transaction waits for locks in one shard at a time, and meanwhile holds locks only in lower shards. So there is no deadlock.
+final class Coordinator {
+    private unowned let execution: Execution
+    private let shard: ShardID
+    private let slots: SlotMap
+    private let mail: TransactionMail
+    private let participant: Participant
+    let store: TransactionStore
+
+    init(_ execution: Execution, _ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
+        (self.execution, shard, slots, self.mail, self.participant) = (execution, record.shard, record.slots, mail, participant)
+        store = TransactionStore(execution, locks)
+    }
+
+    // MARK: beginning
+
+    /// Executes `InternalCommand.transactionRequested`. Returns nil if the reply comes later.
+    func begin(_ arguments: Arguments) -> TransactionReply? {
+        let item: StateMachine.Item = execution.item
+        guard let request = TransactionRequest(arguments, execution.table) else { return .refused(Coordinator.unreadable) }
+        if let error = refusal(of: request) { return .refused(Coordinator.error(error, for: request)) }
+        execution.select(item.database)
+        let once: OnceID? = request.onceID.flatMap { onceID($0, of: request) }
+        if let reply = immediateReply(to: request, once) { return .executed(reply: reply, database: item.database) }
+        let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
+        let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
+            Result { () throws(TransactionPlan.Refusal) in
+                try OpenTransaction(id: execution.changes + 1, request: value, execution.table, slots)
+            }
+        }
+        if case .failure(let refusal) = opened { return .refused(Coordinator.error(refusal.text, for: request)) }
+        guard let transaction = try? opened.get(), transaction.plan.home == shard else { return .refused(Coordinator.unreadable) }
+        if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0) }).first {
+            return .refused(Coordinator.error(error, for: request))
+        }
+        transaction.time = execution.now.microseconds
+        store.add(transaction)
+        advance(transaction)
+        return nil
+    }
+
+    private static let unreadable: String = "ERR the transaction can't be read, nothing of it was executed"
+
+    private static func error(_ text: String, for request: TransactionRequest) -> String {
+        request.isMulti ? TransactionItem.abortPrefix + text : text
+    }
+
+    private func refusal(of request: TransactionRequest) -> String? {
+        if let reason = request.onceID.flatMap(Execution.rejectionReason) { return reason.description }
+        let bytes: Int = request.arguments.byteCount
+        if bytes > execution.crossShard.bytesMax { return execution.crossShard.refusal(ofLarge: "arguments") }
+        if store.byteCount + bytes > CrossShardParameters.storedBytesMax {
+            return CrossShardParameters.refusal(ofStoring: "open transactions", in: shard)
+        }
+        if !execution.checksPermissions { return nil }
+        // The other shards check only the calls of scripts, so that they can't refuse half of a command.
+        let inner: Arguments = Arguments()
+        for range in request.isMulti ? request.commands : [0..<request.arguments.count] {
+            inner.take(request.arguments.views, from: range.lowerBound, count: range.count)
+            guard let command = execution.table.command(for: inner.views)?.takeUnretainedValue() else { continue }
+            if let denial = execution.denial(of: command, inner) { return "NOPERM \(denial.message)" }
+        }
+        return nil
+    }
+
+    /// The only command of a request that is no MULTI block.
+    private func command(of request: TransactionRequest) -> (command: Command, arguments: Arguments)? {
+        guard !request.isMulti, let range = request.commands.first else { return nil }
+        let arguments: Arguments = Arguments()
+        arguments.take(request.arguments.views, from: range.lowerBound, count: range.count)
+        return execution.table.command(for: arguments.views).map { ($0.takeUnretainedValue(), arguments) }
+    }
+
+    private func onceID(_ id: ByteView, of request: TransactionRequest) -> OnceID? {
+        if request.isMulti { return execution.onceID(id, ofTransaction: request.arguments) }
+        return command(of: request).map { execution.onceID(id, of: $0.command, $0.arguments) }
+    }
+
+    /// The stored reply of a KV.ONCE, or the error for a missing script, which must not be stored.
+    private func immediateReply(to request: TransactionRequest, _ once: OnceID?) -> [UInt8]? {
+        let reply: [UInt8] = ByteBuffer.bytes { buffer in
+            let writer: ReplyWriter = ReplyWriter(versionNeutralIn: buffer)
+            if let once, !(request.isMulti && execution.mayReuseID(once, watches: !request.watched.isEmpty)),
+                execution.repeatReply(of: once, writer)
+            {
+                return
+            }
+            if let (command, arguments) = command(of: request), execution.isScriptMissing(command, arguments) {
+                execution.inOneSlice { execution.call(command, arguments.views, reply: writer) }
+            }
+        }
+        return reply.isEmpty ? nil : reply
+    }
+
+    // MARK: locking
+
+    func receive(_ message: TransactionMessage, from sender: ShardID) {
+        // An aborted transaction has released every shard that it had asked.
+        guard let transaction = store[message.id], let position = transaction.plan.shards.firstIndex(of: sender),
+            transaction.steps[position] == .asked
+        else { return }
+        let field: UInt8 = UInt8(sender.rawValue)
+        switch (message.kind, transaction.isCommitted) {
+        case (.locked, false):
+            transaction.steps[position] = .locked
+            // The first byte says that there is no error.
+            if message.payload.count > 1 { store.setPayload(field, of: transaction, to: message.payload) }
+            if let error = excess(of: transaction, "values") { return abort(transaction, error) }
+        case (.busy, false):
+            transaction.steps[position] = .busy
+            execution.statistics.lockConflicts += 1
+        case (.lostWatch, false): return abortForWatch(transaction)
+        case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self))
+        case (.done, true), (.doneWithoutReplies, true):
+            transaction.steps[position] = .done
+            store.setPayload(field, of: transaction, to: message.payload)
+            if message.kind != .done || excess(of: transaction, "replies") != nil { transaction.hasLostReplies = true }
+            if transaction.hasLostReplies { store.removePayloads(of: transaction) }
+        default: return
+        }
+        advance(transaction)
+    }
+
+    private func excess(of transaction: OpenTransaction, _ what: String) -> String? {
+        // Each payload has a few bytes of its own.
+        if transaction.payloadBytes > execution.crossShard.bytesMax + 256 * transaction.steps.count {
+            return execution.crossShard.refusal(ofLarge: what)
+        }
+        if store.byteCount <= CrossShardParameters.storedBytesMax || transaction.payloadBytes < 4096 { return nil }
+        return CrossShardParameters.refusal(ofStoring: "open transactions", in: shard)
+    }
+
+    /// Takes the next step once all shards have answered. It tries the remaining shards all at once. If one is busy, it gives
+    /// up the higher ones and waits there.
+    private func advance(_ transaction: OpenTransaction) {
+        if transaction.steps.contains(.asked) { return store.saveProgress(of: transaction) }
+        if transaction.isCommitted { return finish(transaction) }
+        guard let next = transaction.steps.firstIndex(where: { $0 != .locked }) else { return decide(transaction) }
+        let rest: Range<Int> = next..<transaction.steps.count
+        // Waiting at the home takes no round of messages.
+        if transaction.steps[next] == .busy || rest.count == 1 || transaction.plan.shards[next] == shard {
+            for later in rest.dropFirst() { release(later, of: transaction) }
+            ask(next, of: transaction, .lock)
+        } else {
+            for position in rest { ask(position, of: transaction, .tryLock) }
+        }
+        store.saveProgress(of: transaction)
+    }
+
+    private func ask(_ position: Int, of transaction: OpenTransaction, _ kind: TransactionMessage.Kind) {
+        let target: ShardID = transaction.plan.shards[position]
+        transaction.steps[position] = .asked
+        mail.send(
+            TransactionMessage(kind: kind, id: transaction.id, payload: transaction.share(of: target, execution).encoded),
+            to: target)
+    }
+
+    private func release(_ position: Int, of transaction: OpenTransaction) {
+        let (target, step): (ShardID, OpenTransaction.Step) = (transaction.plan.shards[position], transaction.steps[position])
+        transaction.steps[position] = .unasked
+        guard step == .asked || step == .locked else { return }
+        mail.send(TransactionMessage(kind: .release, id: transaction.id), to: target)
+        store.setPayload(UInt8(target.rawValue), of: transaction, to: [])
+    }
+
+    // MARK: deciding
+
+    private func decide(_ transaction: OpenTransaction) {
+        if transaction.plan.gatheredKeys.isEmpty { return commit(transaction, replies: [], changes: [:]) }
+        var votes: [Gathering.Vote] = []
+        for target in transaction.plan.shards where target != shard {
+            let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction) ?? ByteView("\0")
+            let watches: Bool = transaction.request.watched.contains(target)
+            guard let vote = Gathering.Vote(payload, of: target, watches: watches, seed: execution.seed) else {
+                return abort(transaction, "ERR the values from shard \(target) can't be read; the command was not executed")
+            }
+            votes.append(vote)
+        }
+        let gathering: Gathering = Gathering(execution, home: shard, keys: transaction.gatheredKeys, votes: votes, mail)
+        gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
+            [self] outcome in
+            switch outcome {
+            case .executed(let replies, let changes): commit(transaction, replies: replies, changes: changes)
+            case .refused(let error): abort(transaction, error)
+            case .lostWatch: abortForWatch(transaction)
+            }
+        }
+    }
+
+    private func commit(_ transaction: OpenTransaction, replies: [UInt8], changes: [ShardID: [UInt8]]) {
+        execution.statistics.transactionsCommitted += 1
+        (transaction.isCommitted, transaction.time) = (true, execution.now.microseconds)
+        store.removePayloads(of: transaction)
+        store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies)
+        for (position, target) in transaction.plan.shards.enumerated() {
+            // The reply need not wait for a shard that has nothing to do.
+            let hasWork: Bool = changes[target] != nil || transaction.hasCommands(in: target)
+            transaction.steps[position] = hasWork ? .asked : .done
+            mail.send(
+                TransactionMessage(kind: hasWork ? .commit : .release, id: transaction.id, payload: changes[target] ?? []),
+                to: target)
+        }
+        advance(transaction)
+    }
+
+    private func finish(_ transaction: OpenTransaction) {
+        let reply: [UInt8] =
+            transaction.reply(execution) { store.payload($0, of: transaction) }
+            ?? ByteBuffer.bytes {
+                ReplyWriter($0).error(
+                    text: "OOM the replies of a command across shards may have \(execution.crossShard.bytesMax) bytes "
+                        + "(cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}")
+            }
+        if let once = transaction.once { reply.withView { execution.remember(once, $0, as: .shaped) } }
+        end(transaction, .executed(reply: reply, database: transaction.plan.database))
+    }
+
+    // MARK: aborting
+
+    private func abort(_ transaction: OpenTransaction, _ error: String) {
+        abort(transaction, .refused(Coordinator.error(error, for: transaction.request)))
+    }
+
+    private func abortForWatch(_ transaction: OpenTransaction) {
+        if let once = transaction.once { execution.rememberLostWatch(once) }
+        let reply: [UInt8] = ByteBuffer.bytes { ReplyWriter(versionNeutralIn: $0).nullArray() }
+        abort(transaction, .executed(reply: reply, database: transaction.item.database))
+    }
+
+    private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply) {
+        check(!transaction.isCommitted, "a committed transaction is never aborted")
+        execution.statistics.transactionsAborted += 1
+        for position in transaction.steps.indices { release(position, of: transaction) }
+        end(transaction, reply)
+    }
+
+    private func end(_ transaction: OpenTransaction, _ reply: TransactionReply) {
+        if !transaction.isAnswered { mail.answer(transaction.item, reply) }
+        store.remove(transaction)
+    }
+
+    /// Aborts the oldest transaction or, if it is committed, stops its client's wait.
+    func timeOutOldest() {
+        guard let transaction = store.oldest else { return }
+        if transaction.isCommitted {
+            mail.answer(transaction.item, .overdue)
+            transaction.isAnswered = true
+            return store.saveProgress(of: transaction)
+        }
+        execution.statistics.lockTimeouts += 1
+        let missing: [String] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked }.map { "\($0.0)" }
+        abort(
+            transaction,
+            "CLUSTERDOWN the keys in shard \(missing.joined(separator: ", ")) could not be locked within "
+                + "\(execution.crossShard.timeoutMilliseconds) ms (cross-shard-timeout-ms); the command was not executed. "
+                + "Check that all shards are available, or give busy keys the same {hash tag}")
+    }
+
+    /// The transactions of a node's earlier incarnations continue, but are not answered.
+    func forgetOrigin(_ owner: NodeID, before incarnation: Incarnation) {
+        for transaction in store.all
+        where transaction.item.owner == owner && transaction.item.incarnation < incarnation && !transaction.isAnswered {
+            transaction.isAnswered = true
+            store.saveProgress(of: transaction)
+        }
+    }
+}

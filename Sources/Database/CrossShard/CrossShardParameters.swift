@@ -1,0 +1,45 @@
+/// The limits of commands across shards (docs/guides/sharding.md).
+package struct CrossShardParameters: Equatable, Sendable {
+    package static let timeoutRange: ClosedRange<Int64> = 10...60_000
+    package static let bytesRange: ClosedRange<Int64> = 128...32 << 20
+    /// The most keys that one transaction may name.
+    package static let keysMax: Int = 65_536
+    /// The most bytes that a shard stores for each of these: parked commands, shares, and the transactions that it coordinates.
+    static let storedBytesMax: Int = 64 << 20
+
+    /// `cross-shard-timeout-ms`: how long a command waits for locks.
+    package var timeoutMilliseconds: Int = 5_000
+    /// `cross-shard-max-bytes`: the limit for each of a transaction's arguments, fetched values, changed values and replies.
+    package var bytesMax: Int = 8 << 20
+
+    package init() {}
+
+    static let parameters: [ClusterParameter] = [
+        ClusterParameter(name: "cross-shard-timeout-ms", range: timeoutRange, version: .fifth) { values, value in
+            if let value { values.crossShard.timeoutMilliseconds = value }
+            return values.crossShard.timeoutMilliseconds
+        },
+        ClusterParameter(name: "cross-shard-max-bytes", range: bytesRange, version: .fifth) { values, value in
+            if let value { values.crossShard.bytesMax = value }
+            return values.crossShard.bytesMax
+        },
+    ]
+
+    /// The error for a command that can't run across shards, but could within one.
+    package static func refusal(_ reason: String) -> String {
+        "CROSSSLOT \(reason); nothing was executed. Give the keys the same {hash tag} to keep them in one shard"
+    }
+
+    /// - Parameter what: a plural noun.
+    package func refusal(ofLarge what: String) -> String {
+        Self.refusal("the \(what) of a command across shards may have \(bytesMax) bytes (cross-shard-max-bytes)")
+    }
+
+    static func refusal(ofStoring what: String, in shard: ShardID) -> String {
+        "CLUSTERDOWN shard \(shard) has \(storedBytesMax) bytes of \(what), which is the limit; the command was not executed"
+    }
+}
+
+extension Execution {
+    @inline(__always) package var crossShard: CrossShardParameters { configuration.crossShard }
+}

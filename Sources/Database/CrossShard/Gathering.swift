@@ -1,0 +1,195 @@
+import Base
+import RESP
+
+/// Executes a transaction's gathered commands at its home, once all keys are locked.
+///
+/// The other shards' values are in the home's keyspace only while the commands run. Whether their results may be sent is known
+/// only afterwards, so the home's own keys are saved and all messages are held, to be able to undo everything.
+final class Gathering {
+    /// What a shard has sent with its vote.
+    struct Vote {
+        let shard: ShardID
+        /// The error if its data may not grow; otherwise empty.
+        let memoryError: String
+        let records: [ShippedValues.Record]
+        let watches: Bool
+
+        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, seed: UInt64) {
+            var reader: ByteReader = ByteReader(payload)
+            guard let error = reader.word(), let records = ShippedValues.records(in: payload.dropFirst(reader.offset), seed: seed)
+            else { return nil }
+            (self.shard, memoryError, self.records, self.watches) = (shard, error.text, records, watches)
+        }
+    }
+
+    enum Outcome {
+        /// The replies (`ShareRun`), and the payload of `TransactionMessage.Kind.commit` for each shard whose values have changed.
+        case executed(replies: [UInt8], changes: [ShardID: [UInt8]])
+        case refused(String)
+        case lostWatch
+    }
+
+    private struct Slot: Hashable {
+        let database: Int
+        let key: [UInt8]
+    }
+
+    private unowned let execution: Execution
+    private let home: ShardID
+    private let keys: [(name: [UInt8], owner: ShardID)]
+    private let votes: [Vote]
+    private let mail: TransactionMail
+    private var saved: [Slot: DetachedValue] = [:]
+    /// The encoded size of each value that has arrived.
+    private var shippedBytes: [Slot: Int] = [:]
+    /// `Execution.changes` and `MemoryBudget.charged` before the commands.
+    private var before: (changes: UInt64, charged: Int) = (0, 0)
+    private var messages: [(channel: [UInt8], text: [UInt8], isEvent: Bool)] = []
+    /// Set if a command was refused for lack of memory.
+    var memoryError: String?
+
+    init(_ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], _ mail: TransactionMail) {
+        (self.execution, self.home, self.keys, self.votes, self.mail) = (execution, home, keys, votes, mail)
+    }
+
+    /// Takes a message that a command publishes.
+    func hold(_ channel: ByteView, _ text: ByteView, isEvent: Bool) { messages.append((channel.array, text.array, isEvent)) }
+
+    /// - Parameter share: the gathered commands.
+    func run(_ share: Share, at time: WallTime, _ completion: @escaping (Outcome) -> Void) {
+        if let error = share.memoryRefusal(execution) {
+            execution.statistics.memoryRefusals += 1
+            return completion(.refused(error))
+        }
+        // The watch has held at its shard's time, but the commands would find the key expired.
+        let hasExpired: (ShippedValues.Record) -> Bool = { $0.value?.expiryTime ?? .max <= time.milliseconds }
+        if votes.contains(where: { $0.watches && $0.records.contains(where: hasExpired) }) { return completion(.lostWatch) }
+        if !saveOwnKeys() { return completion(.refused(execution.crossShard.refusal(ofLarge: "values"))) }
+        install()
+        before = (execution.changes, execution.budget.charged)
+        execution.shard?.gathering = self
+        ShareRun(share, replyBytesMax: execution.crossShard.bytesMax, execution).start(at: time) { [self] replies in
+            let outcome: Outcome = collect(replies, at: time)
+            execution.shard?.gathering = nil
+            finish(outcome)
+            completion(outcome)
+        }
+    }
+
+    /// Calls `body` for each key of a shard in each database.
+    private func forEachSlot(of shard: ShardID, _ body: (Slot, ByteView, Keyspace) -> Void) {
+        for (name, owner) in keys where owner == shard {
+            name.withView {
+                for database in 0..<Execution.databases {
+                    body(Slot(database: database, key: name), $0, execution.keyspaces[database])
+                }
+            }
+        }
+    }
+
+    /// Returns false if too much would have to be copied.
+    private func saveOwnKeys() -> Bool {
+        var stringBytes: Int = 0
+        forEachSlot(of: home) { slot, key, keyspace in
+            guard let entry = keyspace.find(key) else { return }
+            if entry.isString { stringBytes += entry.stringCount }
+            if stringBytes <= execution.crossShard.bytesMax { saved[slot] = DetachedValue(entry) }
+        }
+        return stringBytes <= execution.crossShard.bytesMax
+    }
+
+    private func install() {
+        for vote in votes {
+            let names: Set<[UInt8]> = Set(keys.lazy.filter { $0.owner == vote.shard }.map(\.name))
+            for record in vote.records where names.contains(record.key) && record.value != nil {
+                shippedBytes[Slot(database: record.database, key: record.key)] = record.byteCount
+                record.key.withView { execution.replace($0, in: execution.keyspaces[record.database], with: record.value) }
+            }
+        }
+    }
+
+    private func isChanged(_ entry: StoredKey?, existed: Bool) -> Bool {
+        guard let entry else { return existed }
+        return entry.version > before.changes
+            || entry.type == .stream && unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion > before.changes
+    }
+
+    // MARK: afterwards
+
+    private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
+        if let memoryError { return .refused(memoryError) }
+        guard let replies else { return .refused(execution.crossShard.refusal(ofLarge: "replies")) }
+        var changes: [ShardID: [UInt8]] = [:]
+        var (room, totalGrowth): (Int, Int) = (execution.crossShard.bytesMax, 0)
+        for vote in votes {
+            guard let (values, growth) = changedValues(of: vote.shard, limit: room, at: time) else {
+                return .refused(execution.crossShard.refusal(ofLarge: "changed values"))
+            }
+            if values.isEmpty { continue }
+            if growth > 0 && !vote.memoryError.isEmpty { return .refused(vote.memoryError) }
+            if let error = mail.refusal(ofBytes: values.count, to: vote.shard) { return .refused(error) }
+            changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
+            (room, totalGrowth) = (room - values.count, totalGrowth + growth)
+        }
+        // Within a shard RENAME needs no memory, and so is never refused. Here it may bring data from another shard.
+        if totalGrowth < 0 && hasNewOwnData {
+            if before.charged >= min(execution.budget.maxmemoryCeiling, execution.budget.nodeCeiling) {
+                return .refused(execution.budget.refusal)
+            }
+            execution.charge(bytes: -totalGrowth)
+        }
+        return .executed(replies: replies, changes: changes)
+    }
+
+    private var hasNewOwnData: Bool {
+        var isFound: Bool = false
+        forEachSlot(of: home) { _, key, keyspace in if isChanged(keyspace.find(key), existed: false) { isFound = true } }
+        return isFound
+    }
+
+    /// Nil if they exceed the limit.
+    private func changedValues(of shard: ShardID, limit: Int, at time: WallTime) -> (values: [UInt8], growth: Int)? {
+        var (fits, replaced): (Bool, Int) = (true, 0)
+        var removals: Int = 0
+        let values: [UInt8] = ByteBuffer.bytes { buffer in
+            forEachSlot(of: shard) { slot, key, keyspace in
+                var entry: StoredKey? = keyspace.find(key)
+                // The commands have found it expired, so it must not be seen again.
+                if let expiryTime = entry?.expiryTime, expiryTime <= time.milliseconds {
+                    execution.expire(key, in: keyspace)
+                    entry = nil
+                }
+                guard fits, isChanged(entry, existed: shippedBytes[slot] != nil) else { return }
+                let start: Int = buffer.count
+                fits = ShippedValues.append(key, entry, database: slot.database, to: buffer, limit: limit, seed: execution.seed)
+                replaced += shippedBytes[slot] ?? 0
+                if entry == nil { removals += buffer.count - start }
+            }
+        }
+        execution.endCommand()
+        return fits ? (values, values.count - removals - replaced) : nil
+    }
+
+    private func finish(_ outcome: Outcome) {
+        for vote in votes {
+            forEachSlot(of: vote.shard) { _, key, keyspace in
+                if keyspace.find(key) != nil { execution.replace(key, in: keyspace, with: nil) }
+            }
+        }
+        guard case .executed = outcome else { return undo() }
+        for case .collection(let value) in saved.values.map(\.content) { execution.lazyFreeQueue.enqueueForFreeing(value) }
+        for (channel, text, isEvent) in messages {
+            channel.withView { channel in text.withView { _ = execution.publish(channel, $0, isEvent: isEvent) } }
+        }
+        execution.endCommand()
+    }
+
+    private func undo() {
+        forEachSlot(of: home) { slot, key, keyspace in
+            if isChanged(keyspace.find(key), existed: saved[slot] != nil) {
+                execution.replace(key, in: keyspace, with: saved[slot])
+            }
+        }
+        execution.budget.charged = before.charged
+    }
+}

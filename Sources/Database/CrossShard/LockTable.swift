@@ -1,0 +1,109 @@
+import Base
+
+/// The exclusive locks of one shard, and the queues for them. It is an index: shares and parked commands store what they hold or want.
+///
+/// A *share* of a transaction takes all its locks at once, and never passes an earlier waiter for the same tag, so no waiter starves.
+/// A *parked command* takes none, and runs as soon as its tags are free. Waiters are named by ascending sequence numbers.
+final class LockTable {
+    private var held: NumberMap<Bool> = NumberMap()
+    private var isWholeShardHeld: Bool = false
+    private var holderCount: Int = 0
+    /// How many of the held tags are KV.ONCE ids. A lock on the whole shard doesn't wait for those, because their
+    /// transactions may be waiting for it.
+    private(set) var idCount: Int = 0
+    private var waiters: [UInt64: LockSet] = [:]
+    private var queues: [UInt64: OrderedSet<UInt64>] = [:]
+    private var wholeShardQueue: OrderedSet<UInt64> = OrderedSet()
+    /// Waiters that may be able to continue. Empty between entries.
+    private var candidates: OrderedSet<UInt64> = OrderedSet()
+
+    /// Whether any key is locked.
+    var hasHolders: Bool { holderCount > 0 }
+    var isWholeShardLocked: Bool { isWholeShardHeld }
+    var tagCount: Int { held.count - idCount }
+    var hasCandidates: Bool { !candidates.isEmpty }
+
+    func isHeld(_ tag: UInt64) -> Bool { isWholeShardHeld || held.position(of: tag) != nil }
+
+    func isHeld(_ locks: LockSet) -> Bool { locks.isWholeShard && hasHolders || locks.tags.contains(where: isHeld) }
+
+    /// Whether a share with this sequence number can't take the locks now.
+    func mustWait(for locks: LockSet, sequence: UInt64) -> Bool {
+        isHeld(locks) || wholeShardQueue.first ?? .max < sequence || locks.tags.contains { queues[$0]?.first ?? .max < sequence }
+    }
+
+    // MARK: holding
+
+    func acquire(_ locks: LockSet) {
+        holderCount += 1
+        if locks.isWholeShard { isWholeShardHeld = true }
+        for tag in locks.tags { held[tag] = true }
+    }
+
+    func release(_ locks: LockSet) {
+        check(holderCount > 0, "only held locks are released")
+        holderCount -= 1
+        for tag in locks.tags { free(tag) }
+        if locks.isWholeShard {
+            isWholeShardHeld = false
+            wakeAll()
+        }
+        if holderCount == 0 { for sequence in wholeShardQueue { wake(sequence) } }
+    }
+
+    func acquire(id tag: UInt64) {
+        idCount += 1
+        held[tag] = true
+    }
+
+    func release(id tag: UInt64) {
+        idCount -= 1
+        free(tag)
+    }
+
+    private func free(_ tag: UInt64) {
+        held[tag] = nil
+        if let first = queues[tag]?.first { wake(first) }
+    }
+
+    // MARK: waiting
+
+    /// Replaces what the waiter has wanted so far.
+    func enqueue(_ sequence: UInt64, for locks: LockSet) {
+        dequeue(sequence)
+        waiters[sequence] = locks
+        if locks.isWholeShard { wholeShardQueue.insert(sequence) }
+        for tag in locks.tags { queues[tag, default: OrderedSet()].insert(sequence) }
+    }
+
+    /// Does nothing if the sequence number is not queued.
+    func dequeue(_ sequence: UInt64) {
+        candidates.remove(sequence)
+        guard let locks = waiters.removeValue(forKey: sequence) else { return }
+        if wholeShardQueue.remove(sequence) { wakeAll() }
+        for tag in locks.tags {
+            queues[tag]?.remove(sequence)
+            if queues[tag]?.isEmpty == true { queues[tag] = nil }
+        }
+        wakeSuccessors(of: sequence, for: locks)
+    }
+
+    func wake(_ sequence: UInt64) { candidates.insert(sequence) }
+
+    /// The oldest waiter that may be able to continue. The waiters after it follow for as long as their tags stay free, so
+    /// an unlock doesn't visit the whole queue of a hot key.
+    func takeCandidate() -> UInt64? {
+        guard let sequence = candidates.first else { return nil }
+        candidates.remove(sequence)
+        if let locks = waiters[sequence] { wakeSuccessors(of: sequence, for: locks) }
+        return sequence
+    }
+
+    private func wakeSuccessors(of sequence: UInt64, for locks: LockSet) {
+        for tag in locks.tags where !isHeld(tag) {
+            if let next = queues[tag]?.first(skipping: { $0 <= sequence }) { wake(next) }
+        }
+    }
+
+    private func wakeAll() { for sequence in waiters.keys { wake(sequence) } }
+}

@@ -1,0 +1,189 @@
+import Base
+import RESP
+
+/// A transaction that this shard coordinates, from its request until all shards have executed their shares.
+///
+/// Its system keys are named by its id (UInt64) and one more byte:
+///
+///     255      client (20 bytes) | UInt64 item number | Digest of a KV.ONCE | the item of the `TransactionRequest`
+///     254      Int64 time in µs | UInt8 flags | the `Step` of each shard
+///     253      the replies of the gathered commands
+///     a shard  its vote or, after the commit, its replies
+final class OpenTransaction {
+    /// How far one shard is. Raw values are part of the state file format.
+    enum Step: UInt8 {
+        case unasked = 0
+        /// It has not answered the last message.
+        case asked = 1
+        case busy = 2
+        case locked = 3
+        case done = 4
+    }
+
+    static let requestField: UInt8 = 255
+    static let progressField: UInt8 = 254
+    static let gatheredField: UInt8 = 253
+
+    let id: UInt64
+    let item: StateMachine.Item
+    let request: TransactionRequest
+    let plan: TransactionPlan
+    let once: OnceID?
+    /// The value of the system key for the request, which `request` points into.
+    let encoded: ByteBuffer
+    /// When it began or, if it is committed, when that happened.
+    var time: Int64 = 0
+    var isCommitted: Bool = false
+    /// Its origin waits for no reply.
+    var isAnswered: Bool = false
+    var hasLostReplies: Bool = false
+    /// By position in `plan.shards`.
+    var steps: [Step]
+    /// The size of the stored votes or replies.
+    var payloadBytes: Int = 0
+
+    static func encode(_ item: StateMachine.Item, _ arguments: Arguments, once: Digest) -> [UInt8] {
+        ByteBuffer.bytes { buffer in
+            item.client.append(to: buffer)
+            for number in [item.number, once.high, once.low] { buffer.append(integer: number) }
+            item.append(arguments, to: buffer)
+        }
+    }
+
+    /// Nil if the request is malformed. Throws if it can't run across shards.
+    init?(id: UInt64, request value: ByteView, _ table: CommandTable, _ slots: SlotMap) throws(TransactionPlan.Refusal) {
+        encoded = ByteBuffer(capacity: value.count)
+        encoded.append(value)
+        var reader: ByteReader = ByteReader(encoded.view)
+        let arguments: Arguments = Arguments()
+        guard let client = ClientReference(&reader), let number = reader.integer(UInt64.self),
+            let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self),
+            let item = StateMachine.Item(reader.view.dropFirst(reader.offset), of: client, number: number, into: arguments),
+            let request = TransactionRequest(arguments, table), request.onceID.flatMap(Execution.rejectionReason) == nil
+        else { return nil }
+        (self.id, self.item, self.request) = (id, item, request)
+        plan = try TransactionPlan(request, database: item.database, table, slots)
+        once = request.onceID.map { OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user) }
+        steps = plan.shards.map { _ in .unasked }
+    }
+
+    static func key(_ id: UInt64, _ field: UInt8) -> [UInt8] { withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } + [field] }
+
+    var progress: [UInt8] {
+        withUnsafeBytes(of: time.littleEndian) { [UInt8]($0) }
+            + [(isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0)] + steps.map(\.rawValue)
+    }
+
+    /// Reads `progress`; false if it is malformed.
+    func restore(progress value: ByteView) -> Bool {
+        guard value.count == 9 + steps.count else { return false }
+        time = value.integer(at: 0, as: Int64.self)
+        (isCommitted, isAnswered, hasLostReplies) = (value[8] & 1 != 0, value[8] & 2 != 0, value[8] & 4 != 0)
+        steps = value.dropFirst(9).array.compactMap(Step.init)
+        return steps.count == plan.shards.count
+    }
+
+    // MARK: shares
+
+    private var emptyShare: Share {
+        Share(
+            client: ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection),
+            user: item.user)
+    }
+
+    var gatheredKeys: [(name: [UInt8], owner: ShardID)] {
+        plan.gatheredKeys.map { (request.arguments[$0.index].array, $0.owner) }
+    }
+
+    var gatheredShare: Share {
+        var share: Share = emptyShare
+        share.calls = plan.steps.filter(\.isGathered).map { step in
+            Share.Call(database: step.database, isPart: false, words: step.range.map { request.arguments[$0].array })
+        }
+        return share
+    }
+
+    func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.indexes(in: shard) != nil } }
+
+    func share(of shard: ShardID, _ execution: Execution) -> Share {
+        var share: Share = emptyShare
+        share.watches = request.watched.contains(shard)
+        share.gatheredKeys = plan.gatheredKeys.filter { $0.owner == shard }.map { request.arguments[$0.index].array }
+        for step in plan.steps {
+            guard var words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
+            // EVAL has cached the script only where it ran, and the origin supplies it only to the home.
+            if step.command.kind == .evalSHA, shard != plan.home, let hash = words[1].withView({ SHA1.hash(digits: $0) }),
+                !execution.isScriptLoaded(hash), let source = execution.script(hash)
+            {
+                (words[0], words[1]) = (Array((step.command.flags.contains(.readonly) ? "eval_ro" : "eval").utf8), source.array)
+            }
+            let isPart: Bool = if case .split = step.place { true } else { false }
+            share.calls.append(Share.Call(database: step.database, isPart: isPart, words: words))
+        }
+        return share
+    }
+
+    /// The client's reply, in the form of `ReplyWriter(versionNeutralIn:)`; nil if a shard's replies are missing.
+    ///
+    /// - Parameter stored: the stored replies of a shard, or of `gatheredField`.
+    func reply(_ execution: Execution, stored: (UInt8) -> ByteView?) -> [UInt8]? {
+        var queues: [UInt8: ArraySlice<[UInt8]>] = [:]
+        for field in plan.shards.map({ UInt8($0.rawValue) }) + [OpenTransaction.gatheredField] {
+            queues[field] = stored(field).flatMap(ShareRun.replies)?[...]
+        }
+        var isComplete: Bool = !hasLostReplies
+        func next(_ field: UInt8) -> [UInt8] {
+            if let reply = queues[field]?.popFirst() { return reply }
+            isComplete = false
+            return []
+        }
+        let reply: [UInt8] = ByteBuffer.bytes { buffer in
+            let writer: ReplyWriter = ReplyWriter(versionNeutralIn: buffer)
+            if request.isMulti { writer.array(plan.steps.count) }
+            for step in plan.steps {
+                switch step.place {
+                case .shard(let shard): buffer.append(next(UInt8(shard.rawValue)))
+                case .split(let split):
+                    split.merge(
+                        split.parts.map { next(UInt8($0.shard.rawValue)) }, execution, random: execution.random.next(), to: writer
+                    )
+                default: buffer.append(next(OpenTransaction.gatheredField))
+                }
+            }
+        }
+        return isComplete ? reply : nil
+    }
+}
+
+struct TransactionSystemTable: SystemTable {
+    static let kind: SystemKeyKind = .transaction
+    private var transactions: [UInt64: OpenTransaction] = [:]
+    private var progress: [UInt64: [UInt8]] = [:]
+    private var payloads: [(id: UInt64, field: UInt8)] = []
+
+    mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        guard key.count == 9, let shard = state.shard, let id = state.sequence(key.slice(0, 8)) else { return false }
+        switch key[8] {
+        case OpenTransaction.requestField:
+            transactions[id] = try? OpenTransaction(id: id, request: value, state.table, shard.slots)
+            return transactions[id]?.plan.home == shard.shard
+        case OpenTransaction.progressField:
+            progress[id] = value.array
+            return value.count >= 8 && state.isTime(value.integer(at: 0, as: Int64.self))
+        default:
+            payloads.append((id, key[8]))
+            return true
+        }
+    }
+
+    var fits: Bool {
+        progress.count == transactions.count
+            && progress.allSatisfy { id, value in value.withView { transactions[id]?.restore(progress: $0) == true } }
+            && payloads.allSatisfy { id, field in
+                transactions[id].map { field == OpenTransaction.gatheredField || $0.plan.shards.contains(ShardID(Int(field))) }
+                    ?? false
+            }
+    }
+
+    static func index(_ execution: Execution) { execution.shard?.transactions.coordinator.store.load() }
+}

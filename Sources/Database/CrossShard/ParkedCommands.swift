@@ -1,0 +1,240 @@
+import Base
+import RESP
+
+/// Log items that wait for a lock, and the later items of their connections, which must not pass them.
+///
+/// `StateMachine.nextItem` returns such an item when its turn has come, as if it were the next one of the log.
+final class ParkedCommands {
+    /// A system key, named by its sequence number:
+    ///
+    ///     client (20 bytes) | UInt64 item number | Int64 time in µs | UInt8 1 if it is refused | `LockSet` | the item
+    fileprivate struct Record {
+        let client: ClientReference
+        let number: UInt64
+        let since: Int64
+        /// It did not fit. Only its first argument is stored, so that its error keeps its place among the replies.
+        let isRefused: Bool
+        /// Empty unless it is the first of its connection.
+        var locks: LockSet
+        let item: ByteView
+    }
+
+    /// Smaller items are parked even at the limit, because a refused one takes almost as much.
+    private static let smallItemBytes: Int = 256
+
+    private unowned let execution: Execution
+    private let locks: LockTable
+    private var byClient: [ClientReference: RingBuffer<UInt64>] = [:]
+    private var order: OrderedSet<UInt64> = OrderedSet()
+    private var times: [UInt64: Int64] = [:]
+    private var byteCount: Int = 0
+    private let arguments: Arguments = Arguments()
+
+    init(_ execution: Execution, _ locks: LockTable) { (self.execution, self.locks) = (execution, locks) }
+
+    var count: Int { order.count }
+    var clients: [ClientReference] { byClient.keys.ordered() }
+
+    func contains(_ sequence: UInt64) -> Bool { order.contains(sequence) }
+
+    /// The time in µs at which the oldest command was parked.
+    var oldestTime: Int64? { order.first.flatMap { times[$0] } }
+
+    // MARK: parking
+
+    /// Parks the item if it must wait.
+    ///
+    /// - Parameter command: nil unless the item is a known command.
+    func park(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> Bool {
+        guard let client = ParkedCommands.client(of: item, arguments) else { return false }
+        var wanted: LockSet = LockSet()
+        if byClient.isEmpty || byClient[client] == nil {
+            guard let blocking = blockingLocks(item, command, arguments) else { return false }
+            wanted = blocking
+        }
+        let isRefused: Bool =
+            byteCount + arguments.byteCount > CrossShardParameters.storedBytesMax
+            && arguments.byteCount > ParkedCommands.smallItemBytes
+            && (item.kind != .internalCommand || TransactionRequest.isRequest(arguments))
+        self.arguments.take(arguments.views, from: 0, count: isRefused ? 1 : arguments.count)
+        let encoded: ByteBuffer = ByteBuffer(capacity: self.arguments.byteCount + 32)
+        item.append(self.arguments, to: encoded)
+        let sequence: UInt64 = execution.changes + 1
+        withExtendedLifetime(encoded) {
+            let record: Record = Record(
+                client: client, number: item.number, since: execution.now.microseconds, isRefused: isRefused, locks: wanted,
+                item: encoded.view)
+            store(record, as: sequence)
+            index(record, as: sequence)
+        }
+        if isRefused && !wanted.isEmpty { locks.wake(sequence) }
+        execution.statistics.lockWaits += 1
+        return true
+    }
+
+    /// The connection whose order the item must keep; nil for none.
+    private static func client(of item: StateMachine.Item, _ arguments: Arguments) -> ClientReference? {
+        if item.connection != 0 { return item.client }
+        // These remove what the connection's earlier commands have stored.
+        guard item.kind == .internalCommand, arguments.count > 1, arguments[0].count == 1, arguments[1].count == 8,
+            let name = InternalCommand(rawValue: arguments[0][0]), name == .clientDisconnected || name == .unwatched
+        else { return nil }
+        return ClientReference(
+            owner: item.owner, incarnation: item.incarnation, connection: arguments[1].integer(at: 0, as: UInt64.self))
+    }
+
+    /// The locks that an item must wait for; nil if it can run.
+    private func blockingLocks(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> LockSet? {
+        if let command, command.placement == .firstKey {
+            let tag: UInt64 = LockSet.tag(of: arguments[1], seed: execution.seed)
+            return locks.isHeld(tag) ? LockSet(tags: [tag]) : nil
+        }
+        // A retry waits only for its id. In the queues of its keys it would hold up the first attempt, which has that id.
+        if locks.idCount > 0, let id = onceID(of: item, command, arguments) {
+            let tag: UInt64 = LockSet.tag(ofID: id, user: item.user, seed: execution.seed)
+            if locks.isHeld(tag) { return LockSet(tags: [tag]) }
+        }
+        if !locks.hasHolders { return nil }
+        var wanted: LockSet = LockSet()
+        if let command { wanted.add(command, arguments, execution) }
+        if item.kind == .transaction {
+            wanted.add(transaction: arguments, execution)
+            wanted.add(watchesOf: item.client, execution)
+        }
+        if !locks.isHeld(wanted) { return nil }
+        wanted.normalize()
+        return wanted
+    }
+
+    private func onceID(of item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> ByteView? {
+        if item.kind == .transaction { return TransactionItem.Reader(arguments)?.id }
+        if item.kind == .internalCommand { return TransactionRequest(arguments, execution.table)?.onceID }
+        return command?.kind == .once ? arguments[1] : nil
+    }
+
+    // MARK: resuming
+
+    /// Removes and returns the first command of a connection, unless it must still wait.
+    func resume(_ sequence: UInt64) -> ResumedItem? {
+        var record: Record = record(sequence)
+        let item: StateMachine.Item = decode(record)
+        if record.isRefused {
+            return take(sequence, error: CrossShardParameters.refusal(ofStoring: "commands that wait for locks", in: shard))
+        }
+        let command: Command? = item.kind == .command ? execution.table.command(for: arguments.views)?.takeUnretainedValue() : nil
+        guard let wanted = blockingLocks(item, command, arguments) else { return take(sequence, error: nil) }
+        if wanted == record.locks { return nil }
+        record.locks = wanted
+        store(record, as: sequence)
+        locks.enqueue(sequence, for: wanted)
+        return nil
+    }
+
+    /// Removes and returns the oldest command, with an error for its reply.
+    func timeOutOldest() -> ResumedItem? {
+        guard let oldest = order.first else { return nil }
+        execution.statistics.lockTimeouts += 1
+        return take(
+            oldest,
+            error: "CLUSTERDOWN a command across shards has locked a key in shard \(shard) for more than "
+                + "\(execution.crossShard.timeoutMilliseconds) ms (cross-shard-timeout-ms); this command was not executed. "
+                + "Check that all shards are available")
+    }
+
+    private func take(_ sequence: UInt64, error: String?) -> ResumedItem {
+        let record: Record = record(sequence)
+        let resumed: ResumedItem = ResumedItem(
+            record.item, of: record.client, number: record.number, outcome: error.map { .refuse($0) } ?? .execute)
+        execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.since)
+        let client: ClientReference = record.client
+        check(byClient[client]?.popFirst() == sequence, "a connection's commands resume in order")
+        if let next = byClient[client]?.first { locks.wake(next) } else { byClient[client] = nil }
+        remove(sequence)
+        return resumed
+    }
+
+    /// Drops the commands of a node's earlier incarnations. None of them was answered.
+    func drop(of owner: NodeID, before incarnation: Incarnation) {
+        for client in clients where client.owner == owner && client.incarnation < incarnation {
+            while let sequence = byClient[client]?.popFirst() { remove(sequence) }
+            byClient[client] = nil
+        }
+    }
+
+    // MARK: storage
+
+    private var shard: ShardID { execution.shard?.record.shard ?? .first }
+
+    /// Valid until the next change.
+    private func record(_ sequence: UInt64) -> Record {
+        guard let record = execution.systemValue(.parkedCommand, execution.sequenceKey(sequence)).flatMap(Record.init) else {
+            unreachable("a parked command has a system key")
+        }
+        return record
+    }
+
+    private func decode(_ record: Record) -> StateMachine.Item {
+        guard let item = StateMachine.Item(record.item, of: record.client, number: record.number, into: arguments) else {
+            unreachable("a parked command can be decoded")
+        }
+        return item
+    }
+
+    private func store(_ record: Record, as sequence: UInt64) {
+        let value: ByteBuffer = ByteBuffer(capacity: record.item.count + 64)
+        record.client.append(to: value)
+        value.append(integer: record.number)
+        value.append(integer: record.since)
+        value.append(byte: record.isRefused ? 1 : 0)
+        record.locks.append(to: value)
+        value.append(record.item)
+        withExtendedLifetime(value) { execution.setSystemKey(.parkedCommand, execution.sequenceKey(sequence), value.view) }
+    }
+
+    private func index(_ record: Record, as sequence: UInt64) {
+        if byClient[record.client] == nil { locks.enqueue(sequence, for: record.locks) }
+        byClient[record.client, default: RingBuffer()].append(sequence)
+        order.insert(sequence)
+        times[sequence] = record.since
+        byteCount += record.item.count
+    }
+
+    private func remove(_ sequence: UInt64) {
+        byteCount -= record(sequence).item.count
+        order.remove(sequence)
+        times[sequence] = nil
+        locks.dequeue(sequence)
+        execution.removeSystemKey(.parkedCommand, execution.sequenceKey(sequence))
+    }
+
+    func load() {
+        var sequences: [UInt64] = []
+        execution.forEachSystemKey(.parkedCommand) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian)
+        }
+        for sequence in sequences.ordered() { index(record(sequence), as: sequence) }
+    }
+}
+
+extension ParkedCommands.Record {
+    fileprivate init?(_ value: ByteView) {
+        var reader: ByteReader = ByteReader(value)
+        guard let client = ClientReference(&reader), let number = reader.integer(UInt64.self),
+            let since = reader.integer(Int64.self), let flag = reader.integer(UInt8.self), let locks = LockSet(&reader)
+        else { return nil }
+        self.init(
+            client: client, number: number, since: since, isRefused: flag == 1, locks: locks, item: value.dropFirst(reader.offset)
+        )
+    }
+}
+
+struct ParkedCommandSystemTable: SystemTable {
+    static let kind: SystemKeyKind = .parkedCommand
+
+    func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        guard state.shard != nil, state.sequence(key) != nil, let record = ParkedCommands.Record(value) else { return false }
+        return state.isTime(record.since)
+            && StateMachine.Item(record.item, of: record.client, number: record.number, into: state.arguments) != nil
+    }
+
+    static func index(_ execution: Execution) { execution.shard?.transactions.parked.load() }
+}

@@ -1,0 +1,222 @@
+import Base
+import RESP
+
+/// This shard's shares of transactions. It locks their keys and votes. After a vote it refuses nothing, and keeps the locks until the
+/// home has decided.
+final class Participant {
+    /// A system key, named by the home (UInt8) and the transaction's id:
+    ///
+    ///     UInt64 sequence | Int64 time in µs | UInt8 1 if it holds its locks | `LockSet` | `Share`
+    fileprivate struct Record {
+        let sequence: UInt64
+        /// When it took its locks or, until then, when it began to wait.
+        var time: Int64
+        var isLocked: Bool
+        let locks: LockSet
+        let share: Share
+        let encodedShare: [UInt8]
+    }
+
+    struct Name: Hashable {
+        let home: ShardID
+        let id: UInt64
+
+        var key: [UInt8] { [UInt8(home.rawValue)] + withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } }
+    }
+
+    private unowned let execution: Execution
+    private let shard: ShardID
+    private let locks: LockTable
+    private let mail: TransactionMail
+    private let deferred: DeferredWork
+    private var records: [Name: Record] = [:]
+    private var waiting: [UInt64: Name] = [:]
+    private var byteCount: Int = 0
+
+    init(_ execution: Execution, shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork) {
+        (self.execution, self.shard, self.locks, self.mail, self.deferred) = (execution, shard, locks, mail, deferred)
+    }
+
+    var count: Int { records.count }
+
+    /// All shares, in no particular order.
+    var shares: [(name: Name, isLocked: Bool)] { records.map { ($0.key, $0.value.isLocked) } }
+
+    /// When this shard locked the keys of a transaction that it coordinates.
+    func lockTime(of id: UInt64) -> WallTime? { records[Name(home: shard, id: id)].map { WallTime(microseconds: $0.time) } }
+
+    func receive(_ message: TransactionMessage, from home: ShardID) {
+        let name: Name = Name(home: home, id: message.id)
+        switch message.kind {
+        case .lock, .tryLock: if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock) }
+        case .commit: if let record = records[name], record.isLocked { commit(record, name, changes: message.payload) }
+        default: remove(name)
+        }
+    }
+
+    // MARK: voting
+
+    private func add(_ encoded: [UInt8], as name: Name, mayWait: Bool) {
+        guard let share = encoded.withView(Share.init) else {
+            return refuse(name, "ERR shard \(shard) can't read the transaction")
+        }
+        if byteCount + encoded.count > CrossShardParameters.storedBytesMax {
+            return refuse(name, CrossShardParameters.refusal(ofStoring: "open transactions", in: shard))
+        }
+        if hasLostWatch(share) { return vote(.lostWatch, name) }
+        let record: Record = Record(
+            sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false, locks: share.locks(execution),
+            share: share, encodedShare: encoded)
+        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, name) }
+        if !mayWait { return vote(.busy, name) }
+        execution.statistics.lockWaits += 1
+        store(record, name)
+    }
+
+    /// Lets a waiting share take its locks, if it can.
+    func resume(_ sequence: UInt64) {
+        guard let name = waiting[sequence], let record = records[name], !locks.mustWait(for: record.locks, sequence: sequence)
+        else {
+            return
+        }
+        execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
+        if hasLostWatch(record.share) { vote(.lostWatch, name) } else { lock(record, name) }
+        if records[name]?.isLocked != true { remove(name) }
+    }
+
+    private func hasLostWatch(_ share: Share) -> Bool { share.watches && !execution.hasIntactWatches(share.client) }
+
+    /// Makes the last checks, and takes the locks if they pass.
+    private func lock(_ record: Record, _ name: Name) {
+        if let error = record.share.memoryRefusal(execution) {
+            execution.statistics.memoryRefusals += 1
+            return refuse(name, error)
+        }
+        let payload: ByteBuffer = ByteBuffer(capacity: 64)
+        let memoryError: String =
+            execution.budget.isExhausted && !record.share.gatheredKeys.isEmpty ? execution.budget.refusal : ""
+        Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
+        if name.home != shard && !appendValues(of: record.share.gatheredKeys, to: payload) {
+            return refuse(name, execution.crossShard.refusal(ofLarge: "values"))
+        }
+        if let error = mail.refusal(ofBytes: payload.count, to: name.home) { return refuse(name, error) }
+        var locked: Record = record
+        (locked.isLocked, locked.time) = (true, execution.now.microseconds)
+        store(locked, name)
+        vote(.locked, name, withExtendedLifetime(payload) { payload.view.array })
+    }
+
+    /// Appends the keys in all databases, because a command may select any of them.
+    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer) -> Bool {
+        let limit: Int = buffer.count + execution.crossShard.bytesMax
+        return execution.databases.indices.allSatisfy { database in
+            let keyspace: Keyspace = execution.keyspaces[database]
+            return keyspace.count == 0
+                || keys.allSatisfy { name in
+                    name.withView { key in
+                        // The home's time may be earlier, and must not bring expired data back.
+                        guard let entry = execution.removingExpiredData(of: key, in: keyspace) else { return true }
+                        return ShippedValues.append(
+                            key, entry, database: database, to: buffer, limit: limit, seed: execution.seed)
+                    }
+                }
+        }
+    }
+
+    private func refuse(_ name: Name, _ error: String) { vote(.refused, name, Array(error.utf8)) }
+
+    private func vote(_ kind: TransactionMessage.Kind, _ name: Name, _ payload: [UInt8] = []) {
+        mail.send(TransactionMessage(kind: kind, id: name.id, payload: payload), to: name.home)
+    }
+
+    // MARK: committing
+
+    private func commit(_ record: Record, _ name: Name, changes: [UInt8]) {
+        if changes.count >= 8 { changes.withView(storeChanges) }
+        let room: Int = Outboxes.bytesMax - (execution.shard?.outboxes[name.home].byteCount ?? 0)
+        let run: ShareRun = ShareRun(
+            record.share, replyBytesMax: min(execution.crossShard.bytesMax, max(room, 64 << 10)), execution)
+        run.start(at: WallTime(microseconds: record.time)) { [self] replies in
+            vote(replies == nil ? .doneWithoutReplies : .done, name, replies ?? [])
+            remove(name)
+        }
+    }
+
+    private func storeChanges(_ payload: ByteView) {
+        let growth: Int64 = payload.integer(at: 0, as: Int64.self)
+        execution.charge(bytes: Int(Int32(clamping: growth)))
+        for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed) ?? [] {
+            let keyspace: Keyspace = execution.keyspaces[record.database]
+            record.key.withView { key in
+                if record.value == nil { execution.noteChange(key, in: keyspace) }
+                execution.replace(key, in: keyspace, with: record.value)
+                if record.value != nil { execution.noteChange(key, in: keyspace) }
+            }
+        }
+    }
+
+    // MARK: storage
+
+    private func store(_ record: Record, _ name: Name) {
+        let value: [UInt8] = ByteBuffer.bytes { value in
+            value.append(integer: record.sequence)
+            value.append(integer: record.time)
+            value.append(byte: record.isLocked ? 1 : 0)
+            record.locks.append(to: value)
+            value.append(record.encodedShare)
+        }
+        name.key.withView { key in value.withView { execution.setSystemKey(.share, key, $0) } }
+        index(record, name)
+    }
+
+    private func index(_ record: Record, _ name: Name) {
+        if records.updateValue(record, forKey: name) == nil { byteCount += record.encodedShare.count }
+        waiting[record.sequence] = record.isLocked ? nil : name
+        if !record.isLocked { return locks.enqueue(record.sequence, for: record.locks) }
+        locks.acquire(record.locks)
+        locks.dequeue(record.sequence)
+    }
+
+    private func remove(_ name: Name) {
+        guard let record = records.removeValue(forKey: name) else { return }
+        byteCount -= record.encodedShare.count
+        name.key.withView { _ = execution.removeSystemKey(.share, $0) }
+        waiting[record.sequence] = nil
+        if !record.isLocked { return locks.dequeue(record.sequence) }
+        locks.release(record.locks)
+        deferred.retry()
+    }
+
+    func load() {
+        execution.forEachSystemKey(.share) { key, value, _ in
+            guard let record = Record(value) else { unreachable("a stored share can be decoded") }
+            index(record, Name(home: ShardID(Int(key[0])), id: key.integer(at: 1, as: UInt64.self).bigEndian))
+        }
+    }
+}
+
+extension Participant.Record {
+    fileprivate init?(_ value: ByteView) {
+        var reader: ByteReader = ByteReader(value)
+        guard let sequence = reader.integer(UInt64.self), let time = reader.integer(Int64.self),
+            let flag = reader.integer(UInt8.self), let locks = LockSet(&reader), let share = Share(value.dropFirst(reader.offset))
+        else { return nil }
+        self.init(
+            sequence: sequence, time: time, isLocked: flag == 1, locks: locks, share: share,
+            encodedShare: value.dropFirst(reader.offset).array)
+    }
+}
+
+struct ShareSystemTable: SystemTable {
+    static let kind: SystemKeyKind = .share
+    private var sequences: Set<UInt64> = []
+
+    mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        guard key.count == 9, key[0] < state.shard?.slots.shardCount ?? 0, let record = Participant.Record(value) else {
+            return false
+        }
+        return state.isTime(record.time) && record.sequence <= state.changes && sequences.insert(record.sequence).inserted
+    }
+
+    static func index(_ execution: Execution) { execution.shard?.transactions.participant.load() }
+}

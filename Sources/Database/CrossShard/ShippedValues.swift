@@ -1,0 +1,114 @@
+import Base
+
+/// A copy of a key's value and expiry time, outside of any keyspace.
+struct DetachedValue {
+    enum Content {
+        case integer(Int64)
+        case string([UInt8], isRaw: Bool)
+        case collection(CollectionValue)
+    }
+
+    let content: Content
+    let expiryTime: Int64?
+}
+
+extension DetachedValue {
+    /// A collection shares its pages with the original until one of them changes.
+    init(_ entry: StoredKey) {
+        expiryTime = entry.expiryTime
+        content =
+            !entry.isString
+            ? .collection(entry.collection.copy())
+            : entry.integer.map(Content.integer) ?? .string(entry.bytes.array, isRaw: entry.flags.contains(.raw))
+    }
+}
+
+extension Execution {
+    /// Sets or removes a key without a keyspace event. A value can be stored only once.
+    func replace(_ key: ByteView, in keyspace: Keyspace, with value: DetachedValue?) {
+        let (stamp, expiry): (ChangeStamp, ExpiryChange) = (stamp(), value?.expiryTime.map { .at($0) } ?? .none)
+        switch value?.content {
+        case nil: keyspace.remove(key)
+        case .integer(let integer): keyspace.setInteger(key, integer, expiryTime: expiry, stamp: stamp)
+        case .string(let bytes, let isRaw):
+            bytes.withView { _ = keyspace.setString(key, $0, form: isRaw ? .raw : .plain, expiryTime: expiry, stamp: stamp) }
+        case .collection(let collection): keyspace.setCollection(key, collection, expiryTime: expiry, stamp: stamp)
+        }
+        services.endCommand()
+    }
+}
+
+/// The encoding of keys that travel between shards. Values are encoded as in a state file, so they keep their encoding.
+///
+///     UInt8 database | varint length, key | UInt8 0 for a removed key, or an entry's code (`StateFormat`) | Int64 expiry time, if any | value
+enum ShippedValues {
+    struct Record {
+        let database: Int
+        let key: [UInt8]
+        /// Nil for a removed key.
+        let value: DetachedValue?
+        let byteCount: Int
+    }
+
+    /// Appends a key, or its removal if `entry` is nil. Returns false if `buffer` would exceed `limit`; it is then unusable.
+    static func append(_ key: ByteView, _ entry: StoredKey?, database: Int, to buffer: ByteBuffer, limit: Int, seed: UInt64)
+        -> Bool
+    {
+        buffer.append(byte: UInt8(database))
+        StoredArguments.append(key, to: buffer)
+        guard let entry else {
+            buffer.append(byte: 0)
+            return buffer.count <= limit
+        }
+        let collection: CollectionValue? = entry.isString ? nil : entry.collection
+        let form: UInt8 =
+            collection.map(StateForm.of)
+            ?? (entry.integer != nil ? StateForm.integer : entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain)
+        buffer.append(
+            byte: StateFormat.entryItem | form << 4 | (entry.hasExpiry ? StateFormat.expiryBit : 0) | entry.type.rawValue)
+        if let expiryTime = entry.expiryTime { buffer.append(integer: expiryTime) }
+        if let collection {
+            var encoder: ValueEncoder = ValueEncoder(seed: seed, form: form)
+            if !encoder.run(collection, into: buffer, limit: limit) { return false }
+        } else if let integer = entry.integer {
+            buffer.append(integer: integer)
+        } else {
+            if buffer.count + entry.bytes.count > limit { return false }
+            StoredArguments.append(entry.bytes, to: buffer)
+        }
+        return buffer.count <= limit
+    }
+
+    /// Nil if the bytes are malformed.
+    static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
+        var (reader, records): (StateReader, [Record]) = (StateReader(bytes), [])
+        while !reader.isAtEnd {
+            guard let record = try? record(&reader, seed: seed) else { return nil }
+            records.append(record)
+            reader.commit()
+        }
+        return records
+    }
+
+    private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Record {
+        let (database, key, code): (Int, [UInt8], UInt8) = (Int(try reader.byte()), try reader.bytes().array, try reader.byte())
+        if database >= Execution.databases { throw .bad("a database number is out of range") }
+        let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed)
+        return Record(database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start)
+    }
+
+    private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> DetachedValue {
+        let expiryTime: Int64? = code & StateFormat.expiryBit == 0 ? nil : try reader.integer(Int64.self)
+        guard let type = ValueType(rawValue: code & 7), expiryTime ?? 0 >= 0 else { throw .bad("a value's header is invalid") }
+        let form: UInt8 = code >> 4 & 7
+        if type == .string {
+            let content: DetachedValue.Content =
+                form == StateForm.integer
+                ? .integer(try reader.integer(Int64.self)) : .string(try reader.bytes().array, isRaw: form == StateForm.raw)
+            return DetachedValue(content: content, expiryTime: expiryTime)
+        }
+        let builder: ValueBuilder = try ValueBuilder.make(type, form: form, seed: seed)
+        while try !builder.step(&reader) {}
+        return DetachedValue(content: .collection(builder.finish()), expiryTime: expiryTime)
+    }
+}

@@ -1,0 +1,138 @@
+import Base
+import RESP
+
+// How locks affect the items of the log, and reads.
+extension StateMachine {
+    /// `nextItem` in a shard. It leaves out the items that must wait for a lock, and returns them when they may run.
+    @inline(never)
+    func nextItemInShard() -> Bool {
+        guard let transactions = execution.shard?.transactions else { unreachable("a shard has its state") }
+        resumed = nil
+        while true {
+            if transactions.hasWork, let item = transactions.nextResumedItem() { return resume(item) }
+            if !nextLoggedItem() { return transactions.nextItemAtEnd().map(resume) ?? false }
+            guard transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments) else { return true }
+            open?.itemIsOpen = false
+            if current.connection != 0 { feeds?.append(.parked, current.number, 0, to: current.client) { _ in } }
+        }
+    }
+
+    private func resume(_ next: ResumedItem) -> Bool {
+        guard let item = Item(next.bytes.view, of: next.sender, number: next.number, into: arguments) else {
+            unreachable("a resumed item can be decoded")
+        }
+        resumed = next
+        openItem(item)
+        if case .execute = next.outcome {} else { forgetCommand() }
+        isGuestBatch = true
+        if item.connection != 0 { execution.deliveries.note(nodeToNotify: item.owner) }
+        return true
+    }
+
+    /// Whether the current item was applied earlier, and has waited since.
+    package var isResumed: Bool { resumed != nil }
+
+    /// Replies to a resumed item that is not to be executed. Returns false for any other.
+    @inline(never)
+    func answerResumedItem(_ reply: ReplyWriter) -> Bool {
+        switch resumed?.outcome {
+        case nil, .execute: return false
+        case .answer(let answer): answer.write(to: reply)
+        case .refuse(let error) where current.kind == .transaction:
+            execution.stopWatching(current.client)
+            reply.error(text: TransactionItem.abortPrefix + error)
+        case .refuse(let error):
+            // The keys are not watched, so the transaction that depends on them must abort.
+            if arguments[0].equalsIgnoringCase("watch"), let watcher = execution.indexes.watches.watcher(current.client),
+                !watcher.isBroken
+            {
+                execution.indexes.watches.break(watcher)
+            }
+            reply.error(text: error)
+        }
+        return true
+    }
+
+    // MARK: reads
+
+    /// Whether a read must go through the log, because a transaction may have changed its keys in other shards already.
+    ///
+    /// - Parameter command: nil for a `TransactionItem`.
+    package func isLocked(_ command: Command?, _ arguments: Arguments) -> Bool {
+        guard let locks = execution.heldLocks else { return false }
+        if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], seed: seed)) }
+        var wanted: LockSet = LockSet()
+        if let command { wanted.add(command, arguments, execution) } else { wanted.add(transaction: arguments, execution) }
+        return locks.isHeld(wanted)
+    }
+
+    /// A value that is the same at two times only if the keys did not change in between. It is not replicated, and only values of
+    /// one `StateMachine` can be compared.
+    package func readStamp(of command: Command, _ arguments: Arguments, database: Int) -> Digest {
+        check(open == nil && !execution.isSuspended, "no read runs while an entry is being applied")
+        execution.origin.beginRead(logTime: time, readTime: time, user: 0, connection: 0, tracksAccess: false)
+        let keyspace: Keyspace = execution.keyspaces[database]
+        var stamp: Digest = Digest()
+        stamp.append(UInt64(keyspace.identity))
+        stamp.append(keyspace.removals.ofAllKeys)
+        for index in command.routingKeys(in: arguments) {
+            let entry: StoredKey? = keyspace.find(arguments[index])
+            stamp.append(entry.map { execution.isAlive($0) ? 2 : 1 } ?? 0)
+            stamp.append(entry?.version ?? keyspace.removals.count(near: keyspace.hashOf(arguments[index])))
+        }
+        return stamp
+    }
+}
+
+/// Counts the removals from a keyspace, by hash. An absent key has no version, so this shows whether it may have existed in between.
+struct RemovalCounts {
+    private static let bucketCount: Int = 4096
+    /// Empty until the first question, so that it costs nothing otherwise.
+    private var buckets: [UInt32] = []
+    /// Counts FLUSHDB and SWAPDB.
+    var ofAllKeys: UInt64 = 0
+
+    @inline(__always)
+    mutating func noteRemoval(hash: UInt64) {
+        if !buckets.isEmpty { buckets[Int(truncatingIfNeeded: hash) & (RemovalCounts.bucketCount - 1)] &+= 1 }
+    }
+
+    mutating func count(near hash: UInt64) -> UInt64 {
+        if buckets.isEmpty { buckets = Array(repeating: 0, count: RemovalCounts.bucketCount) }
+        return UInt64(buckets[Int(truncatingIfNeeded: hash) & (RemovalCounts.bucketCount - 1)])
+    }
+}
+
+// Locked keys don't expire and are not evicted.
+extension Execution {
+    /// Nil unless some key is locked.
+    @inline(__always) var heldLocks: LockTable? {
+        shard.flatMap { $0.transactions.locks.hasHolders ? $0.transactions.locks : nil }
+    }
+
+    func isLocked(_ key: ByteView) -> Bool { heldLocks?.isHeld(LockSet.tag(of: key, seed: seed)) ?? false }
+
+    /// The next expiry of a key or hash field in a database. It leaves out locked keys that are due at `time`.
+    func nextUnlockedExpiry(in keyspace: Keyspace, time: Int64) -> (time: Int64, key: [UInt8], isField: Bool)? {
+        if heldLocks?.isWholeShardLocked == true { return nil }
+        let key: ExpiryHeap.Element? = keyspace.heap.first { $0.expiryTime <= time && isLocked($0.entry.key) }
+        for rank in 0..<(keyspace.fieldExpiries?.count ?? 0) {
+            guard let (member, score) = keyspace.fieldExpiries?.entry(at: rank), Int64(score) < key?.expiryTime ?? .max else {
+                break
+            }
+            if Int64(score) > time || !member.array.withView(isLocked) { return (Int64(score), member.array, true) }
+        }
+        return key.map { ($0.expiryTime, $0.entry.key.array, false) }
+    }
+
+    /// Looks up a key after removing it or its fields, if they have expired.
+    func removingExpiredData(of key: ByteView, in keyspace: Keyspace) -> StoredKey? {
+        guard let entry = lookupWrite(key, in: keyspace) else { return nil }
+        guard entry.hasFieldExpiries,
+            unsafeDowncast(entry.collection, to: HashValue.self).earliestFieldExpiryTime ?? .max <= expiryCutoff
+        else { return entry }
+        expireFields(key, in: keyspace, limit: .max)
+        endCommand()
+        return keyspace.find(key)
+    }
+}

@@ -1,0 +1,110 @@
+import Base
+import RESP
+
+/// A step of the two-phase commit: `InternalCommand.transactionMessage`. Its arguments are the kind (one byte), the id (UInt64) and
+/// the payload.
+package struct TransactionMessage {
+    /// Raw values are part of the log format.
+    package enum Kind: UInt8 {
+        // From the home to a participant.
+
+        /// Lock the keys of the `Share` in the payload, and wait for them if necessary.
+        case lock = 1
+        /// The same, but answer `busy` instead of waiting.
+        case tryLock = 2
+        /// Store the changed values, execute the share and unlock. The payload is their growth in bytes (Int64), then `ShippedValues`.
+        case commit = 3
+        /// Forget the share.
+        case release = 4
+
+        // From a participant to the home.
+
+        /// The payload is the length (varint) and text of the error for growing data, which may be empty; then `ShippedValues`.
+        case locked = 5
+        case busy = 6
+        /// A watched key has changed.
+        case lostWatch = 7
+        /// The payload is the error for the client.
+        case refused = 8
+        /// The share is executed. The payload holds its replies (`ShareRun`).
+        case done = 9
+        /// The same, but the replies were too large.
+        case doneWithoutReplies = 10
+
+        var isFromHome: Bool { rawValue <= Kind.release.rawValue }
+    }
+
+    package let kind: Kind
+    /// Unique among the transactions of its home.
+    package let id: UInt64
+    package var payload: [UInt8] = []
+
+    var words: [[UInt8]] {
+        [
+            [InternalCommand.transactionMessage.rawValue], [kind.rawValue], withUnsafeBytes(of: id.littleEndian) { [UInt8]($0) },
+            payload,
+        ]
+    }
+}
+
+extension TransactionMessage {
+    init?(_ arguments: Arguments) {
+        guard arguments.count == 4, arguments[0].array == [InternalCommand.transactionMessage.rawValue], arguments[1].count == 1,
+            let kind = Kind(rawValue: arguments[1][0]), arguments[2].count == 8
+        else { return nil }
+        self.init(kind: kind, id: arguments[2].integer(at: 0, as: UInt64.self), payload: arguments[3].array)
+    }
+}
+
+/// Sends the messages and replies of transactions. Those that stay in this shard are executed before the entry ends.
+final class TransactionMail {
+    private unowned let execution: Execution
+    private let shard: ShardID
+    private var local: RingBuffer<ResumedItem> = RingBuffer()
+    private let arguments: Arguments = Arguments()
+
+    init(_ execution: Execution, shard: ShardID) { (self.execution, self.shard) = (execution, shard) }
+
+    var hasLocal: Bool { !local.isEmpty }
+
+    func takeLocal() -> ResumedItem? { local.popFirst() }
+
+    func send(_ message: TransactionMessage, to target: ShardID) {
+        arguments.replace(with: message.words)
+        if target != shard { return execution.send(arguments, to: target) }
+        addLocal(StateMachine.Item(kind: .internalCommand, owner: shard.sender, incarnation: Incarnation(1)), .execute)
+    }
+
+    /// - Parameter request: the item of the `TransactionRequest`.
+    func answer(_ request: StateMachine.Item, _ reply: TransactionReply) {
+        arguments.replace(with: [[InternalCommand.transactionRequested.rawValue]])
+        addLocal(request, .answer(reply))
+    }
+
+    /// Whether a message of this size would overfill the outbox for a shard.
+    func refusal(ofBytes bytes: Int, to target: ShardID) -> String? {
+        execution.shard?.outboxes.excess(ofBytes: bytes, to: target).map { "CLUSTERDOWN \($0); the command was not executed" }
+    }
+
+    private func addLocal(_ item: StateMachine.Item, _ outcome: ResumedItem.Outcome) {
+        let encoded: ByteBuffer = ByteBuffer(capacity: arguments.byteCount + 32)
+        item.append(arguments, to: encoded)
+        withExtendedLifetime(encoded) {
+            local.append(ResumedItem(encoded.view, of: item.client, number: item.number, outcome: outcome))
+        }
+    }
+}
+
+extension ByteBuffer {
+    /// The bytes that `body` appends to a new buffer.
+    static func bytes(_ body: (ByteBuffer) -> Void) -> [UInt8] {
+        let buffer: ByteBuffer = ByteBuffer(capacity: 64)
+        body(buffer)
+        return withExtendedLifetime(buffer) { buffer.view.array }
+    }
+}
+
+extension ByteReader {
+    /// Reads what `StoredArguments.append(_:to:)` wrote.
+    mutating func word() -> ByteView? { variable().flatMap { bytes(Int(clamping: $0)) } }
+}

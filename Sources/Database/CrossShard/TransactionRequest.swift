@@ -1,0 +1,73 @@
+import Base
+import RESP
+
+/// A client's command or MULTI block that involves several shards: `InternalCommand.transactionRequested`.
+///
+/// The arguments are the internal command, a header, and those of the original item. The header is:
+///
+///     UInt8 `CommandBatch.ItemKind` | UInt64 connection | a byte for each shard in which the connection watches keys
+package struct TransactionRequest {
+    /// The arguments of the original item. They point into the same bytes as those that were read.
+    let arguments: Arguments = Arguments()
+    let isMulti: Bool
+    let connection: UInt64
+    let watched: [ShardID]
+    let onceID: ByteView?
+    /// The arguments of each command, without an outer KV.ONCE.
+    let commands: [Range<Int>]
+
+    package static func words(
+        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID]
+    ) -> [[UInt8]] {
+        let header: [UInt8] =
+            [kind.rawValue] + withUnsafeBytes(of: connection.littleEndian) { [UInt8]($0) } + watched.map { UInt8($0.rawValue) }
+        return [[InternalCommand.transactionRequested.rawValue], header] + (0..<arguments.count).map { arguments[$0].array }
+    }
+
+    static func isRequest(_ arguments: Arguments) -> Bool {
+        arguments[0].count == 1 && arguments[0][0] == InternalCommand.transactionRequested.rawValue
+    }
+
+    package init?(_ all: Arguments, _ table: CommandTable) {
+        guard TransactionRequest.isRequest(all), all.count > 2, all[1].count >= 9 else { return nil }
+        arguments.take(all.views, from: 2, count: all.count - 2)
+        isMulti = all[1][0] == CommandBatch.ItemKind.transaction.rawValue
+        connection = all[1].integer(at: 1, as: UInt64.self)
+        watched = all[1].dropFirst(9).array.map { ShardID(Int($0)) }
+        if isMulti {
+            guard let reader = TransactionItem.Reader(arguments) else { return nil }
+            (onceID, commands) = (reader.id, reader.ranges)
+        } else {
+            let isOnce: Bool = table.command(for: arguments.views)?.takeUnretainedValue().kind == .once
+            (onceID, commands) = (isOnce ? arguments[1] : nil, [(isOnce ? 2 : 0)..<arguments.count])
+        }
+    }
+}
+
+/// The reply to a `TransactionRequest`. It is an error, or an integer that is followed by the reply for the client.
+package enum TransactionReply {
+    case refused(String)
+    /// The reply is in the form of `ReplyWriter(versionNeutralIn:)`. The integer is the connection's database afterwards.
+    case executed(reply: [UInt8], database: Int)
+    /// The transaction is committed, but a shard has not executed its share in time. The integer is -1.
+    case overdue
+
+    func write(to writer: ReplyWriter) {
+        switch self {
+        case .refused(let error): writer.error(text: error)
+        case .executed(let reply, let database):
+            writer.integer(database)
+            reply.withView { writer.replies(shaped: $0) }
+        case .overdue: writer.integer(-1)
+        }
+    }
+
+    /// What the client must be sent; nil if its connection must be closed instead. The database is nil if it is unchanged.
+    package static func read(_ bytes: ByteView) -> (reply: ByteView, database: Int?)? {
+        if !bytes.isEmpty && bytes[0] == UInt8(ascii: "-") { return (bytes, nil) }
+        guard let end = bytes.firstIndex(of: 0x0A), end > 2, let database = parseInteger(bytes.slice(1, end - 2)),
+            (0..<Int64(Execution.databases)).contains(database)
+        else { return nil }
+        return (bytes.dropFirst(end + 1), Int(database))
+    }
+}

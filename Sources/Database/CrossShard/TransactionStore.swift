@@ -1,0 +1,120 @@
+import Base
+
+/// The system keys of the transactions that this shard coordinates, and their index.
+final class TransactionStore {
+    private struct Timer: Comparable {
+        let time: Int64
+        let id: UInt64
+
+        static func < (a: Timer, b: Timer) -> Bool { (a.time, a.id) < (b.time, b.id) }
+    }
+
+    private unowned let execution: Execution
+    private let locks: LockTable
+    private var transactions: [UInt64: OpenTransaction] = [:]
+    /// The transactions that have yet to be decided or answered.
+    private var timers: OrderedSet<Timer> = OrderedSet()
+    private var timerOf: [UInt64: Timer] = [:]
+    private(set) var byteCount: Int = 0
+
+    init(_ execution: Execution, _ locks: LockTable) { (self.execution, self.locks) = (execution, locks) }
+
+    var count: Int { transactions.count }
+    var all: [OpenTransaction] { transactions.values.ordered { $0.id < $1.id } }
+    /// The transaction that has waited longest for a decision or a reply.
+    var oldest: OpenTransaction? { timers.first.flatMap { transactions[$0.id] } }
+
+    subscript(id: UInt64) -> OpenTransaction? { transactions[id] }
+
+    func add(_ transaction: OpenTransaction) {
+        set(transaction.id, OpenTransaction.requestField, transaction.encoded.view)
+        index(transaction)
+    }
+
+    /// Call after changing a transaction.
+    func saveProgress(of transaction: OpenTransaction) {
+        transaction.progress.withView { set(transaction.id, OpenTransaction.progressField, $0) }
+        setTimer(of: transaction)
+    }
+
+    func remove(_ transaction: OpenTransaction) {
+        removePayloads(of: transaction)
+        for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil) }
+        byteCount -= transaction.encoded.count
+        transactions[transaction.id] = nil
+        if let timer = timerOf.removeValue(forKey: transaction.id) { timers.remove(timer) }
+        if let tag = idTag(of: transaction) { locks.release(id: tag) }
+    }
+
+    // MARK: votes and replies
+
+    /// Valid until the next change.
+    func payload(_ field: UInt8, of transaction: OpenTransaction) -> ByteView? {
+        OpenTransaction.key(transaction.id, field).withView { execution.systemValue(.transaction, $0) }
+    }
+
+    /// An empty payload removes the field.
+    func setPayload(_ field: UInt8, of transaction: OpenTransaction, to bytes: [UInt8]) {
+        let growth: Int = bytes.count - (payload(field, of: transaction)?.count ?? 0)
+        transaction.payloadBytes += growth
+        byteCount += growth
+        bytes.withView { set(transaction.id, field, $0.isEmpty ? nil : $0) }
+    }
+
+    func removePayloads(of transaction: OpenTransaction) {
+        if transaction.payloadBytes == 0 { return }
+        for field in payloadFields(of: transaction) { setPayload(field, of: transaction, to: []) }
+    }
+
+    private func payloadFields(of transaction: OpenTransaction) -> [UInt8] {
+        transaction.plan.shards.map { UInt8($0.rawValue) } + [OpenTransaction.gatheredField]
+    }
+
+    // MARK: the index
+
+    private func set(_ id: UInt64, _ field: UInt8, _ value: ByteView?) {
+        OpenTransaction.key(id, field).withView { key in
+            if let value {
+                execution.setSystemKey(.transaction, key, value)
+            } else {
+                execution.removeSystemKey(.transaction, key)
+            }
+        }
+    }
+
+    private func idTag(of transaction: OpenTransaction) -> UInt64? {
+        transaction.request.onceID.map { LockSet.tag(ofID: $0, user: transaction.item.user, seed: execution.seed) }
+    }
+
+    private func index(_ transaction: OpenTransaction) {
+        transactions[transaction.id] = transaction
+        byteCount += transaction.encoded.count
+        if let tag = idTag(of: transaction) { locks.acquire(id: tag) }
+    }
+
+    private func setTimer(of transaction: OpenTransaction) {
+        let timer: Timer? =
+            transaction.isCommitted && transaction.isAnswered ? nil : Timer(time: transaction.time, id: transaction.id)
+        if timer == timerOf[transaction.id] { return }
+        if let old = timerOf[transaction.id] { timers.remove(old) }
+        if let timer { timers.insert(timer) }
+        timerOf[transaction.id] = timer
+    }
+
+    func load() {
+        guard let slots = execution.shard?.record.slots else { return }
+        execution.forEachSystemKey(.transaction) { key, value, _ in
+            if key[8] != OpenTransaction.requestField { return }
+            let id: UInt64 = key.integer(at: 0, as: UInt64.self).bigEndian
+            guard let transaction = try? OpenTransaction(id: id, request: value, execution.table, slots),
+                let progress = payload(OpenTransaction.progressField, of: transaction), transaction.restore(progress: progress)
+            else { unreachable("a stored transaction can be decoded") }
+            transaction.payloadBytes = payloadFields(of: transaction).reduce(0) {
+                $0 + (payload($1, of: transaction)?.count ?? 0)
+            }
+            byteCount += transaction.payloadBytes
+            index(transaction)
+            setTimer(of: transaction)
+        }
+    }
+}

@@ -1,0 +1,118 @@
+import Base
+import Database
+import RESP
+
+/// Starts the commands and MULTI blocks whose keys are in several shards (docs/internals/cross-shard-commands.md). The state machine of
+/// the first key's shard coordinates them, so they don't depend on this node.
+final class CrossShardCommands {
+    private let context: NodeContext
+    private let replica: Replica
+    private let space: DiskSpace
+    private let clients: ClientTable
+    private let blocked: BlockedClients
+    private let forwarder: Forwarder
+    private let requests: ShardRequests
+    private let sources: ScriptSources
+    private let watches: ShardWatches
+    private let reads: CrossShardReads
+    private let slots: SlotMap
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ blocked: BlockedClients,
+        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ slots: SlotMap
+    ) {
+        (self.context, self.replica, self.space, self.clients, self.blocked) = (context, replica, space, clients, blocked)
+        (self.forwarder, self.requests, self.sources, self.watches, self.slots) = (forwarder, requests, sources, watches, slots)
+        reads = CrossShardReads(context, replica, clients, requests)
+    }
+
+    /// Takes a command of an idle connection.
+    ///
+    /// - Parameter scripts: the hashes of the scripts that it names.
+    func take(
+        _ command: Command, _ arguments: Arguments, in shards: [ShardID], scripts: [[UInt8]], from connection: ClientConnection
+    )
+        -> Dispatch
+    {
+        if command.flags.contains(.blocking) && blocked.mayBlock(command, arguments) {
+            return clients.refuseInOrder(
+                connection, CrossShardParameters.refusal("a blocking command can't use keys of several shards yet"))
+        }
+        let isWrite: Bool = command.scope(of: arguments) == .write
+        let error: String? = refusal(
+            by: shards, arguments, bytes: arguments.byteCount, isWrite: isWrite, mayGrow: space.mayGrow(command, arguments),
+            isTracked: connection.tracking != nil && !command.flags.contains(.write))
+        if let error { return clients.refuseInOrder(connection, error) }
+        if mustWait(for: shards) { return .noCapacity }
+        requests.begin(command, arguments, from: connection)
+        let words: [[UInt8]] = TransactionRequest.words(.command, arguments, connection: connection.id.rawValue, watched: [])
+        let start: (ClientConnection) -> Void = { [unowned self] in
+            self.start(words, command, scripts: scripts, watched: [], for: $0)
+        }
+        guard !isWrite, arguments.count <= CrossShardParameters.keysMax + 1, let split = CommandSplit(command, arguments, slots)
+        else {
+            start(connection)
+            return .taken
+        }
+        reads.read(command, words[2...], split, for: connection, otherwise: start)
+        return .taken
+    }
+
+    /// The error if a transaction can't begin now; otherwise nil.
+    func refusal(by shards: [ShardID], _ arguments: Arguments, bytes: Int, isWrite: Bool, mayGrow: Bool, isTracked: Bool)
+        -> String?
+    {
+        if isTracked { return CrossShardParameters.refusal("CLIENT TRACKING can't follow the keys of other shards yet") }
+        let limits: CrossShardParameters = replica.machine.execution.crossShard
+        if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
+        // A request has two arguments of its own, and a MULTI block a third.
+        if arguments.count > CommandBatch.argumentsMax - 3 {
+            return CrossShardParameters.refusal("a command across shards may have \(CommandBatch.argumentsMax - 3) arguments")
+        }
+        return requests.refusal(by: shards, bytes: bytes, isWrite: isWrite, mayGrow: mayGrow)
+    }
+
+    /// While a shard has no leader, a transaction would only keep the other shards' keys locked.
+    func mustWait(for shards: [ShardID]) -> Bool { requests.mustWait(for: shards) }
+
+    /// Takes a closed MULTI block.
+    func execute(
+        _ transaction: QueuedTransaction, _ exec: Command, _ arguments: Arguments, watched: [ShardID],
+        from connection: ClientConnection
+    ) {
+        requests.begin(exec, arguments, from: connection)
+        let words: [[UInt8]] = TransactionRequest.words(
+            .transaction, transaction.commandArguments, connection: connection.id.rawValue, watched: watched)
+        start(
+            words, exec, scripts: transaction.sharding.orderedScripts, watched: watched, for: connection,
+            errorPrefix: TransactionItem.abortPrefix)
+    }
+
+    private func start(
+        _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID], for connection: ClientConnection,
+        errorPrefix: String = ""
+    ) {
+        let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
+        arguments.replace(with: words)
+        guard let request = TransactionRequest(arguments, replica.table) else {
+            unreachable("a node's own request is well-formed")
+        }
+        let plan: TransactionPlan
+        do throws(TransactionPlan.Refusal) {
+            plan = try TransactionPlan(request, database: connection.database, replica.table, slots)
+        } catch {
+            watches.release(watched, of: id)
+            return requests.finish(id) { $0.error(text: errorPrefix + error.text) }
+        }
+        context.statistics.crossShardTransactions += 1
+        for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
+        for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
+        requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
+            // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
+            watches.release(watched, of: id)
+            guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }
+            if let database { clients[id]?.database = database }
+            requests.finish(id) { $0.preformatted(reply) }
+        }
+    }
+}

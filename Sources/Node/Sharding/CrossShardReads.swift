@@ -1,0 +1,96 @@
+import Base
+import Database
+import RESP
+
+/// Serves MGET, EXISTS and TOUCH across shards without locks and without writing to any log.
+///
+/// It asks all shards in rounds. Each gives a stamp that changes with its keys (`StateMachine.readStamp`). If two consecutive rounds
+/// have the same stamps and the second met no lock, the values were all current at the moment between the rounds. Only the second
+/// needs a read index, so the first round fetches nothing but stamps.
+final class CrossShardReads {
+    private final class Read {
+        let command: Command
+        let split: CommandSplit
+        let parts: [[[UInt8]]]
+        let connection: ConnectionID
+        let fallback: (ClientConnection) -> Void
+        var round: Int = 0
+        var previous: [[UInt8]] = []
+        var stamps: [[UInt8]] = []
+        var replies: [[UInt8]] = []
+        var missing: Int = 0
+        var byteCount: Int = 0
+        var metLock: Bool = false
+
+        init(
+            _ command: Command, _ words: ArraySlice<[UInt8]>, _ split: CommandSplit, _ connection: ConnectionID,
+            _ fallback: @escaping (ClientConnection) -> Void
+        ) {
+            (self.command, self.split, self.connection, self.fallback) = (command, split, connection, fallback)
+            parts = split.parts.map { $0.indexes.map { words[words.startIndex + $0] } }
+        }
+    }
+
+    /// Keys that keep changing need locks.
+    private static let roundsMax: Int = 3
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let requests: ShardRequests
+
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ requests: ShardRequests) {
+        (self.context, self.replica, self.clients, self.requests) = (context, replica, clients, requests)
+    }
+
+    /// - Parameter fallback: runs the command as a transaction.
+    func read(
+        _ command: Command, _ words: ArraySlice<[UInt8]>, _ split: CommandSplit, for connection: ClientConnection,
+        otherwise fallback: @escaping (ClientConnection) -> Void
+    ) {
+        context.statistics.crossShardReads += 1
+        ask(Read(command, words, split, connection.id, fallback), connection)
+    }
+
+    private func ask(_ read: Read, _ connection: ClientConnection) {
+        read.round += 1
+        read.previous = read.stamps
+        read.stamps = Array(repeating: [], count: read.parts.count)
+        (read.replies, read.missing, read.byteCount) = (read.stamps, read.parts.count, 0)
+        let (arguments, options): (Arguments, GuestReadOptions) = (Arguments(), read.round == 1 ? .stampOnly : .stamped)
+        for (position, part) in read.split.parts.enumerated() {
+            arguments.replace(with: read.parts[position])
+            requests.read(read.command, arguments, in: part.shard, for: connection, options: options) { [unowned self] reply in
+                take(reply ?? .empty, at: position, of: read)
+            }
+        }
+    }
+
+    private func take(_ reply: ByteView, at position: Int, of read: Read) {
+        read.byteCount += reply.count
+        if reply.count >= GuestReads.stampBytes && reply[0] == GuestReads.stampMark {
+            read.stamps[position] = reply.slice(0, GuestReads.stampBytes).array
+            read.replies[position] =
+                read.byteCount <= clients.memoryLimit ? reply.dropFirst(GuestReads.stampBytes).array : requests.replyTooLarge
+        } else if reply.isEmpty {
+            read.metLock = true
+        } else {
+            read.replies[position] = reply.array
+        }
+        read.missing -= 1
+        guard read.missing == 0, let connection = clients.open(read.connection.rawValue) else { return }
+        let hasFailed: Bool = read.replies.contains { $0.first == UInt8(ascii: "-") }
+        if hasFailed || !read.metLock && read.stamps == read.previous {
+            requests.finish(read.connection) {
+                read.split.merge(read.replies, replica.machine.execution, random: 0, to: $0)
+            }
+        } else if let error = requests.refusal(by: read.split.parts.map(\.shard), bytes: 0, isWrite: false, mayGrow: false) {
+            requests.finish(read.connection) { $0.error(text: error) }
+        } else if read.metLock || read.round == CrossShardReads.roundsMax {
+            context.statistics.crossShardReadFallbacks += 1
+            read.fallback(connection)
+        } else {
+            ask(read, connection)
+        }
+    }
+}
