@@ -29,6 +29,10 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     case origin
     /// The leader of a shard that has unconfirmed replies for guests, or unacknowledged messages for other shards.
     case feedSender, outboxSender
+    /// The leader of a shard at a step of a transaction across shards.
+    case coordinator, lockHolder
+    /// Any node whose state has parked commands.
+    case parker
 
     /// Its name for `--without`, such as "atLeader".
     var omissionName: String { "at" + rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
@@ -37,7 +41,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         switch self {
         case .learner, .changingLeader, .joined: options.changesMembers
         case .recorder: options.takesSnapshots
-        case .origin, .feedSender, .outboxSender: options.isSharded
+        case .origin, .feedSender, .outboxSender, .coordinator, .lockHolder, .parker: options.isSharded
         case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
         default: true
         }
@@ -85,6 +89,12 @@ package enum FaultTarget: String, CaseIterable, Sendable {
                 && world.clients.contains { !$0.waiting.isEmpty && $0.link?.machines[1] == machine.index }
         case .feedSender: return raft.role == .leader ? UInt64(node.machine.feeds?.byteCount ?? 0) : 0
         case .outboxSender: return raft.role == .leader ? UInt64(node.machine.shard?.outboxes.messageCount ?? 0) : 0
+        case .coordinator:
+            guard raft.role == .leader, let state = node.machine.shard, state.transactions.openCount > 0 else { return 0 }
+            // It changes with every vote and reply that arrives.
+            return world.options.shards.reduce(1) { $0 + (node.machine.lastApplied(of: $1.sender)?.number ?? 0) }
+        case .lockHolder: return raft.role == .leader ? UInt64(node.machine.shard?.transactions.lockCount ?? 0) : 0
+        case .parker: return UInt64(node.machine.shard?.transactions.parkedCount ?? 0)
         }
         return holds ? 1 : 0
     }

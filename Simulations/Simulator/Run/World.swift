@@ -109,7 +109,8 @@ final class World {
     }
 
     private lazy var refusals: [String] =
-        (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "]))
+        (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
+        + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : []))
         .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
 
     /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.

@@ -4,7 +4,7 @@ import Base
 final class CensusApplication: Application {
     override class var name: String { "census" }
 
-    /// No other client uses it, nor a higher one.
+    /// No other client uses it.
     static let database: Int = 5
 
     private var sentCount: Int = 0

@@ -2,19 +2,24 @@ import Base
 import Database
 import Node
 
-/// Pipelines of appends and reads on two lists in each shard (`ListHistory`). An append is a plain command, a transaction, a script,
-/// or a KV.ONCE that is retried until it has a reply. One client uses the cluster port and follows redirections.
+/// Pipelines of appends and reads on two lists and a string in each shard (`ListHistory`). An append is a plain command, a script, a
+/// KV.ONCE that is retried until it has a reply, or part of a transaction on any shards. The strings are lists of tokens of one length,
+/// which MGET reads. One client uses the cluster port and follows redirections.
 final class ListApplication: Application {
     override class var name: String { "lists" }
 
-    private typealias Append = (number: Int, list: Int, token: String)
+    private typealias Append = (number: Int, list: Int, token: String, alsoReads: Int?)
 
     private lazy var history: ListHistory = ListHistory { [unowned self] in time + world.skippedTime }
     /// By client: its KV.ONCE that has no reply yet.
     private var retries: [Int: Append] = [:]
     /// The connections on which EVAL has succeeded.
     private var evaluated: Set<Int> = []
-    private lazy var keys: [String] = tags.flatMap { ["list:a\($0)", "list:b\($0)"] }
+    private lazy var keys: [String] = zip(tags, otherTags).flatMap { ["list:a\($0)", "list:b\($1)"] }
+    /// In the history they follow the lists.
+    private lazy var strings: [String] = options.shards.map { "string" + world.tag(in: $0, number: 6) }
+    private static let stringTokenBytes: Int = 8
+    private var stringTokenCount: Int = 0
 
     override func addClients() { addClients(4)[3].listener = .cluster }
 
@@ -23,14 +28,17 @@ final class ListApplication: Application {
         if client.listener == .cluster { return sendToClusterPort(client, link, to: buffer) }
         for _ in 0...client.random.index(below: min(options.pipelineMax + 1, 6)) {
             let list: Int = client.random.index(below: keys.count)
-            switch client.random.index(below: 12) {
-            case 0...3: append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] }
-            case 4...7: read(list, from: client, to: buffer)
-            case 8: appendToBoth(list, from: client, to: buffer)
-            case 9...10: appendInScript(to: list, from: client, link, to: buffer)
+            switch client.random.index(below: 16) {
+            case 0...2: append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] }
+            case 3...6: read(list, from: client, to: buffer)
+            case 7...8: sendTransaction(from: client, to: buffer)
+            case 9: appendInScript(to: list, from: client, link, to: buffer)
+            case 10...12: appendToString(from: client, to: buffer)
+            case 13...14: readStrings(from: client, to: buffer)
             default:
                 let token: String = drawToken(client)
-                let append: Append = (history.invoke([.append(list: list, token: token)], connection: nil), list, token)
+                let other: Int? = client.random.chance(1, in: 2) ? (list + 2) % keys.count : nil
+                let append: Append = (history.invoke([.append(list: list, token: token)], connection: nil), list, token, other)
                 retries[client.index] = append
                 sendOnce(append, from: client, to: buffer)
                 // Leave while the command is in flight, and retry it on another node.
@@ -78,16 +86,66 @@ final class ListApplication: Application {
         }
     }
 
-    /// Appends to both lists of a shard in one transaction.
-    private func appendToBoth(_ list: Int, from client: Client, to buffer: ByteBuffer) {
-        let appends: [(list: Int, token: String)] = [(list, drawToken(client)), (list ^ 1, drawToken(client))]
-        let number: Int = history.invoke(appends.map { .append(list: $0.list, token: $0.token) }, connection: client.connection)
-        sendTransaction(appends.map { ["RPUSH", keys[$0.list], $0.token] }, from: client, to: buffer) {
-            [unowned self] reply throws(Violation) in
+    /// Appends to and reads a few different lists atomically: in a MULTI block, in a script, or in a block with a script.
+    private func sendTransaction(from client: Client, to buffer: ByteBuffer) {
+        var lists: [Int] = Array(keys.indices)
+        client.random.permute(&lists)
+        let steps: [(list: Int, token: String?)] = lists.prefix(2 + client.random.index(below: 3)).map {
+            ($0, client.random.chance(2, in: 3) ? drawToken(client) : nil)
+        }
+        let appends: [ListHistory.Step] = steps.compactMap { step in step.token.map { .append(list: step.list, token: $0) } }
+        let number: Int = history.invoke(appends, connection: client.connection)
+        let check: (Reply?) throws(Violation) -> Void = { [unowned self] reply throws(Violation) in
             guard let reply else { return history.refuse(number) }
-            guard let replies = reply.elements, replies.count == 2 else { throw unexpected(reply, to: "EXEC") }
-            let lengths: [Int] = [try length(replies[0]), try length(replies[1])]
-            history.complete(number, zip(appends, lengths).map { .append(list: $0.list, token: $0.token, length: $1) })
+            let lengths: [Int64] = (reply.elements ?? []).flatMap { $0.elements ?? [$0] }.compactMap(\.wholeNumber)
+            guard lengths.count == steps.count else { throw unexpected(reply, to: "a transaction") }
+            history.complete(
+                number,
+                zip(steps, lengths).map { step, length in
+                    step.token.map { .append(list: step.list, token: $0, length: Int(length)) }
+                        ?? .length(list: step.list, Int(length))
+                })
+        }
+        let scripted: [(list: Int, token: String?)] = Array(steps.prefix(client.random.choice(of: [0, 0, 2, steps.count])))
+        let script: [String] =
+            ["EVAL", Self.script, "\(scripted.count)"] + scripted.map { keys[$0.list] } + scripted.map { $0.token ?? "" }
+        if scripted.count == steps.count { return send(script, from: client, to: buffer, check) }
+        let plain: [[String]] = steps.dropFirst(scripted.count).map { step in
+            step.token.map { ["RPUSH", keys[step.list], $0] } ?? ["LLEN", keys[step.list]]
+        }
+        sendTransaction((scripted.isEmpty ? [] : [script]) + plain, from: client, to: buffer, check)
+    }
+
+    private static let script: String =
+        "local r={} for i,k in ipairs(KEYS) do r[i]=ARGV[i]=='' and redis.call('LLEN',k) or redis.call('RPUSH',k,ARGV[i]) end return r"
+
+    private func appendToString(from client: Client, to buffer: ByteBuffer) {
+        stringTokenCount += 1
+        let (position, token): (Int, String) = (client.random.index(below: strings.count), "s\(1_000_000 + stringTokenCount)")
+        let number: Int = history.invoke([.append(list: keys.count + position, token: token)], connection: client.connection)
+        send(["APPEND", strings[position], token], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            guard let reply else { return history.refuse(number) }
+            history.complete(
+                number, [.append(list: keys.count + position, token: token, length: try length(reply) / Self.stringTokenBytes)])
+        }
+    }
+
+    private func readStrings(from client: Client, to buffer: ByteBuffer) {
+        let number: Int = history.invoke([], connection: client.connection)
+        send(["MGET"] + strings, from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            guard let reply else { return }
+            guard let values = reply.elements, values.count == strings.count else { throw unexpected(reply, to: "MGET") }
+            history.complete(
+                number,
+                values.enumerated().map { .length(list: keys.count + $0, ($1.text?.utf8.count ?? 0) / Self.stringTokenBytes) })
+        }
+    }
+
+    private func finalTokens(ofString key: String) -> [String] {
+        let bytes: [UInt8] = Array(
+            (StateReader(world.finalState(of: world.owner(of: key))).ask("GET \(key)", in: 0).text ?? "").utf8)
+        return stride(from: 0, to: bytes.count, by: Self.stringTokenBytes).map {
+            String(decoding: bytes[$0...].prefix(Self.stringTokenBytes), as: UTF8.self)
         }
     }
 
@@ -114,14 +172,19 @@ final class ListApplication: Application {
     }
 
     private func sendOnce(_ append: Append, from client: Client, to buffer: ByteBuffer) {
-        let (number, list, token): Append = append
+        let (number, list, token, other): Append = append
         history.noteAttempt(number)
-        send(["KV.ONCE", "id\(number)", "RPUSH", keys[list], token], from: client, to: buffer) {
-            [unowned self, unowned client] reply throws(Violation) in
+        let check: (Reply?) throws(Violation) -> Void = { [unowned self, unowned client] reply throws(Violation) in
             guard let reply else { return history.refuseAttempt(number) }
             retries[client.index] = nil
-            history.complete(number, [.append(list: list, token: token, length: try length(reply))])
+            let lengths: [Reply] = reply.elements ?? [reply]
+            var steps: [ListHistory.Step] = [.append(list: list, token: token, length: try length(lengths[0]))]
+            if let other { steps.append(.length(list: other, try length(lengths[lengths.count - 1]))) }
+            history.complete(number, steps)
         }
+        let (once, push): ([String], [String]) = (["KV.ONCE", "id\(number)"], ["RPUSH", keys[list], token])
+        guard let other else { return send(once + push, from: client, to: buffer, check) }
+        sendTransaction([push, ["LLEN", keys[other]]], exec: once + ["EXEC"], from: client, to: buffer, check)
     }
 
     /// Mostly uses the keys of the node's own shard, as a cluster client does.
@@ -147,7 +210,7 @@ final class ListApplication: Application {
     override func checkFinalState() throws(Violation) {
         // Each clock drifts by up to 5%.
         let slack: Nanoseconds = .microseconds(options.wallOffsetMax + world.jumpedMicroseconds + time.nanoseconds / 10_000)
-        try history.check(final: keys.map(world.finalList), slack: slack)
+        try history.check(final: keys.map(world.finalList) + strings.map(finalTokens), slack: slack)
     }
 }
 

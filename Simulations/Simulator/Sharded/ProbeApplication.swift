@@ -31,8 +31,10 @@ final class ProbeApplication: Application {
             case .server(_, let generation, _) = link.ends[1]
         else { return client.send("PING", .any, to: buffer) }
         let shard: ShardID = client.random.choice(of: available)
+        // No transaction locks this tag.
+        let key: String = "probe" + world.tag(in: shard, number: 5)
         pending[client.index] = (shard, origin, generation, time)
-        send([client.random.choice(of: ["INCR", "STRLEN"]), "probe" + tags[shard.rawValue]], from: client, to: buffer) {
+        send([client.random.choice(of: ["INCR", "STRLEN"]), key], from: client, to: buffer) {
             [unowned self, unowned client] reply throws(Violation) in
             let isLate: Bool = pending[client.index].map { time - $0.sentAt > Self.latencyMax } ?? false
             if isLate || reply?.wholeNumber == nil, let violation = judge(client, isLate ? "a late reply" : "an error") {

@@ -8,7 +8,6 @@ final class QueueApplication: Application {
 
     private struct Job {
         let token: String
-        let shard: ShardID
         var isAcknowledged: Bool = false
         var isRefused: Bool = false
         /// A node has written it to a socket.
@@ -34,25 +33,43 @@ final class QueueApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         let shard: ShardID = client.random.choice(of: options.shards)
-        if consumers.contains(where: { $0 === client }) { return consume(tags[shard.rawValue], client, link, to: buffer) }
-        let (number, token): (Int, String) = (jobs.count, client.nextToken())
-        jobs.append(Job(token: token, shard: shard))
+        if consumers.contains(where: { $0 === client }) { return consume(in: shard, client, link, to: buffer) }
+        if client.random.chance(1, in: 3) { return move(to: shard, from: client, to: buffer) }
+        let token: String = client.nextToken()
+        send(["RPUSH", "jobs" + tags[shard.rawValue], token], from: client, to: buffer, addJob(token))
+    }
+
+    /// LMOVE across shards replaces the whole list, and so would drop what a blocked command or a requeue has changed under its lock.
+    private func move(to shard: ShardID, from client: Client, to buffer: ByteBuffer) {
+        let (name, tags): (String, [String]) = client.random.chance(1, in: 2) ? ("jobs", tags) : ("done", otherTags)
+        let words: [String] = ["LMOVE", name + client.random.choice(of: tags), name + tags[shard.rawValue], "LEFT", "RIGHT"]
+        // The push makes sure that there is something to move.
+        let token: String = client.nextToken()
+        sendTransaction([["RPUSH", words[1], token], words], from: client, to: buffer, addJob(token))
+    }
+
+    /// Returns the check for the reply of the command that pushes the job.
+    private func addJob(_ token: String) -> (Reply?) throws(Violation) -> Void {
+        let number: Int = jobs.count
+        jobs.append(Job(token: token))
         numbers[token] = number
-        send(["RPUSH", "jobs" + tags[shard.rawValue], token], from: client, to: buffer) {
-            [unowned self] reply throws(Violation) in
-            if let reply, reply.wholeNumber == nil { throw unexpected(reply, to: "RPUSH") }
+        return { [unowned self] reply throws(Violation) in
+            if let reply, (reply.elements?.first ?? reply).wholeNumber == nil { throw unexpected(reply, to: "RPUSH") }
             (jobs[number].isAcknowledged, jobs[number].isRefused) = (reply != nil, reply == nil)
         }
     }
 
-    private func consume(_ tag: String, _ client: Client, _ link: Link, to buffer: ByteBuffer) {
+    private func consume(in shard: ShardID, _ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        let tag: String = tags[shard.rawValue]
         guard case .server(let machine, let generation, _) = link.ends[1] else { return client.send("PING", .any, to: buffer) }
         let timeout: String = client.random.choice(of: phase == .safety ? ["0.02", "0.2", "1", "0"] : ["0.02", "0.2"])
         link.awaitsPushes = true
         consumerLinks[link.number] = (generation, timeout == "0")
         client.leavesEarly = phase == .safety && client.random.chance(1, in: 12)
         if client.random.chance(1, in: 4) {
-            return send(["BLMOVE", "jobs" + tag, "done" + tag, "LEFT", "RIGHT", timeout], from: client, to: buffer) {
+            return send(
+                ["BLMOVE", "jobs" + tag, "done" + otherTags[shard.rawValue], "LEFT", "RIGHT", timeout], from: client, to: buffer
+            ) {
                 [unowned self] reply throws(Violation) in
                 if let reply, reply != .null, reply.text.flatMap({ numbers[$0] }) == nil { throw unexpected(reply, to: "BLMOVE") }
             }
@@ -98,7 +115,7 @@ final class QueueApplication: Application {
 
     override func checkFinalState() throws(Violation) {
         var stored: Set<String> = []
-        for token in tags.flatMap({ world.finalList("jobs" + $0) + world.finalList("done" + $0) }) {
+        for token in (tags.map { "jobs" + $0 } + otherTags.map { "done" + $0 }).flatMap(world.finalList) {
             guard let number = numbers[token], stored.insert(token).inserted else {
                 throw Violation(.delivery, "job \(token) is stored twice, or was never pushed")
             }
@@ -108,7 +125,9 @@ final class QueueApplication: Application {
             let exists: Bool = job.wasSent || stored.contains(job.token)
             if exists && job.isRefused { throw Violation(.exactlyOnce, "job \(job.token) was refused, but pushed") }
             // The deliveries of a node that stays down are requeued only after the timeout.
-            let mayBePending: Bool = machines.contains { !$0.isUp && world.finalState(of: job.shard).hasPendingDeliveries($0.id) }
+            let mayBePending: Bool = machines.contains { machine in
+                !machine.isUp && options.shards.contains { world.finalState(of: $0).hasPendingDeliveries(machine.id) }
+            }
             if !exists && job.isAcknowledged && !mayBePending { throw Violation(.delivery, "job \(job.token) is lost") }
         }
     }

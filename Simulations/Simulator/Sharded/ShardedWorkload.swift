@@ -10,13 +10,15 @@ class Application: Component {
 
     final let connections: ClientConnections
     final let activeFaults: ActiveFaults
-    /// A hash tag of each shard.
+    /// Two hash tags of each shard. The applications share them, and so wait for each other's locks.
     final let tags: [String]
+    final let otherTags: [String]
     private let number: Int
 
     required init(_ world: World, number: Int, connections: ClientConnections, activeFaults: ActiveFaults) {
         (self.number, self.connections, self.activeFaults) = (number, connections, activeFaults)
-        tags = world.options.shards.map(world.tag)
+        tags = world.options.shards.map { world.tag(in: $0) }
+        otherTags = world.options.shards.map { world.tag(in: $0, number: 1) }
         super.init(world)
     }
 
@@ -31,19 +33,23 @@ class Application: Component {
     /// Compares what the clients saw with the final state.
     func checkFinalState() throws(Violation) {}
 
+    /// Checks the states of a snapshot's shards, in which the committed transactions are complete.
+    class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {}
+
     /// Adds clients. Every other one has no timeout.
     @discardableResult
     final func addClients(_ count: Int) -> [Client] {
         (0..<count).map { world.addClient(.application(number), waitsForever: $0 % 2 == 0) }
     }
 
-    /// Sends a command. `check` gets its reply, or nil if it was refused. It is not called if the connection ends first.
+    /// Sends a command. `check` gets its reply, or nil if it was refused. It is not called if the reply is lost.
     final func send(
         _ words: [String], from client: Client, to buffer: ByteBuffer, _ check: @escaping (Reply?) throws(Violation) -> Void
     ) {
         let expectation: Client.Expectation = .checked { [unowned self, unowned client] reply throws(Violation) in
             note("client \(client.index): \(words.map { abbreviated(Array($0.utf8)) }.joined(separator: " ")) → \(reply)")
             world.statistics.applicationReplies += 1
+            if reply.isError("OOM the replies of a command across shards") { return }
             try check(world.isRefusal(reply) ? nil : reply)
         }
         client.send(words, expectation, to: buffer)
@@ -51,10 +57,11 @@ class Application: Component {
 
     /// Sends a transaction. `check` gets the reply to EXEC.
     final func sendTransaction(
-        _ commands: [[String]], from client: Client, to buffer: ByteBuffer, _ check: @escaping (Reply?) throws(Violation) -> Void
+        _ commands: [[String]], exec: [String] = ["EXEC"], from client: Client, to buffer: ByteBuffer,
+        _ check: @escaping (Reply?) throws(Violation) -> Void
     ) {
         for words in [["MULTI"]] + commands { client.send(words, .queued, to: buffer) }
-        send(["EXEC"], from: client, to: buffer, check)
+        send(exec, from: client, to: buffer, check)
     }
 
     final func unexpected(_ reply: Reply, to command: String) -> Violation {
@@ -67,7 +74,8 @@ final class ShardedWorkload: Component {
     static var applicationTypes: [Application.Type] {
         [
             ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
-            CensusApplication.self, ProbeApplication.self,
+            CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
+            LimitsApplication.self,
         ]
     }
 
@@ -156,7 +164,7 @@ final class ShardedWorkload: Component {
         if !options.isSharded { return }
         for shard in options.shards {
             let reader: StateReader = StateReader(world.finalState(of: shard))
-            for database in 0...CensusApplication.database {
+            for database in 0...FlushApplication.databases.upperBound {
                 for case .bulk(let key) in reader.ask("KEYS *", in: database).elements ?? [] where world.owner(of: key) != shard {
                     throw Violation(.placement, "shard \(shard) has the key \(abbreviated(key)) of shard \(world.owner(of: key))")
                 }

@@ -31,11 +31,14 @@ extension World {
         StateReader(states[owner(of: key).rawValue]).value(of: key)
     }
 
-    /// A hash tag, with its braces, that belongs to the shard.
-    func tag(in shard: ShardID) -> String {
-        var number: Int = 0
-        while owner(of: "\(number)") != shard { number += 1 }
-        return "{\(number)}"
+    /// A hash tag, with its braces, that belongs to the shard. Each number gives another one.
+    func tag(in shard: ShardID, number: Int = 0) -> String {
+        var (tag, found): (Int, Int) = (-1, 0)
+        while found <= number {
+            tag += 1
+            if owner(of: "\(tag)") == shard { found += 1 }
+        }
+        return "{\(tag)}"
     }
 
     /// A shard's state, once the run has settled.

@@ -53,8 +53,9 @@ final class ContinuationRunner: Component {
             try resume(manifest, parts)
         } else {
             let shardSize: Int? = options.isSharded ? planner.random.choice(of: [1, 3]) : nil
-            guard let restorations = try restore(manifest, parts, shardSize: shardSize), continues else { return }
-            try runOn(from: restorations, of: manifest.id, shardSize: shardSize)
+            guard let restorations = try restore(manifest, parts, shardSize: shardSize) else { return }
+            if continues { try runOn(from: restorations, of: manifest.id, shardSize: shardSize) }
+            if options.isSharded { try checkTransactions(restorations.map(\.machine), of: manifest.id) }
         }
     }
 
@@ -93,6 +94,20 @@ final class ContinuationRunner: Component {
         if restorations[0].guarantee == .minority { return nil }
         try checkCut(manifest, keyValues(restorations.map(\.machine)), how)
         return restorations
+    }
+
+    /// Checks that the shards of a cut have all of each transaction or nothing. The states can't be restored afterwards.
+    private func checkTransactions(_ states: [StateMachine], of id: SnapshotID) throws(Violation) {
+        let sent: [TransactionSummary.Sent] = states.compactMap(TransactionSummary.init).flatMap(\.sent)
+        for state in states {
+            let payload: [UInt8] = state.payloadCompletingTransactions(sent)
+            state.apply([Entry(term: state.appliedTerm, index: state.appliedIndex.next, kind: .command, payload: payload)])
+        }
+        do throws(Violation) {
+            for type in ShardedWorkload.applicationTypes { try type.checkCut(states, world) }
+        } catch {
+            throw Violation(.restoration, "snapshot \(id): \(error)")
+        }
     }
 
     private func runOn(from restorations: [Restoration], of id: SnapshotID, shardSize: Int?) throws(Violation) {

@@ -35,13 +35,12 @@ final class ScanWorkload: Component {
             if turn == changes { break }
             let (adds, numbers) = checker.drawChange(&client.random)
             if numbers.isEmpty { continue }
-            let commands: [[Int]] = options.isSharded ? numbers.map { [$0] } : [numbers]
             if adds {
                 checker.adding(numbers)
-                for part in commands { send(checker.words(adding: part), .scanAdded(part)) }
+                send(checker.words(adding: numbers), .scanAdded(numbers))
             } else {
                 checker.removing(numbers, at: time)
-                for part in commands { send(checker.words(removing: part), .scanRemoved(part)) }
+                send(checker.words(removing: numbers), .scanRemoved(numbers))
             }
         }
         scan = checker

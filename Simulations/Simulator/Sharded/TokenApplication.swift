@@ -1,0 +1,73 @@
+import Base
+import Database
+import RESP
+
+/// One value moves between keys of all shards with RENAME. Exactly one of the keys exists at any time.
+final class TokenApplication: Application {
+    override class var name: String { "token" }
+
+    private static let creations: [String] = [
+        "'SET',KEYS[1],'token'", "'RPUSH',KEYS[1],'a',2", "'HSET',KEYS[1],'a',1", "'SADD',KEYS[1],1,2", "'ZADD',KEYS[1],1.5,'a'",
+        "'XADD',KEYS[1],'1-1','a',1",
+    ]
+
+    private lazy var keys: [String] = Self.keys(world)
+    private var isCreated: Bool = false
+    /// Where the token was last seen.
+    private var place: Int = 0
+
+    /// Two in each shard, with different tags.
+    private static func keys(_ world: World) -> [String] {
+        world.options.shards.flatMap { shard in (2...3).map { "token" + world.tag(in: shard, number: $0) } }
+    }
+
+    override func addClients() { addClients(4) }
+
+    override func pause(of client: Client) -> Nanoseconds { Nanoseconds(options.thinkTime.rawValue / 2) }
+
+    override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        if !isCreated { return create(from: client, to: buffer) }
+        if client.index % 2 == 0 { return move(from: client, to: buffer) }
+        send(["EXISTS"] + keys, from: client, to: buffer) { reply throws(Violation) in
+            guard let reply, reply != .integer(1) else { return }
+            throw Violation(.serializability, "EXISTS finds the token \(reply) times")
+        }
+    }
+
+    private func create(from client: Client, to buffer: ByteBuffer) {
+        let script: String =
+            "if redis.call('EXISTS',unpack(KEYS))==0 then redis.call(\(client.random.choice(of: Self.creations))) end"
+        send(["EVAL", script, "\(keys.count)"] + keys, from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            guard let reply else { return }
+            if reply != .null { throw unexpected(reply, to: "EVAL") }
+            isCreated = true
+        }
+    }
+
+    /// Sends a few moves at once, so that the token can enter and leave a shard during one read.
+    private func move(from client: Client, to buffer: ByteBuffer) {
+        var from: Int = place
+        for _ in 0...client.random.index(below: 3) {
+            let (source, target): (Int, Int) = (from, client.random.index(below: keys.count))
+            from = target
+            send(["RENAME", keys[source], keys[target]], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+                guard let reply else { return }
+                if reply != .ok && !reply.isError("ERR no such key") { throw unexpected(reply, to: "RENAME") }
+                if reply == .ok { place = target } else if place == source { place = (place + 1) % keys.count }
+            }
+        }
+    }
+
+    private static func count(in states: [StateMachine], _ world: World) -> Int {
+        keys(world).count { StateReader(states[world.owner(of: $0).rawValue]).ask("EXISTS \($0)", in: 0) == .integer(1) }
+    }
+
+    override class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {
+        if count(in: states, world) > 1 { throw Violation(.restoration, "the cut has the token twice") }
+    }
+
+    override func checkFinalState() throws(Violation) {
+        let count: Int = Self.count(in: options.shards.map(world.finalState), world)
+        if count > 1 || isCreated && count == 0 { throw Violation(.transaction, "the token exists \(count) times") }
+    }
+}
