@@ -17,8 +17,8 @@ import Testing
         (.setting, "acl|setuser acl|deluser script|load script|flush kv.set-parameter"),
         (.setting, "function|load function|delete function|flush function|restore"),
         (.allShards, "dbsize keys randomkey scan flushall flushdb pubsub|shardchannels pubsub|shardnumsub"),
-        (.allShards, "debug|set-active-expire"),
-        (.unsupported, "swapdb debug|populate debug|digest kv.import|begin kv.import|apply kv.import|end"),
+        (.allShards, "swapdb debug|set-active-expire"),
+        (.unsupported, "debug|populate debug|digest kv.import|begin kv.import|apply kv.import|end"),
         (.unsupported, "kv.snapshot|log"),
         // These read settings, which all shards share, or concern the node's own shard.
         (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists"),
@@ -85,9 +85,13 @@ import Testing
             shard.run("eval return(redis.call(\(arguments))) \(keys)")
         }
         #expect(call("'incr','b'", declaring: "1 b") == ":1")
-        #expect(call("'exists','{b}x','b','x{f}'", declaring: "3 {f}y {b}y j") == ":1")
+        #expect(call("'exists','{b}x','b'", declaring: "2 {b}y {b}z") == ":1")
+        #expect(call("'exists','b','f'", declaring: "3 f b j") == ":1")
         // `f` is in this shard too, and `a` is not.
-        for (arguments, keys) in [("'incr','f'", "1 b"), ("'del','b','f'", "1 b"), ("'incr','b'", "0"), ("'incr','a'", "1 a")] {
+        for (arguments, keys) in [
+            ("'incr','{b}x'", "2 b f"), ("'incr','f'", "1 b"), ("'del','b','f'", "1 b"), ("'incr','b'", "0"),
+            ("'incr','a'", "1 a"),
+        ] {
             #expect(call(arguments, declaring: keys).contains("in a sharded cluster a script may only use"))
         }
         for arguments in ["'flushall'", "'keys','*'", "'dbsize'", "'swapdb',0,1"] {

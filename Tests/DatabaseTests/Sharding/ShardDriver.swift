@@ -14,6 +14,8 @@ final class ShardDriver {
     /// The `User.id` of the next items.
     var user: UInt64 = 0
     var incarnations: [NodeID: UInt64] = [:]
+    /// The time of the next entries.
+    var now: WallTime = WallTime(microseconds: 1_700_000_000_000_000)
 
     var execution: Execution { machine.execution }
     var state: ShardState { machine.shard! }
@@ -59,7 +61,7 @@ final class ShardDriver {
     }
 
     /// Applies messages from another shard's outbox as one batch.
-    func receive(_ numbers: ClosedRange<UInt64>, from sender: ShardDriver) {
+    @discardableResult func receive(_ numbers: ClosedRange<UInt64>, from sender: ShardDriver) -> String {
         apply(numbers.map { sender.execution.message($0, to: id).array }, of: sender.id.sender, first: numbers.lowerBound)
     }
 
@@ -71,7 +73,7 @@ final class ShardDriver {
 
     @discardableResult func apply(_ items: [[UInt8]], of node: NodeID, first: UInt64) -> String {
         let (payload, output): (ByteBuffer, ByteBuffer) = (ByteBuffer(), ByteBuffer())
-        CommandBatch.beginPayload(time: WallTime(microseconds: 1_700_000_000_000_000), seed: 1, to: payload)
+        CommandBatch.beginPayload(time: now, seed: 1, to: payload)
         CommandBatch.appendBatchHeader(
             owner: node, incarnation: Incarnation(incarnations[node] ?? 1), first: first, count: items.count,
             byteCount: items.reduce(0) { $0 + $1.count }, to: payload)
