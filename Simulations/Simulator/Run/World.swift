@@ -108,6 +108,11 @@ final class World {
         return refusals.contains(where: reply.isError)
     }
 
+    /// Whether a transaction has met something that only commands across shards can't do.
+    func isCrossShardLimit(_ reply: Reply) -> Bool {
+        reply.isError(TransactionItem.abortPrefix + "CROSSSLOT ") || reply.isError("OOM the replies of a command across shards")
+    }
+
     private lazy var refusals: [String] =
         (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
         + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : []))

@@ -38,6 +38,9 @@ final class Coordinator {
         if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0) }).first {
             return .refused(Coordinator.error(error, for: request))
         }
+        if transaction.scripts(for: nil, execution) == nil {
+            return .refused(Coordinator.error(execution.crossShard.refusal(ofLarge: "scripts"), for: request))
+        }
         transaction.time = execution.now.microseconds
         store.add(transaction)
         advance(transaction)
@@ -46,15 +49,16 @@ final class Coordinator {
 
     private static let unreadable: String = "ERR the transaction can't be read, nothing of it was executed"
 
-    private static func error(_ text: String, for request: TransactionRequest) -> String {
+    static func error(_ text: String, for request: TransactionRequest) -> String {
         request.isMulti ? TransactionItem.abortPrefix + text : text
     }
 
     private func refusal(of request: TransactionRequest) -> String? {
         if let reason = request.onceID.flatMap(Execution.rejectionReason) { return reason.description }
-        let bytes: Int = request.arguments.byteCount
-        if bytes > execution.crossShard.bytesMax { return execution.crossShard.refusal(ofLarge: "arguments") }
-        if store.byteCount + bytes > CrossShardParameters.storedBytesMax {
+        if request.arguments.byteCount > execution.crossShard.bytesMax {
+            return execution.crossShard.refusal(ofLarge: "arguments")
+        }
+        if store.byteCount + OpenTransaction.cost(of: request) > CrossShardParameters.storedBytesMax {
             return CrossShardParameters.refusal(ofStoring: "open transactions", in: shard)
         }
         if !execution.checksPermissions { return nil }
@@ -195,6 +199,7 @@ final class Coordinator {
     private func commit(_ transaction: OpenTransaction, replies: [UInt8], changes: [ShardID: [UInt8]]) {
         execution.statistics.transactionsCommitted += 1
         (transaction.isCommitted, transaction.time) = (true, execution.now.microseconds)
+        transaction.mayWaitAgain = transaction.plan.steps.contains { $0.command.runsScript }
         store.removePayloads(of: transaction)
         store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies)
         for (position, target) in transaction.plan.shards.enumerated() {
@@ -247,6 +252,10 @@ final class Coordinator {
     /// Aborts the oldest transaction or, if it is committed, stops its client's wait.
     func timeOutOldest() {
         guard let transaction = store.oldest else { return }
+        if transaction.mayWaitAgain {
+            (transaction.mayWaitAgain, transaction.time) = (false, execution.now.microseconds)
+            return store.saveProgress(of: transaction)
+        }
         if transaction.isCommitted {
             mail.answer(transaction.item, .overdue)
             transaction.isAnswered = true

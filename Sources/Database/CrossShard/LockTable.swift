@@ -16,10 +16,10 @@ final class LockTable {
     private var wholeShardQueue: OrderedSet<UInt64> = OrderedSet()
     /// Waiters that may be able to continue. Empty between entries.
     private var candidates: OrderedSet<UInt64> = OrderedSet()
+    private var hasUnlocked: Bool = false
 
     /// Whether any key is locked.
     var hasHolders: Bool { holderCount > 0 }
-    var isWholeShardLocked: Bool { isWholeShardHeld }
     var tagCount: Int { held.count - idCount }
     var hasCandidates: Bool { !candidates.isEmpty }
 
@@ -43,6 +43,7 @@ final class LockTable {
     func release(_ locks: LockSet) {
         check(holderCount > 0, "only held locks are released")
         holderCount -= 1
+        hasUnlocked = true
         for tag in locks.tags { free(tag) }
         if locks.isWholeShard {
             isWholeShardHeld = false
@@ -50,6 +51,9 @@ final class LockTable {
         }
         if holderCount == 0 { for sequence in wholeShardQueue { wake(sequence) } }
     }
+
+    /// Whether keys were unlocked since the last call.
+    func takeUnlock() -> Bool { exchange(&hasUnlocked, with: false) }
 
     func acquire(id tag: UInt64) {
         idCount += 1

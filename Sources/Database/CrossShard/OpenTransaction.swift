@@ -37,6 +37,9 @@ final class OpenTransaction {
     /// Its origin waits for no reply.
     var isAnswered: Bool = false
     var hasLostReplies: Bool = false
+    /// Its next timeout only restarts the timer. A long script leaves the log time behind, so the first entry after it may be
+    /// past the timeout already.
+    var mayWaitAgain: Bool = false
     /// By position in `plan.shards`.
     var steps: [Step]
     /// The size of the stored votes or replies.
@@ -67,11 +70,17 @@ final class OpenTransaction {
         steps = plan.shards.map { _ in .unasked }
     }
 
+    /// What a request counts towards the limit for stored transactions. Its plan grows with the number of arguments.
+    static func cost(of request: TransactionRequest) -> Int {
+        request.arguments.byteCount + request.arguments.count * MemoryBudget.overheadBytes + 256
+    }
+
     static func key(_ id: UInt64, _ field: UInt8) -> [UInt8] { withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } + [field] }
 
     var progress: [UInt8] {
         withUnsafeBytes(of: time.littleEndian) { [UInt8]($0) }
-            + [(isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0)] + steps.map(\.rawValue)
+            + [(isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0)]
+            + steps.map(\.rawValue)
     }
 
     /// Reads `progress`; false if it is malformed.
@@ -79,6 +88,7 @@ final class OpenTransaction {
         guard value.count == 9 + steps.count else { return false }
         time = value.integer(at: 0, as: Int64.self)
         (isCommitted, isAnswered, hasLostReplies) = (value[8] & 1 != 0, value[8] & 2 != 0, value[8] & 4 != 0)
+        mayWaitAgain = value[8] & 8 != 0
         steps = value.dropFirst(9).array.compactMap(Step.init)
         return steps.count == plan.shards.count
     }
@@ -105,18 +115,28 @@ final class OpenTransaction {
 
     func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.indexes(in: shard) != nil } }
 
+    /// The cached sources of the EVALSHA commands of a shard, or of all others than the home. Nil if they exceed the limit.
+    func scripts(for shard: ShardID?, _ execution: Execution) -> [[UInt8]]? {
+        var (hashes, sources, room): (Set<[UInt8]>, [[UInt8]], Int) = ([], [], execution.crossShard.bytesMax)
+        for step in plan.steps where step.command.kind == .evalSHA {
+            guard case .shard(let place) = step.place, place != plan.home, shard ?? place == place,
+                let hash = SHA1.hash(digits: request.arguments[step.range.lowerBound + 1]), hashes.insert(hash).inserted,
+                !execution.isScriptLoaded(hash), let source = execution.script(hash)
+            else { continue }
+            room -= source.count
+            if room < 0 { return nil }
+            sources.append(source.array)
+        }
+        return sources
+    }
+
     func share(of shard: ShardID, _ execution: Execution) -> Share {
         var share: Share = emptyShare
         share.watches = request.watched.contains(shard)
         share.gatheredKeys = plan.gatheredKeys.filter { $0.owner == shard }.map { request.arguments[$0.index].array }
+        if shard != plan.home { share.scripts = scripts(for: shard, execution) ?? [] }
         for step in plan.steps {
-            guard var words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
-            // EVAL has cached the script only where it ran, and the origin supplies it only to the home.
-            if step.command.kind == .evalSHA, shard != plan.home, let hash = words[1].withView({ SHA1.hash(digits: $0) }),
-                !execution.isScriptLoaded(hash), let source = execution.script(hash)
-            {
-                (words[0], words[1]) = (Array((step.command.flags.contains(.readonly) ? "eval_ro" : "eval").utf8), source.array)
-            }
+            guard let words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
             let isPart: Bool = if case .split = step.place { true } else { false }
             share.calls.append(Share.Call(database: step.database, isPart: isPart, words: words))
         }

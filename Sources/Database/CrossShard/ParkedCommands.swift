@@ -19,8 +19,8 @@ final class ParkedCommands {
         let item: ByteView
     }
 
-    /// Smaller items are parked even at the limit, because a refused one takes almost as much.
-    private static let smallItemBytes: Int = 256
+    /// What a parked item takes besides its own bytes.
+    private static let overheadBytes: Int = 256
 
     private unowned let execution: Execution
     private let locks: LockTable
@@ -34,6 +34,8 @@ final class ParkedCommands {
 
     var count: Int { order.count }
     var clients: [ClientReference] { byClient.keys.ordered() }
+
+    private var isOverLimit: Bool { byteCount > CrossShardParameters.storedBytesMax }
 
     func contains(_ sequence: UInt64) -> Bool { order.contains(sequence) }
 
@@ -54,7 +56,7 @@ final class ParkedCommands {
         }
         let isRefused: Bool =
             byteCount + arguments.byteCount > CrossShardParameters.storedBytesMax
-            && arguments.byteCount > ParkedCommands.smallItemBytes
+            && arguments.byteCount > ParkedCommands.overheadBytes
             && (item.kind != .internalCommand || TransactionRequest.isRequest(arguments))
         self.arguments.take(arguments.views, from: 0, count: isRefused ? 1 : arguments.count)
         let encoded: ByteBuffer = ByteBuffer(capacity: self.arguments.byteCount + 32)
@@ -67,7 +69,8 @@ final class ParkedCommands {
             store(record, as: sequence)
             index(record, as: sequence)
         }
-        if isRefused && !wanted.isEmpty { locks.wake(sequence) }
+        // The connection that exceeds the limit loses its own waiting commands.
+        if isRefused || isOverLimit, let first = byClient[client]?.first { locks.wake(first) }
         execution.statistics.lockWaits += 1
         return true
     }
@@ -118,17 +121,18 @@ final class ParkedCommands {
     func resume(_ sequence: UInt64) -> ResumedItem? {
         var record: Record = record(sequence)
         let item: StateMachine.Item = decode(record)
-        if record.isRefused {
-            return take(sequence, error: CrossShardParameters.refusal(ofStoring: "commands that wait for locks", in: shard))
-        }
+        if record.isRefused { return take(sequence, error: limitError) }
         let command: Command? = item.kind == .command ? execution.table.command(for: arguments.views)?.takeUnretainedValue() : nil
         guard let wanted = blockingLocks(item, command, arguments) else { return take(sequence, error: nil) }
+        if isOverLimit { return take(sequence, error: limitError) }
         if wanted == record.locks { return nil }
         record.locks = wanted
         store(record, as: sequence)
         locks.enqueue(sequence, for: wanted)
         return nil
     }
+
+    private var limitError: String { CrossShardParameters.refusal(ofStoring: "commands that wait for locks", in: shard) }
 
     /// Removes and returns the oldest command, with an error for its reply.
     func timeOutOldest() -> ResumedItem? {
@@ -138,7 +142,7 @@ final class ParkedCommands {
             oldest,
             error: "CLUSTERDOWN a command across shards has locked a key in shard \(shard) for more than "
                 + "\(execution.crossShard.timeoutMilliseconds) ms (cross-shard-timeout-ms); this command was not executed. "
-                + "Check that all shards are available")
+                + "Check that all shards are available, and repeat a KV.ONCE with the same id")
     }
 
     private func take(_ sequence: UInt64, error: String?) -> ResumedItem {
@@ -196,11 +200,11 @@ final class ParkedCommands {
         byClient[record.client, default: RingBuffer()].append(sequence)
         order.insert(sequence)
         times[sequence] = record.since
-        byteCount += record.item.count
+        byteCount += record.item.count + ParkedCommands.overheadBytes
     }
 
     private func remove(_ sequence: UInt64) {
-        byteCount -= record(sequence).item.count
+        byteCount -= record(sequence).item.count + ParkedCommands.overheadBytes
         order.remove(sequence)
         times[sequence] = nil
         locks.dequeue(sequence)

@@ -13,8 +13,13 @@ final class Participant {
         var time: Int64
         var isLocked: Bool
         let locks: LockSet
-        let share: Share
+        /// Decoded, it could take many times as much memory.
         let encodedShare: [UInt8]
+
+        var share: Share {
+            guard let share = encodedShare.withView(Share.init) else { unreachable("a stored share can be decoded") }
+            return share
+        }
     }
 
     struct Name: Hashable {
@@ -66,8 +71,8 @@ final class Participant {
         if hasLostWatch(share) { return vote(.lostWatch, name) }
         let record: Record = Record(
             sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false, locks: share.locks(execution),
-            share: share, encodedShare: encoded)
-        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, name) }
+            encodedShare: encoded)
+        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, share, name) }
         if !mayWait { return vote(.busy, name) }
         execution.statistics.lockWaits += 1
         store(record, name)
@@ -80,23 +85,24 @@ final class Participant {
             return
         }
         execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
-        if hasLostWatch(record.share) { vote(.lostWatch, name) } else { lock(record, name) }
+        let share: Share = record.share
+        if hasLostWatch(share) { vote(.lostWatch, name) } else { lock(record, share, name) }
         if records[name]?.isLocked != true { remove(name) }
     }
 
     private func hasLostWatch(_ share: Share) -> Bool { share.watches && !execution.hasIntactWatches(share.client) }
 
     /// Makes the last checks, and takes the locks if they pass.
-    private func lock(_ record: Record, _ name: Name) {
-        if let error = record.share.memoryRefusal(execution) {
+    private func lock(_ record: Record, _ share: Share, _ name: Name) {
+        if let error = share.memoryRefusal(execution) {
             execution.statistics.memoryRefusals += 1
             return refuse(name, error)
         }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memoryError: String =
-            execution.budget.isExhausted && !record.share.gatheredKeys.isEmpty ? execution.budget.refusal : ""
+            execution.budget.isExhausted && !share.gatheredKeys.isEmpty ? execution.budget.refusal : ""
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
-        if name.home != shard && !appendValues(of: record.share.gatheredKeys, to: payload) {
+        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload) {
             return refuse(name, execution.crossShard.refusal(ofLarge: "values"))
         }
         if let error = mail.refusal(ofBytes: payload.count, to: name.home) { return refuse(name, error) }
@@ -199,10 +205,10 @@ extension Participant.Record {
     fileprivate init?(_ value: ByteView) {
         var reader: ByteReader = ByteReader(value)
         guard let sequence = reader.integer(UInt64.self), let time = reader.integer(Int64.self),
-            let flag = reader.integer(UInt8.self), let locks = LockSet(&reader), let share = Share(value.dropFirst(reader.offset))
+            let flag = reader.integer(UInt8.self), let locks = LockSet(&reader), Share(value.dropFirst(reader.offset)) != nil
         else { return nil }
         self.init(
-            sequence: sequence, time: time, isLocked: flag == 1, locks: locks, share: share,
+            sequence: sequence, time: time, isLocked: flag == 1, locks: locks,
             encodedShare: value.dropFirst(reader.offset).array)
     }
 }

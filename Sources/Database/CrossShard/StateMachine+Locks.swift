@@ -8,6 +8,8 @@ extension StateMachine {
     func nextItemInShard() -> Bool {
         guard let transactions = execution.shard?.transactions else { unreachable("a shard has its state") }
         resumed = nil
+        // A hot key goes from one transaction to the next within an entry, and so is always locked at its end.
+        if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
         while true {
             if transactions.hasWork, let item = transactions.nextResumedItem() { return resume(item) }
             if !nextLoggedItem() { return transactions.nextItemAtEnd().map(resume) ?? false }
@@ -48,7 +50,7 @@ extension StateMachine {
             {
                 execution.indexes.watches.break(watcher)
             }
-            reply.error(text: error)
+            reply.error(text: TransactionRequest(arguments, table).map { Coordinator.error(error, for: $0) } ?? error)
         }
         return true
     }
@@ -112,11 +114,16 @@ extension Execution {
 
     func isLocked(_ key: ByteView) -> Bool { heldLocks?.isHeld(LockSet.tag(of: key, seed: seed)) ?? false }
 
-    /// The next expiry of a key or hash field in a database. It leaves out locked keys that are due at `time`.
+    /// How many locked keys expiry passes, and how many locked hashes with expired fields.
+    private static let skippedKeysMax: Int = 64
+
+    /// The next expiry of a key or hash field in a database. It leaves out locked keys that are due at `time`, and is nil if
+    /// there are too many of those.
     func nextUnlockedExpiry(in keyspace: Keyspace, time: Int64) -> (time: Int64, key: [UInt8], isField: Bool)? {
-        if heldLocks?.isWholeShardLocked == true { return nil }
-        let key: ExpiryHeap.Element? = keyspace.heap.first { $0.expiryTime <= time && isLocked($0.entry.key) }
-        for rank in 0..<(keyspace.fieldExpiries?.count ?? 0) {
+        let key: ExpiryHeap.Element? = keyspace.heap.first(skippingAtMost: Execution.skippedKeysMax) {
+            $0.expiryTime <= time && isLocked($0.entry.key)
+        }
+        for rank in 0..<min(keyspace.fieldExpiries?.count ?? 0, Execution.skippedKeysMax + 1) {
             guard let (member, score) = keyspace.fieldExpiries?.entry(at: rank), Int64(score) < key?.expiryTime ?? .max else {
                 break
             }

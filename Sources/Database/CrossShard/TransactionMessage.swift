@@ -107,4 +107,11 @@ extension ByteBuffer {
 extension ByteReader {
     /// Reads what `StoredArguments.append(_:to:)` wrote.
     mutating func word() -> ByteView? { variable().flatMap { bytes(Int(clamping: $0)) } }
+
+    /// Reads a count and that many words.
+    mutating func words() -> [[UInt8]]? {
+        guard let count = variable(), count <= remaining else { return nil }
+        let words: [[UInt8]] = (0..<count).compactMap { _ in word()?.array }
+        return words.count == count ? words : nil
+    }
 }

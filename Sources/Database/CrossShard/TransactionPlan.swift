@@ -68,6 +68,7 @@ package struct TransactionPlan {
     {
         let command: Command = step.command
         var refusal: Refusal { Refusal("'\(command.fullName)' can't be part of this transaction across shards") }
+        if command.isNodeSpecific { throw refusal }
         switch command.placement {
         case .firstKey, .keys, .allShards:
             let keys: [Int] = command.routingKeys(in: arguments)

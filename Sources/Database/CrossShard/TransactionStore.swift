@@ -40,7 +40,7 @@ final class TransactionStore {
     func remove(_ transaction: OpenTransaction) {
         removePayloads(of: transaction)
         for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil) }
-        byteCount -= transaction.encoded.count
+        byteCount -= OpenTransaction.cost(of: transaction.request)
         transactions[transaction.id] = nil
         if let timer = timerOf.removeValue(forKey: transaction.id) { timers.remove(timer) }
         if let tag = idTag(of: transaction) { locks.release(id: tag) }
@@ -88,7 +88,7 @@ final class TransactionStore {
 
     private func index(_ transaction: OpenTransaction) {
         transactions[transaction.id] = transaction
-        byteCount += transaction.encoded.count
+        byteCount += OpenTransaction.cost(of: transaction.request)
         if let tag = idTag(of: transaction) { locks.acquire(id: tag) }
     }
 

@@ -28,17 +28,17 @@ final class ExpiryHeap {
     /// The key that expires first.
     var first: Element? { count == 0 ? nil : self[0] }
 
-    /// The key that expires first among those that are not skipped. Visits only skipped keys and their children.
-    func first(skipping isSkipped: (Element) -> Bool) -> Element? {
-        var (first, open): (Element?, [Int]) = (nil, count == 0 ? [] : [0])
-        while let index = open.popLast() {
-            if isSkipped(self[index]) {
-                open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
-            } else if first.map({ precedes(self[index], $0) }) ?? true {
-                first = self[index]
-            }
+    /// The key that expires first among those that are not skipped; nil if more than `limit` precede it. It visits the keys in
+    /// their order, so the result does not depend on the layout.
+    func first(skippingAtMost limit: Int, _ isSkipped: (Element) -> Bool) -> Element? {
+        var open: [Int] = count == 0 ? [] : [0]
+        for _ in 0...limit {
+            guard let position = open.indices.min(by: { precedes(self[open[$0]], self[open[$1]]) }) else { break }
+            let index: Int = open.remove(at: position)
+            if !isSkipped(self[index]) { return self[index] }
+            open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
         }
-        return first
+        return nil
     }
 
     /// The key at a heap position below `count`.

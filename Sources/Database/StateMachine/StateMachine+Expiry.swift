@@ -7,7 +7,9 @@ extension StateMachine {
     /// the leader proposes an entry, unless other entries advance the time.
     package var nextExpiryTime: WallTime? {
         var next: Int64? = earliest?.expiryTime
-        if !execution.configuration.removesExpiredKeys, let passive = nextPassiveExpiryTime { next = min(next ?? .max, passive) }
+        if !execution.configuration.removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
+            next = min(next ?? .max, passive)
+        }
         if let timeout = execution.shard?.transactions.nextTimeout { next = min(next ?? .max, timeout) }
         guard let next else { return nil }
         let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
@@ -64,14 +66,24 @@ extension StateMachine {
         return earliest
     }
 
+    private var mayHaveLockedExpiredKeys: Bool {
+        execution.heldLocks != nil && execution.databases.contains { $0.nextExpiryTime ?? .max <= time.milliseconds }
+    }
+
     private func hasLocks(in keyspace: Keyspace) -> Bool { execution.heldLocks != nil && keyspace !== execution.system }
+
+    func removeExpiredAndSettle() {
+        removeExpired()
+        execution.endCommand()
+        if execution.isObserved { execution.settle() }
+    }
 
     /// The maximum number of hash fields that one step removes.
     private static let expiredFieldsPerStep = 8
 
     /// Removes expired keys and hash fields, earliest first, in at most `expiredKeysPerEntry` steps. System keys go first,
     /// because a client may be waiting for a timeout.
-    func removeExpired() {
+    private func removeExpired() {
         let now = time.milliseconds
         for _ in 0..<StateMachine.expiredKeysPerEntry {
             if let record = execution.system.heap.first, record.expiryTime <= now {

@@ -294,9 +294,7 @@ import RESP
             unreachable("only an open entry is ended")
         }
         check(!entry.itemIsOpen && entry.reader.remaining == 0, "an entry ends when all its items are done")
-        removeExpired()
-        execution.endCommand()
-        if execution.isObserved { execution.settle() }
+        removeExpiredAndSettle()
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         feeds?.endEntry(entry.index, self)

@@ -38,9 +38,12 @@ final class CrossShardCommands {
             return clients.refuseInOrder(
                 connection, CrossShardParameters.refusal("a blocking command can't use keys of several shards yet"))
         }
-        let isWrite: Bool = command.scope(of: arguments) == .write
+        let split: CommandSplit? = CommandSplit(command, arguments, slots)
+        let isPlainRead: Bool = command.scope == .read && split != nil && arguments.count <= CrossShardParameters.keysMax + 1
+        // Values that travel take disk space, even if the command only reads them.
         let error: String? = refusal(
-            by: shards, arguments, bytes: arguments.byteCount, isWrite: isWrite, mayGrow: space.mayGrow(command, arguments),
+            by: shards, arguments, bytes: arguments.byteCount, isWrite: !isPlainRead,
+            mayGrow: space.mayGrow(command, arguments) || command.scope(of: arguments) == .read,
             isTracked: connection.tracking != nil && !command.flags.contains(.write))
         if let error { return clients.refuseInOrder(connection, error) }
         if mustWait(for: shards) { return .noCapacity }
@@ -49,12 +52,11 @@ final class CrossShardCommands {
         let start: (ClientConnection) -> Void = { [unowned self] in
             self.start(words, command, scripts: scripts, watched: [], for: $0)
         }
-        guard !isWrite, arguments.count <= CrossShardParameters.keysMax + 1, let split = CommandSplit(command, arguments, slots)
-        else {
+        if isPlainRead, let split {
+            reads.read(command, words[2...], split, for: connection, otherwise: start)
+        } else {
             start(connection)
-            return .taken
         }
-        reads.read(command, words[2...], split, for: connection, otherwise: start)
         return .taken
     }
 

@@ -81,16 +81,16 @@ final class CrossShardReads {
         guard read.missing == 0, let connection = clients.open(read.connection.rawValue) else { return }
         let hasFailed: Bool = read.replies.contains { $0.first == UInt8(ascii: "-") }
         if hasFailed || !read.metLock && read.stamps == read.previous {
-            requests.finish(read.connection) {
+            return requests.finish(read.connection) {
                 read.split.merge(read.replies, replica.machine.execution, random: 0, to: $0)
             }
-        } else if let error = requests.refusal(by: read.split.parts.map(\.shard), bytes: 0, isWrite: false, mayGrow: false) {
-            requests.finish(read.connection) { $0.error(text: error) }
-        } else if read.metLock || read.round == CrossShardReads.roundsMax {
-            context.statistics.crossShardReadFallbacks += 1
-            read.fallback(connection)
-        } else {
-            ask(read, connection)
         }
+        let needsLocks: Bool = read.metLock || read.round == CrossShardReads.roundsMax
+        if let error = requests.refusal(by: read.split.parts.map(\.shard), bytes: 0, isWrite: needsLocks, mayGrow: false) {
+            return requests.finish(read.connection) { $0.error(text: error) }
+        }
+        if !needsLocks { return ask(read, connection) }
+        context.statistics.crossShardReadFallbacks += 1
+        read.fallback(connection)
     }
 }

@@ -37,8 +37,10 @@ final class ScriptSources {
     /// Whether a source is on its way into this shard's log. Scripts must then follow it through the log.
     var isSupplyingOwnShard: Bool { proposer.queue.appliedThrough < lastOwnProposal }
 
-    /// Call for EVAL.
-    func remember(_ source: ByteView) {
+    /// Call with the arguments of EVAL. As in Redis, one with a wrong number of keys caches nothing.
+    func remember(_ arguments: Arguments) {
+        guard let keys = parseInteger(arguments[2]), (0...Int64(arguments.count - 3)).contains(keys) else { return }
+        let source: ByteView = arguments[1]
         forgetIfFlushed()
         let hash: [UInt8] = SHA1.hash(source)
         use(scripts[hash] ?? add(hash, source))

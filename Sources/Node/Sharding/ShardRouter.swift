@@ -85,7 +85,7 @@ final class ShardRouter {
     /// Remembers the source of an EVAL, and returns the hash of an EVALSHA.
     private func noteScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> [UInt8]? {
         guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments) else { return nil }
-        if inner.kind == .eval { sources.remember(words[1]) }
+        if inner.kind == .eval { sources.remember(words) }
         return inner.kind == .evalSHA && words[1].count == 40 ? words[1].array : nil
     }
 
@@ -137,7 +137,7 @@ final class ShardRouter {
             guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments),
                 inner.categories.contains(.scripting)
             else { return nil }
-            if inner.kind == .eval { sources.remember(words[1]) }
+            if inner.kind == .eval { sources.remember(words) }
             let hashes: Range<Int> = inner.kind == .evalSHA ? 1..<2 : inner.fullName == "script|exists" ? 2..<words.count : 0..<0
             for index in hashes { sources.supply(words[index], to: shard) }
             if !hashes.isEmpty && shard == own && sources.isSupplyingOwnShard {
@@ -181,6 +181,8 @@ final class ShardRouter {
         case .shard where command.placement == .unwatch: break
         case .shard(let shard):
             transaction.sharding.add([shard])
+            let inner: Command? = destinations.unwrapped(command, arguments)?.command
+            if inner?.placement == .allShards { transaction.sharding.commandForOwnKeyspace = inner?.fullName }
             // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
             if command.growthFactor != 0, connection.proposalsInFlight == 0,
                 forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
@@ -232,11 +234,15 @@ final class ShardRouter {
         -> Execution
     {
         if !connection.isIdle { return .wait(.mustWait) }
+        if let name = needs.commandForOwnKeyspace {
+            return .abort(
+                reason: CrossShardParameters.refusal("on the cluster port '\(name)' can't be in a transaction across shards"))
+        }
         let error: String? =
             needs.localCommandError
             ?? crossShard.refusal(
-                by: needs.shards, transaction.commandArguments, bytes: transaction.bytes.count, isWrite: transaction.hasWrites,
-                mayGrow: transaction.mayGrow, isTracked: connection.tracking != nil)
+                by: needs.shards, transaction.commandArguments, bytes: transaction.bytes.count, isWrite: true,
+                mayGrow: transaction.mayGrow || !transaction.hasWrites, isTracked: connection.tracking != nil)
         return error.map { .abort(reason: $0) } ?? (crossShard.mustWait(for: needs.shards) ? .wait(.noCapacity) : .acrossShards)
     }
 
@@ -264,6 +270,8 @@ extension QueuedTransaction {
         var subscribes: Bool = false
         /// A command that only the client's node can answer.
         var localCommand: String?
+        /// A command that the cluster port confines to this shard, such as FLUSHALL.
+        var commandForOwnKeyspace: String?
         /// The hashes in its EVALSHA commands.
         var scripts: Set<[UInt8]> = []
 

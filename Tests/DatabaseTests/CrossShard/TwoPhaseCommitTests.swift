@@ -259,6 +259,50 @@ import Testing
         #expect(cluster.settle()[0].contains("the command was executed") && cluster.run("get c") == "$1|2")
     }
 
+    @Test func scriptTravelsOnceForAllItsCalls() {
+        let cluster = ThreeShards()
+        let source = "return(redis.call('incr',KEYS[1]))--" + String(repeating: "x", count: 1_000)
+        let hash = Array(source.utf8).withView { SHA1.hash($0) }.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        cluster[0].run("eval \(source) 1 b")
+        cluster.startMulti("get b", "evalsha \(hash) 1 a", "evalsha \(hash) 1 a")
+        #expect(cluster[0].state.outboxes[ShardID(2)].byteCount < 1_500)
+        #expect(cluster.settle() == [":0|*3|$1|1|:1|:2"])
+        cluster.set("cross-shard-max-bytes", 500)
+        cluster.startMulti("get b", "evalsha \(hash) 1 c")
+        #expect(cluster.settle()[0].contains("CROSSSLOT the scripts of a command"))
+    }
+
+    @Test func connectionThatOverfillsTheParkedCommandsLosesOnlyItsOwn() {
+        let cluster = ThreeShards()
+        cluster.start("mset b 1 a 1")
+        cluster.run("incr b", connection: 2)
+        let large = LogDriver.words("set b") + [[UInt8](repeating: 0x78, count: 40 << 20)]
+        #expect(cluster[0].send(.command, large, from: nil, connection: 1) == "")
+        #expect(cluster[0].send(.command, large, from: nil, connection: 3).hasPrefix("-CLUSTERDOWN shard 0 has 67108864 bytes"))
+        #expect(cluster.settle().contains(":2|+OK") && cluster.isIdle)
+    }
+
+    @Test func longScriptDoesNotUseUpTheTimeForTheReplies() {
+        let cluster = ThreeShards()
+        cluster.start("eval return(redis.call('incr',KEYS[2])) 2 b a")
+        cluster.deliver(from: 0, to: 2)
+        cluster.deliver(from: 2, to: 0)
+        cluster.advance(milliseconds: 6_000)
+        #expect(cluster.settle() == [":0|:1"])
+    }
+
+    @Test func keysOfATagThatIsAlwaysLockedExpire() {
+        let cluster = ThreeShards()
+        for number in 0..<100 { cluster.run("set {b}\(number) 1 px 10") }
+        cluster.start("mset b 1 a 1")
+        cluster.start("mset b 2 c 2")
+        cluster.advance(milliseconds: 20)
+        #expect(cluster[0].machine.keyCount(0) == 100 && !cluster[0].machine.hasExpiredKeys)
+        cluster.deliver(from: 0, to: 2)
+        cluster.deliver(from: 2, to: 0)
+        #expect(cluster[0].machine.keyCount(0) == 1 && cluster[0].state.transactions.lockCount == 1)
+    }
+
     @Test func valueDoesNotMoveIntoAShardWithoutMemory() {
         let cluster = ThreeShards()
         cluster.run("set b value")

@@ -147,6 +147,9 @@ import Testing
             cluster.call("MULTI", "INCR a", "SUBSCRIBE x", "EXEC").contains(
                 "-EXECABORT Transaction discarded because of: CROSSSLOT 'subscribe'"))
         #expect(cluster.call("MULTI", "MSET a 1 b 1", "INFO", "EXEC").contains("this node answers 'info' itself"))
+        #expect(
+            cluster.call("MULTI", "MSET b 1 a 1", "FLUSHALL", "EXEC", to: .cluster).contains("on the cluster port 'flushall'"))
+        #expect(cluster.call("MULTI", "INCR a", "OBJECT IDLETIME b", "EXEC").contains("CROSSSLOT 'object|idletime'"))
         #expect(cluster.call("MSET a 1 b").hasPrefix("-ERR wrong number of arguments"))
         #expect(
             cluster.call("MGET a b", "MSET b 1 a 1", "SWAPDB 0 1", to: .cluster).hasPrefix(

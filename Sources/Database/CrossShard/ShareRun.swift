@@ -1,0 +1,93 @@
+import Base
+import RESP
+
+/// Executes the commands of a share and collects their replies. A script may suspend it.
+final class ShareRun {
+    private unowned let execution: Execution
+    private let share: Share
+    private let bytesMax: Int
+    /// Each reply after its length (varint); nil once they have exceeded their limit.
+    private var replies: ByteBuffer? = ByteBuffer(capacity: 64)
+    private let reply: ByteBuffer = ByteBuffer(capacity: 64)
+    private let arguments: Arguments = Arguments()
+    /// By hash.
+    private var scripts: [[UInt8]: [UInt8]] = [:]
+
+    init(_ share: Share, replyBytesMax: Int, _ execution: Execution) {
+        (self.execution, self.share, bytesMax) = (execution, share, replyBytesMax)
+        for source in share.scripts { scripts[source.withView { SHA1.hash($0) }] = source }
+    }
+
+    /// - Parameters:
+    ///   - time: when the keys were locked. They don't expire in between, or a command could miss a key whose watch has held.
+    ///   - completion: gets the replies, or nil if they are too large.
+    func start(at time: WallTime, _ completion: @escaping ([UInt8]?) -> Void) {
+        let (outer, now): (StateMachine.Item, WallTime) = (execution.item, execution.now)
+        execution.origin.setItem(
+            StateMachine.Item(
+                kind: .transaction, owner: share.client.owner, incarnation: share.client.incarnation,
+                connection: share.client.connection, user: share.user))
+        execution.origin.setTime(time)
+        execution.shard?.isRunningShare = true
+        run(from: 0) { [self] in
+            execution.shard?.isRunningShare = false
+            execution.origin.setTime(now)
+            execution.origin.setItem(outer)
+            completion(replies.map { buffer in withExtendedLifetime(buffer) { buffer.view.array } })
+        }
+    }
+
+    private func run(from first: Int, _ completion: @escaping () -> Void) {
+        for position in first..<share.calls.count {
+            execute(share.calls[position])
+            if execution.isSuspended {
+                return execution.afterScriptEnds { [self] in
+                    collectReply()
+                    run(from: position + 1, completion)
+                }
+            }
+            collectReply()
+        }
+        completion()
+    }
+
+    private func execute(_ call: Share.Call) {
+        arguments.replace(with: call.words)
+        reply.limitGrowth(to: bytesMax)
+        let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)
+        guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else {
+            execution.table.replyError(execution.table.resolve(arguments), arguments, writer)
+            return
+        }
+        execution.select(call.database)
+        if command.kind == .evalSHA, let hash = SHA1.hash(digits: arguments[1]), let source = scripts[hash] {
+            source.withView { _ = execution.storeScript(hash, $0, isLoaded: false) }
+        }
+        if command.isNodeSpecific {
+            writer.error(Execution.nodeSpecificError)
+        } else if command.body != nil {
+            execution.call(command, arguments.views, reply: writer)
+        } else if command.kind == .select {
+            _ = StateMachine.database(selectedBy: arguments[1], writer)
+        } else {
+            _ = GuestTransactionHost().answer(command, arguments, writer)
+        }
+    }
+
+    private func collectReply() {
+        if reply.endLimit() || (replies?.count ?? 0) + reply.count > bytesMax { replies = nil }
+        if let replies { StoredArguments.append(reply.view, to: replies) }
+        reply.removeAll()
+    }
+
+    /// Splits what a run has collected. Nil unless each is one complete reply.
+    static func replies(in bytes: ByteView) -> [[UInt8]]? {
+        var (reader, replies): (ByteReader, [[UInt8]]) = (ByteReader(bytes), [])
+        while reader.remaining > 0 {
+            var scanner: ReplyScanner = ReplyScanner()
+            guard let reply = reader.word(), case .reply(reply.count, _) = scanner.next(in: reply) else { return nil }
+            replies.append(reply.array)
+        }
+        return replies
+    }
+}
