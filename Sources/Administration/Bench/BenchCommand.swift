@@ -46,12 +46,6 @@ struct BenchCommand {
         rounds = values[ifGiven: Tool.rounds] ?? (against == nil ? 1 : 5)
         targets = [Target(name: against == nil ? "" : "A", addresses: try BenchCommand.addresses(values))]
         if let against { targets.append(Target(name: "B", addresses: [against])) }
-        for target in targets where load.workload == .transaction {
-            // The keys of a transaction are random, so nearly every one would fail with CROSSSLOT.
-            if try Connection(to: target.addresses[0]).askForShards() != nil {
-                throw .unsupportedWithShards("bench --workload transaction", use: "bench --workload set")
-            }
-        }
     }
 
     /// The addresses to load: `--server` or the local cluster's leader, or every running node with `--all-nodes`.
