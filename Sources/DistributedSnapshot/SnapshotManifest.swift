@@ -100,8 +100,14 @@ package struct SnapshotManifest: Equatable, Sendable {
             outcome = allowsPartial ? .partial : .aborted
         }
         let recorded: [NodeID] = parts.map(\.nodeIncarnation.node)
-        let holdsAllCommits: Bool = !shards.isEmpty && shards.allSatisfy { 2 * $0.count(where: recorded.contains) > $0.count }
+        let holdsAllCommits: Bool = !shards.isEmpty && shards.allSatisfy { SnapshotManifest.isMajority(recorded, of: $0) }
         if outcome == .aborted || outcome == .partial && !holdsAllCommits { isStrict = false }
+    }
+
+    /// Whether more than half of a shard's members are among `nodes`. It counts learners, because a node does not know who votes in
+    /// other shards. A restore reads that from the parts, and requires a quorum of the voters.
+    package static func isMajority(_ nodes: [NodeID], of members: [NodeID]) -> Bool {
+        2 * members.count(where: nodes.contains) > members.count
     }
 
     /// Whether a channel was opened after its sender recorded its state.

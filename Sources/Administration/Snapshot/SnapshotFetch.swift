@@ -1,4 +1,5 @@
 import ArgumentParsing
+import Base
 import Client
 import Database
 import DistributedSnapshot
@@ -28,14 +29,14 @@ enum SnapshotText {
         text += "\(collected.bytes) bytes in \(path)\n"
         if manifest.outcome != .complete { text += "missing: \(missing(manifest))\n" }
         if !collected.absent.isEmpty { text += "no longer available: \(SnapshotInfo.text(collected.absent))\n" }
+        let stored: [NodeID] = collected.parts.map { NodeID(UInt32(clamping: $0.node)) }
         for shard in manifest.shards where manifest.shardCount > 1 {
-            let stored: Int = collected.parts.count { ShardID(ofNode: $0.node) == shard }
-            let nodes: Int = (manifest.parts.map(\.nodeIncarnation.node) + manifest.missing.map(\.node)).count {
+            let members: [NodeID] = (manifest.parts.map(\.nodeIncarnation.node) + manifest.missing.map(\.node)).filter {
                 $0.shard == shard
             }
-            if 2 * stored > nodes { continue }
-            text +=
-                "only \(stored) of the \(nodes) nodes of shard \(shard) have a part, but a restore needs a quorum of every shard\n"
+            if SnapshotManifest.isMajority(stored, of: members) { continue }
+            text += "only \(stored.count { $0.shard == shard }) of the \(members.count) nodes of shard \(shard) "
+            text += "have a part, but a restore needs a quorum of every shard\n"
         }
         return text
     }
