@@ -2,9 +2,9 @@ import Base
 import Database
 import DistributedSnapshot
 
-/// Checks that the restored states of a snapshot's shards fit together (docs/internals/snapshot-restoring.md, "Several shards").
+/// Checks that the restored states of a cluster's shards fit together (docs/internals/snapshot-restoring.md, "Several shards").
 ///
-/// It keeps only a few numbers of each state, so the caller can load one shard at a time.
+/// It keeps none of a state's data, so the caller can load one shard at a time.
 package struct CrossShardVerification {
     /// What one shard's state says about itself and the others. The arrays are indexed by shard.
     private struct Summary {
@@ -12,8 +12,7 @@ package struct CrossShardVerification {
         let seed: UInt64
         let identities: [UInt64?]
         let outboxes: [Outboxes.Box]
-        /// The number of the last message that it has applied.
-        let received: [UInt64]
+        let transactions: TransactionVerification.Shard
     }
 
     private var summaries: [Summary] = []
@@ -23,13 +22,13 @@ package struct CrossShardVerification {
 
     /// Takes a restored state. That of an unsharded cluster is ignored.
     package mutating func add(_ machine: StateMachine) {
-        guard let state = machine.shard else { return }
+        guard let state = machine.shard, let transactions = TransactionSummary(machine) else { return }
         let shards: [ShardID] = state.record.slots.shards
         summaries.append(
             Summary(
                 record: state.record, seed: machine.seed, identities: shards.map { state.members(of: $0)?.identity },
                 outboxes: shards.map { state.outboxes[$0] },
-                received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 }))
+                transactions: .init(transactions, received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 })))
     }
 
     /// Notes a shard that can't be restored.
@@ -41,6 +40,8 @@ package struct CrossShardVerification {
         let restorable: String = "every shard can be restored"
         let related: String = "the shards belong to one cluster"
         let delivered: String = "no message between shards is lost, or received without being sent"
+        let agreed: String = "the shards agree on every open transaction"
+        let transactions: [TransactionVerification] = transactions
         return [
             CutVerification.Check(
                 name: restorable, label: restorable, items: "shards", count: summaries.count, problems: failures),
@@ -50,6 +51,9 @@ package struct CrossShardVerification {
                 name: delivered, label: delivered, items: "messages",
                 count: pairs.reduce(0) { $0 + Int(clamping: $1.from.outboxes[$1.to.record.shard.rawValue].last) },
                 problems: pairs.compactMap(Self.messageProblem)),
+            CutVerification.Check(
+                name: agreed, label: agreed, items: "shares", count: transactions.reduce(0) { $0 + $1.count },
+                problems: transactions.flatMap(\.problems)),
         ]
     }
 
@@ -62,6 +66,16 @@ package struct CrossShardVerification {
         summaries.flatMap { from in summaries.filter { $0.record.shard != from.record.shard }.map { (from, $0) } }
     }
 
+    /// Leaves out two shards whose messages don't fit, which would only repeat that problem for each transaction.
+    private var transactions: [TransactionVerification] {
+        let fitting: [(from: Summary, to: Summary)] = pairs.filter {
+            Self.messageProblem($0, $1) == nil && Self.messageProblem($1, $0) == nil
+        }
+        return (summaries.map { ($0, $0) } + fitting).map {
+            TransactionVerification(home: $0.transactions, participant: $1.transactions)
+        }
+    }
+
     private static func mismatch(_ from: Summary, _ to: Summary) -> String? {
         let (one, other): (ShardID, ShardID) = (from.record.shard, to.record.shard)
         if let known = from.identities[other.rawValue], known != to.record.identity {
@@ -72,10 +86,19 @@ package struct CrossShardVerification {
 
     private static func messageProblem(_ from: Summary, _ to: Summary) -> String? {
         let (sender, receiver): (ShardID, ShardID) = (from.record.shard, to.record.shard)
-        let (box, received): (Outboxes.Box, UInt64) = (from.outboxes[receiver.rawValue], to.received[sender.rawValue])
+        let (box, received): (Outboxes.Box, UInt64) = (
+            from.outboxes[receiver.rawValue], to.transactions.received[sender.rawValue]
+        )
         if box.acknowledged <= received && received <= box.last { return nil }
+        let consequence: String =
+            received > box.last
+            ? "\(messages(box.last + 1, received)) never sent" : "\(messages(received + 1, box.acknowledged)) lost"
         return "shard \(sender) has sent \(box.last) messages to shard \(receiver) and removed \(box.acknowledged) of them, "
-            + "but shard \(receiver) has received \(received)"
+            + "but shard \(receiver) has received \(received), so \(consequence)"
+    }
+
+    private static func messages(_ first: UInt64, _ last: UInt64) -> String {
+        first == last ? "message \(first) was" : "messages \(first) to \(last) were"
     }
 }
 

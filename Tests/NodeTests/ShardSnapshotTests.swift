@@ -142,11 +142,11 @@ import Testing
         let later = try take(cluster)
         #expect(
             problems([try restore(0, earlier, cluster), try restore(1, later, cluster)]) == [
-                "shard 0 has sent 1 messages to shard 1 and removed 1 of them, but shard 1 has received 2"
+                "shard 0 has sent 1 messages to shard 1 and removed 1 of them, but shard 1 has received 2, so message 2 was never sent"
             ])
         #expect(
             problems([try restore(0, later, cluster), try restore(1, earlier, cluster)]) == [
-                "shard 0 has sent 2 messages to shard 1 and removed 2 of them, but shard 1 has received 1"
+                "shard 0 has sent 2 messages to shard 1 and removed 2 of them, but shard 1 has received 1, so message 2 was lost"
             ])
     }
 

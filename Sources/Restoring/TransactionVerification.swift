@@ -1,0 +1,95 @@
+import Base
+import Database
+
+/// Checks that a shard and the transactions of one home agree, given the messages between them that are not applied yet
+/// (docs/internals/snapshot-restoring.md, "Transactions across shards").
+///
+/// The home sends a shard nothing but `release` while it waits for an answer, and messages arrive in order. So the last message
+/// in each direction decides what the shard must hold.
+struct TransactionVerification {
+    /// A shard's `TransactionSummary` without the payloads of its messages.
+    struct Shard {
+        let id: ShardID
+        fileprivate let coordinated: [TransactionSummary.Coordinated]
+        fileprivate let shares: [(home: ShardID, id: UInt64, isLocked: Bool)]
+        fileprivate let sent: [(to: ShardID, number: UInt64, id: UInt64, kind: TransactionMessage.Kind)]
+        /// By sender: the number of the last message that it has applied.
+        let received: [UInt64]
+
+        init(_ summary: TransactionSummary, received: [UInt64]) {
+            (id, coordinated, shares, self.received) = (summary.shard, summary.coordinated, summary.shares, received)
+            sent = summary.sent.map { ($0.to, $0.number, $0.message.id, $0.message.kind) }
+        }
+
+        fileprivate func messagesUnderWay(to other: Shard) -> [(id: UInt64, kind: TransactionMessage.Kind)] {
+            sent.filter { $0.to == other.id && $0.number > other.received[id.rawValue] }.map { ($0.id, $0.kind) }
+        }
+    }
+
+    /// What the two states say about one transaction.
+    private struct Progress {
+        enum Expectation { case nothing, vote, locks, replies }
+        enum Share { case absent, waiting, locked }
+
+        var expected: Expectation = .nothing
+        var share: Share = .absent
+        /// From the home, in order.
+        var requests: [TransactionMessage.Kind] = []
+        /// The last message to the home.
+        var answer: TransactionMessage.Kind?
+
+        /// Completes the sentence "transaction N of shard H ...".
+        func problem(in shard: ShardID) -> String? {
+            switch expected {
+            case .nothing:
+                if requests.contains(.commit) { return "has a commit on its way to shard \(shard), but does not wait for it" }
+                if requests.last == .release || requests.isEmpty && share == .absent { return nil }
+                return "has a share in shard \(shard) that it will never commit or release"
+            case .vote: return getsVote ? nil : "waits for a vote that shard \(shard) will never send"
+            case .locks: return share == .locked && requests.isEmpty ? nil : "counts on locks that shard \(shard) does not hold"
+            case .replies:
+                let isExecuted: Bool = requests.isEmpty && share == .absent && (answer == .done || answer == .doneWithoutReplies)
+                if isExecuted || requests == [.commit] && share == .locked { return nil }
+                return "is committed, but shard \(shard) has not executed its share and never will"
+            }
+        }
+
+        private var getsVote: Bool {
+            if let last = requests.last { return last == .lock || last == .tryLock }
+            return switch share {
+            case .waiting: true
+            case .locked: answer == .locked
+            case .absent: answer == .busy || answer == .lostWatch || answer == .refused
+            }
+        }
+    }
+
+    /// The number of shares that were checked.
+    let count: Int
+    let problems: [String]
+
+    /// The two may be the same shard. No message between them may be lost.
+    init(home: Shard, participant: Shard) {
+        var all: [UInt64: Progress] = [:]
+        for transaction in home.coordinated {
+            if transaction.locked.contains(participant.id) { all[transaction.id, default: Progress()].expected = .locks }
+            if transaction.asked.contains(participant.id) {
+                all[transaction.id, default: Progress()].expected = transaction.isCommitted ? .replies : .vote
+            }
+        }
+        for share in participant.shares where share.home == home.id {
+            all[share.id, default: Progress()].share = share.isLocked ? .locked : .waiting
+        }
+        for (id, kind) in home.messagesUnderWay(to: participant) where Self.requests.contains(kind) {
+            all[id, default: Progress()].requests.append(kind)
+        }
+        for (id, kind) in participant.messagesUnderWay(to: home) where !Self.requests.contains(kind) { all[id]?.answer = kind }
+        count = all.count
+        problems = all.ordered { $0.key < $1.key }.compactMap { id, progress in
+            progress.problem(in: participant.id).map { "transaction \(id) of shard \(home.id) \($0)" }
+        }
+    }
+
+    /// The ids of these messages are the sender's. Those of the others are the receiver's.
+    private static let requests: [TransactionMessage.Kind] = [.lock, .tryLock, .commit, .release]
+}
