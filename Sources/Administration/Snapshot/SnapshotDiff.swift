@@ -9,6 +9,8 @@ import Transfer
 
 /// `kvctl snapshot diff A B`: compares two snapshots, which may come from different clusters.
 enum SnapshotDiff {
+    private typealias Loaded = (side: SnapshotDifference.Side, machine: StateMachine)
+
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let isQuiet = values[Tool.json]
         let (first, second) = (
@@ -20,9 +22,10 @@ enum SnapshotDiff {
                     + "\(second.manifest.shardCount); only snapshots with the same number of shards can be compared")
         }
         var differences: [SnapshotDifference] = []
+        var readers: [SnapshotReader] = [first, second].map { SnapshotReader($0, isQuiet: isQuiet) }
         for shard in first.manifest.shards {
-            let before = try side(try first.parts(of: shard, isQuiet: isQuiet))
-            let after = try side(try second.parts(of: shard, isQuiet: isQuiet))
+            let before: Loaded = try side(shard, &readers[0])
+            let after: Loaded = try side(shard, &readers[1])
             differences.append(
                 SnapshotDifference(
                     before: before.side, after: after.side,
@@ -38,10 +41,18 @@ enum SnapshotDiff {
         return 0
     }
 
+    private static func side(_ shard: ShardID, _ reader: inout SnapshotReader) throws(Failure) -> Loaded {
+        let (snapshot, isQuiet): (SnapshotDirectory, Bool) = (reader.snapshot, reader.isQuiet)
+        return try reader.read { () throws(Failure) in
+            let loaded: Loaded = try side(try snapshot.parts(of: shard, isQuiet: isQuiet))
+            return (loaded.side.problem == nil ? loaded.machine : nil, loaded)
+        } unreadable: {
+            Console.error("shard \(shard) may show half of a transaction, because \($0.message)\n")
+        }
+    }
+
     /// A snapshot's summary and restored data. If it can't be restored, uses the part with the highest applied index.
-    private static func side(
-        _ parts: SnapshotParts
-    ) throws(Failure) -> (side: SnapshotDifference.Side, machine: StateMachine) {
+    private static func side(_ parts: SnapshotParts) throws(Failure) -> Loaded {
         let (snapshot, manifest): (SnapshotDirectory, SnapshotManifest) = (parts.directory, parts.directory.manifest)
         guard let advanced = parts.mostAdvanced else {
             throw Failure(

@@ -1,4 +1,5 @@
 import ArgumentParsing
+import Base
 import Client
 import Database
 import Node
@@ -25,8 +26,15 @@ enum SnapshotExport {
         let isJSON: Bool = values[Tool.json]
         let output: NewFile = try NewFile(values[file], replaces: values[replace])
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
-        let parts: SnapshotParts = try snapshot.parts(of: try shard(values, of: snapshot), isQuiet: isJSON, toleratesDamage: true)
-        let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
+        let shard: ShardID = try shard(values, of: snapshot)
+        var reader: SnapshotReader = SnapshotReader(snapshot, isQuiet: isJSON)
+        let restoration: Restoration = try reader.read { () throws(Failure) in
+            let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isJSON, toleratesDamage: true)
+            let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
+            return (restoration.machine, restoration)
+        } unreadable: { (failure: Failure) throws(Failure) in
+            throw failure
+        }
         let export = try StateExport(
             restoration.machine, to: output, keepsFieldTTLs: !values[dropFieldTTLs], tool: "kvctl \(Version.coracle)",
             showsProgress: !isJSON)

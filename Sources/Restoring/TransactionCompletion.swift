@@ -1,0 +1,34 @@
+import Base
+import Consensus
+import Database
+
+/// Lets a tool read a restored shard's keys without seeing half of a transaction.
+///
+/// A home executes its share when it commits, and the other shards later. A cut in between has the commit in the home's outbox.
+/// This type keeps those commits, so the caller can load one shard at a time.
+package struct TransactionCompletion {
+    /// By home.
+    private var commits: [ShardID: [TransactionSummary.Sent]] = [:]
+
+    package init() {}
+
+    /// Takes a restored state before `complete` changes it. That of an unsharded cluster is ignored.
+    package mutating func add(_ machine: StateMachine) {
+        guard let summary = TransactionSummary(machine) else { return }
+        commits[summary.shard] = summary.sent.filter { $0.message.kind == .commit }
+    }
+
+    /// The shards that must be added before `complete` can finish all of this state's committed transactions.
+    package func missingHomes(of machine: StateMachine) -> [ShardID] {
+        let homes: [ShardID] = TransactionSummary(machine)?.shares.filter(\.isLocked).map(\.home) ?? []
+        return Set(homes).filter { commits[$0] == nil }.ordered()
+    }
+
+    /// Executes this state's shares of the committed transactions. Afterwards the state can be read, but not restored.
+    package func complete(_ machine: StateMachine) {
+        guard let summary = TransactionSummary(machine), summary.shares.contains(where: \.isLocked) else { return }
+        let sent: [TransactionSummary.Sent] = commits.ordered { $0.key < $1.key }.flatMap(\.value)
+        let payload: [UInt8] = machine.payloadCompletingTransactions(sent)
+        machine.apply([Entry(term: machine.appliedTerm, index: machine.appliedIndex.next, kind: .command, payload: payload)])
+    }
+}
