@@ -88,7 +88,7 @@ package struct PointInTimeRecovery {
         machine.resetSessions()
     }
 
-    private static func requireOneCluster(_ nodes: [StoppedNode]) throws(PointInTimeRecoveryError) {
+    static func requireOneCluster(_ nodes: [StoppedNode]) throws(PointInTimeRecoveryError) {
         check(!nodes.isEmpty, "a recovery reads at least one directory")
         for (position, node) in nodes.enumerated() {
             if node.identity.clusterID != nodes[0].identity.clusterID {

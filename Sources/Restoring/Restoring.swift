@@ -7,5 +7,7 @@
 // - `CutVerification` checks that a snapshot's parts form one consistent cut.
 // - `Restoration` chooses the state and the log entries of a snapshot that the new cluster starts with.
 // - `StoppedNode` reads a stopped node's files, and `PointInTimeRecovery` replays its log up to a chosen entry.
+// - `ShardedRecovery` does that for each shard, and `CrossShardVerification` checks that restored shards fit together.
+// - `TransactionCompletion` finishes the committed transactions in a restored shard, for tools that read its keys.
 // - `LogArchive` reads the log that `kvctl snapshot schedule` archived, and `ArchiveRecovery` replays it on top of a snapshot.
 // - `RestoredDirectory` writes a node's files, with `StateFileStream` for the state file.

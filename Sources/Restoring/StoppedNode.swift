@@ -136,6 +136,17 @@ package struct StoppedNode {
             ?? StateMachine(seed: identity.clusterID.high ^ identity.clusterID.low, table: commands, version: .first)
     }
 
+    /// The earliest state that is not blank, and so says whether the cluster is sharded; nil if the files have none.
+    func firstState(commands: CommandTable) throws(StorageError) -> StateMachine? {
+        guard let index = earliestState?.index, let machine = try loadState(atOrBefore: index, commands: commands) else {
+            return nil
+        }
+        let replay: LogReplay = LogReplay(machine, through: lastIndex)
+        // A later entry may be one that crashes the state machine.
+        if machine.isBlank { try forEachEntry(after: machine.appliedIndex) { if machine.isBlank { replay.take($0) } } }
+        return machine.isBlank ? nil : machine
+    }
+
     // MARK: readers
 
     /// Computes the log's final index range, terms and configurations from its WAL records.

@@ -29,9 +29,9 @@ import Client
     }
 
     @Test func unsupportedFeatureIsRefusedOnlyWithShards() throws {
-        try cluster(shards: 1).requireUnsharded(for: "recover", use: "snapshot restore")
+        try cluster(shards: 1).requireUnsharded(for: "cluster remove", use: "member remove")
         let sharded: ClusterFile = try cluster(shards: 2)
-        #expect(throws: Failure.self) { try sharded.requireUnsharded(for: "recover", use: "snapshot restore") }
+        #expect(throws: Failure.self) { try sharded.requireUnsharded(for: "cluster remove", use: "member remove") }
     }
 
     @Test func shardComesFromTheOptionOrTheNode() throws {

@@ -1,5 +1,6 @@
 import Base
 import Commands
+import Database
 import DistributedSnapshot
 import Node
 import Restoring
@@ -26,9 +27,15 @@ extension MiniCluster {
     static func files(
         _ restoration: Restoration, node: NodeID, of count: Int, in cluster: ClusterID, budget: Int = 1 << 20
     ) -> [FileName: [UInt8]] {
+        files(restoration.machine, node: node, of: count, in: cluster, budget: budget)
+    }
+
+    static func files(
+        _ machine: StateMachine, node: NodeID, of count: Int, in cluster: ClusterID, budget: Int = 1 << 20
+    ) -> [FileName: [UInt8]] {
         let identity = NodeIdentity(clusterID: cluster, nodeID: node, salt: 7)
         var directory = RestoredDirectory(
-            restoration.machine, identity: identity, nodeCount: count, fileID: UInt64(node.rawValue) * 31)
+            machine, identity: identity, nodeCount: count, fileID: UInt64(node.rawValue) * 31)
         var files: [FileName: [UInt8]] = [NodeIdentity.fileName: identity.encode()]
         while true {
             let actions = directory.next(budgetBytes: budget)

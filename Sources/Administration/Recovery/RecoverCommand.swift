@@ -28,8 +28,11 @@ enum RecoverCommand {
             applied. 'kvctl log inspect --commands' shows indexes and times.
 
                 kvctl --data ./new recover --to-index 4710 node-1 node-2 node-3
+
+            For a sharded cluster, pass the directories of all shards. --to-index then applies to the shard that --shard names, \
+            and --to-time is not supported.
             """,
-        declares: [toIndex, toTime, allowMinority, Tool.restoredNodes, Tool.clientPort, Tool.peerPort, directories],
+        declares: [toIndex, Tool.shard, toTime, allowMinority, Tool.restoredNodes, Tool.clientPort, Tool.peerPort, directories],
         action: .recover)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
@@ -49,25 +52,79 @@ enum RecoverCommand {
                 throw Failure("can't read the node directory '\(source.path)': \(error). Leave it out to recover from the others")
             }
         }
+        let clusterID: ClusterID = try ClusterUp.generateClusterID()
+        var cluster: ClusterFile?
+        var shards: [RecoveryReportText.Shard] = []
+        try recover(nodes, to: point, values) { recovery throws(Failure) in
+            bar.clear()
+            let layout: ClusterFile = if let cluster { cluster } else { try newCluster(like: recovery, clusterID, values) }
+            cluster = layout
+            let bytes: Int = try target.writeShard(
+                recovery.machine, of: layout, clusterID: clusterID, stateBytes: recovery.machine.usedMemory, isQuiet: isJSON)
+            let logPath: String = zip(nodes, sources).first { $0.0.identity.nodeID == recovery.mostUpToDate }?.1.path ?? ""
+            shards.append(RecoveryReportText.Shard(recovery, bytes: bytes, logPath: logPath))
+        }
+        guard let cluster else { unreachable("a cluster has at least one shard") }
+        try target.finish(cluster)
+        let report: RecoveryReportText = RecoveryReportText(
+            shards: shards, oldCluster: nodes[0].identity.clusterID, cluster: cluster, path: target.path)
+        Console.output(isJSON ? report.json : report.text)
+        return 0
+    }
+
+    /// Calls `write` with the state of each shard, or once for an unsharded cluster. What it wrote is valid only if this returns.
+    private static func recover(
+        _ nodes: [StoppedNode], to point: PointInTimeRecovery.Target, _ values: Values,
+        write: (PointInTimeRecovery) throws(Failure) -> Void
+    ) throws(Failure) {
+        if let slots = ShardedRecovery.slots(of: nodes, commands: .standard) {
+            let limit: ShardedRecovery.Limit? = try limit(point, shard: values[ifGiven: Tool.shard], in: slots)
+            var recovery: ShardedRecovery = try explaining { () throws(ShardedRecoveryError) in
+                try ShardedRecovery(nodes, of: slots, limit: limit, allowsMinority: values[allowMinority], commands: .standard)
+            }
+            while let shard = try explaining({ () throws(ShardedRecoveryError) in try recovery.next() }) { try write(shard) }
+            return
+        }
         let recovery: PointInTimeRecovery
         do throws(PointInTimeRecoveryError) {
             recovery = try PointInTimeRecovery(nodes, to: point, allowsMinority: values[allowMinority], commands: .standard)
         } catch {
             throw Failure("can't recover: \(explain(error))")
         }
-        bar.clear()
-        let clusterID = try ClusterUp.generateClusterID()
-        let cluster = try ClusterFile(
-            .init(
-                nodes: values[ifGiven: Tool.restoredNodes] ?? recovery.voters.count, clientPort: values[ifGiven: Tool.clientPort],
-                peerPort: values[ifGiven: Tool.peerPort]), clusterID: clusterID)
-        let bytes = try target.write(
-            recovery.machine, as: cluster, clusterID: clusterID, stateBytes: recovery.machine.usedMemory, isQuiet: isJSON)
-        let report = RecoveryReportText(
-            recovery: recovery, oldCluster: nodes[0].identity.clusterID, cluster: cluster, path: target.path, bytes: bytes,
-            logPath: zip(nodes, sources).first { $0.0.identity.nodeID == recovery.mostUpToDate }?.1.path ?? "")
-        Console.output(isJSON ? report.json : report.text)
-        return 0
+        if let record = recovery.machine.shard?.record {
+            let others: [ShardID] = record.slots.shards.filter { $0 != record.shard }
+            throw Failure("can't recover: \(explain(.shardsMissing(others, shardCount: record.slots.shardCount)))")
+        }
+        if values[ifGiven: Tool.shard] ?? 0 != 0 { throw .usage("the cluster is not sharded; omit --shard") }
+        try write(recovery)
+    }
+
+    private static func limit(_ point: PointInTimeRecovery.Target, shard: Int?, in slots: SlotMap) throws(Failure)
+        -> ShardedRecovery.Limit?
+    {
+        switch point {
+        case .endOfLog:
+            if shard != nil { throw .usage("all shards are recovered together; use --shard only with --to-index") }
+            return nil
+        case .index(let index):
+            if shard == nil { throw .usage("each shard has its own log; name the shard of --to-index with --shard") }
+            return ShardedRecovery.Limit(shard: try ShardChoice(number: shard, node: nil).shard(in: slots), index: index)
+        case .time:
+            throw .usage(
+                "a sharded cluster can't be recovered with --to-time, because the shards' clocks differ and a transaction could be "
+                    + "cut in half. To go back in time, use 'kvctl snapshot restore'")
+        }
+    }
+
+    /// By default, every shard gets as many nodes as the first one had voters.
+    private static func newCluster(like recovery: PointInTimeRecovery, _ id: ClusterID, _ values: Values) throws(Failure)
+        -> ClusterFile
+    {
+        let request: ClusterFile.Request = ClusterFile.Request(
+            nodes: values[ifGiven: Tool.restoredNodes] ?? recovery.voters.count,
+            shards: recovery.machine.shard?.record.slots.shardCount, clientPort: values[ifGiven: Tool.clientPort],
+            peerPort: values[ifGiven: Tool.peerPort])
+        return try ClusterFile(request, clusterID: id)
     }
 
     private static func point(_ values: Values) throws(Failure) -> PointInTimeRecovery.Target {
@@ -90,7 +147,6 @@ enum RecoverCommand {
             }
             let directory = ClusterDirectory(path)
             let cluster: ClusterFile? = try directory.fileIfPresent()
-            try cluster?.requireUnsharded(for: "recover", use: "snapshot restore")
             for path in cluster?.nodes.map({ directory.directory(of: $0) }) ?? [path] {
                 sources.append(try LogDirectory(path))
             }
@@ -112,26 +168,62 @@ enum RecoverCommand {
         return resolved(parent.isEmpty ? "." : parent) + last + "/"
     }
 
-    static func explain(_ error: PointInTimeRecoveryError) -> String {
+    // MARK: errors
+
+    private static func explaining<Value>(_ body: () throws(ShardedRecoveryError) -> Value) throws(Failure) -> Value {
+        do throws(ShardedRecoveryError) { return try body() } catch { throw Failure("can't recover: \(explain(error))") }
+    }
+
+    private static let problemsMax: Int = 10
+
+    private static func explain(_ error: ShardedRecoveryError) -> String {
+        func list(_ shards: [ShardID]) -> String { shards.map { "shard \($0)" }.joined(separator: ", ") }
+        switch error {
+        case .nodes(let error): return explain(error)
+        case .foreignNode(let node, let count):
+            return "node \(node) belongs to none of the \(count) shards; leave out its directory"
+        case .shardsMissing(let shards, let count):
+            return
+                "the cluster has \(count) shards, and no directory belongs to \(list(shards)). Pass the node directories of all "
+                + "shards; if a shard has lost all of them, restore a snapshot"
+        case .shard(let shard, let error):
+            return "in shard \(shard), \(explain(error, indexOption: "--shard \(shard) --to-index"))"
+        case .notThisShard(let shard, let count, let index):
+            return "the state after entry \(index) of shard \(shard)'s log is not yet shard \(shard) of \(count). "
+                + "Choose a higher --to-index, or restore a snapshot if its nodes have lost their data"
+        case .inconsistent(let problems, let limit, let minorities):
+            var lines: [String] = Array(problems.prefix(problemsMax))
+            if problems.count > problemsMax { lines.append("and \(counted(problems.count - problemsMax, "more problem"))") }
+            var advice: [String] = []
+            if let limit { advice.append("choose a --to-index above \(limit.index)") }
+            if !minorities.isEmpty { advice.append("add more directories of \(list(minorities))") }
+            if advice.isEmpty { advice.append("copy the directories again after all nodes have stopped") }
+            return "the recovered shards would not fit together, which could leave half of a transaction:\n"
+                + lines.map { "  \($0)\n" }.joined()
+                + "Nothing was written. Either \(advice.joined(separator: ", ")), or restore a snapshot"
+        }
+    }
+
+    static func explain(_ error: PointInTimeRecoveryError, indexOption: String = "--to-index") -> String {
         func list(_ nodes: [NodeID]) -> String { nodes.isEmpty ? "none" : nodes.map { "\($0)" }.joined(separator: ", ") }
         switch error {
         case .differentClusters(let one, let other): return "the directories belong to different clusters, \(one) and \(other)"
         case .duplicateNode(let node): return "two of the directories belong to node \(node); name each node once"
         case .noQuorum(let counted, let voters, let committed):
             return "the given nodes with complete data (\(list(counted))) are not a quorum of the voters (\(list(voters))), so "
-                + "acknowledged writes after entry \(committed) may be missing. Add more directories, choose --to-index \(committed) "
+                + "acknowledged writes after entry \(committed) may be missing. Add more directories, choose \(indexOption) \(committed) "
                 + "or lower, or accept the loss with --allow-minority"
         case .beyondLog(let index, let last): return "there is no entry \(index); the log ends with entry \(last)"
         case .beforeCluster(let first):
             return
                 "the cluster did not exist at that time: its first log entry is from \(CommandText.text(first)). Times are in UTC"
         case .compacted(let earliest?, let time):
-            return "the logs are compacted beyond that point. The earliest possible one is --to-index \(earliest)"
+            return "the logs are compacted beyond that point. The earliest possible one is \(indexOption) \(earliest)"
                 + (time.map { " (\(CommandText.text($0)))" } ?? "") + "; for an earlier state, restore a snapshot"
         case .compacted: return "the logs are compacted and their state files are missing; restore a snapshot"
         case .unreadable(let node, let error): return "the files of node \(node) can't be read: \(error)"
         case .malformedEntry(let index):
-            return "entry \(index) can't be decoded. Use the kvctl of the nodes' release, or --to-index \(index.previous)"
+            return "entry \(index) can't be decoded. Use the kvctl of the nodes' release, or \(indexOption) \(index.previous)"
         case .newerVersion(let version):
             return
                 "the cluster has version \(version), and this kvctl supports versions up to \(ClusterVersion.newest); use a newer kvctl"

@@ -5,59 +5,101 @@ import Database
 import Node
 import Restoring
 
-/// The final report of `kvctl recover`: the state that it built, and the log entries that it left out.
+/// The final report of `kvctl recover`: the states that it built, and the log entries that it left out.
 struct RecoveryReportText {
-    let recovery: PointInTimeRecovery
+    /// What was recovered for one shard, or for an unsharded cluster. It does not keep the state.
+    struct Shard {
+        fileprivate let keys: Int
+        fileprivate let hasQuorum: Bool
+        fileprivate let bytes: Int
+        private let source: NodeID
+        private let mostUpToDate: NodeID
+        private let index: LogIndex
+        private let time: WallTime
+        private let excluded: PointInTimeRecovery.ExcludedEntries
+        private let logPath: String
+
+        /// - Parameters:
+        ///   - bytes: the size of its new state files.
+        ///   - logPath: the directory with the most up-to-date log.
+        init(_ recovery: PointInTimeRecovery, bytes: Int, logPath: String) {
+            keys = (0..<Execution.databases).reduce(0) { $0 + recovery.machine.keyCount($1) }
+            (hasQuorum, source, mostUpToDate) = (recovery.hasQuorum, recovery.source, recovery.mostUpToDate)
+            (index, time, excluded) = (recovery.machine.appliedIndex, recovery.machine.time, recovery.excluded)
+            (self.bytes, self.logPath) = (bytes, logPath)
+        }
+
+        private var excludedEntryCount: Int { Int(max(excluded.lastIndex, index).rawValue - index.rawValue) }
+
+        fileprivate var text: String {
+            var text: String = "through entry \(index) (\(CommandText.text(time))) "
+            text += "from the files of node \(source): \(counted(keys, "key"))\n" + excludedText
+            if hasQuorum { return text }
+            return text
+                + "The directories are not a quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
+        }
+
+        private var excludedText: String {
+            if excludedEntryCount == 0 { return "left out: nothing, the log ends there\n" }
+            var text: String = "left out: entries \(index.next) to \(excluded.lastIndex), "
+            text += "with \(counted(excluded.commandCount, "client command"))"
+            text += (excluded.lastTime.map { ", the last at \(CommandText.text($0))" } ?? "") + "\n"
+            for (index, time, command) in excluded.commands { text += "  " + CommandText.line(command, index: index, time: time) }
+            if excluded.unlistedEntries > 0 {
+                text += "  not counted: the commands of \(counted(excluded.unlistedEntries, "entry", "entries")) "
+                text += "that the log of node \(mostUpToDate) has compacted or that can't be decoded\n"
+            }
+            return text + "list them:  kvctl log inspect --commands --full --from-index \(index.next) \(shellWord(logPath))\n"
+        }
+
+        fileprivate var fields: [(String, String)] {
+            let commands: [String] = excluded.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
+            let leftOut: [(String, String)] = [
+                ("entries", "\(excludedEntryCount)"), ("lastIndex", "\(excluded.lastIndex)"),
+                ("commands", "\(excluded.commandCount)"), ("unlistedEntries", "\(excluded.unlistedEntries)"),
+                ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
+            ]
+            return [
+                ("source", "\(source)"), ("index", "\(index)"), ("time", "\(time.milliseconds)"), ("keys", "\(keys)"),
+                ("quorum", "\(hasQuorum)"), ("bytes", "\(bytes)"), ("leftOut", JSON.object(leftOut)),
+            ]
+        }
+    }
+
+    let shards: [Shard]
     let oldCluster: ClusterID
     let cluster: ClusterFile
     let path: String
-    let bytes: Int
-    /// The directory with the most up-to-date log.
-    let logPath: String
 
-    private var index: LogIndex { recovery.machine.appliedIndex }
-    private var keys: Int { (0..<Execution.databases).reduce(0) { $0 + recovery.machine.keyCount($1) } }
-    private var excludedEntryCount: Int { Int(max(recovery.excluded.lastIndex, index).rawValue - index.rawValue) }
+    private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
+    private var bytes: Int { shards.reduce(0) { $0 + $1.bytes } }
 
     var text: String {
-        var text = "recovered cluster \(oldCluster) through entry \(index) (\(CommandText.text(recovery.machine.time))) "
-        text += "from the files of node \(recovery.source): \(counted(keys, "key"))\n" + excludedText
-        if !recovery.hasQuorum {
-            text += "The directories are not a quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
+        var text: String = "recovered cluster \(oldCluster)"
+        if shards.count == 1 {
+            text += " " + shards[0].text
+        } else {
+            text += ": \(counted(shards.count, "shard")), \(counted(keys, "key"))\n"
+            for (number, shard) in shards.enumerated() {
+                text += "shard \(number): " + shard.text.split(separator: "\n").joined(separator: "\n  ") + "\n"
+            }
         }
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
         return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }
 
-    private var excludedText: String {
-        let excluded = recovery.excluded
-        if excludedEntryCount == 0 { return "left out: nothing, the log ends there\n" }
-        var text =
-            "left out: entries \(index.next) to \(excluded.lastIndex), with \(counted(excluded.commandCount, "client command"))"
-        text += (excluded.lastTime.map { ", the last at \(CommandText.text($0))" } ?? "") + "\n"
-        for (index, time, command) in excluded.commands { text += "  " + CommandText.line(command, index: index, time: time) }
-        if excluded.unlistedEntries > 0 {
-            text +=
-                "  not counted: the commands of \(counted(excluded.unlistedEntries, "entry", "entries")) that the log of node "
-            text += "\(recovery.mostUpToDate) has compacted or that can't be decoded\n"
-        }
-        return text + "list them:  kvctl log inspect --commands --full --from-index \(index.next) \(shellWord(logPath))\n"
-    }
-
     var json: String {
-        let excluded = recovery.excluded
-        let commands = excluded.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
-        let leftOutFields: [(String, String)] = [
-            ("entries", "\(excludedEntryCount)"), ("lastIndex", "\(excluded.lastIndex)"),
-            ("commands", "\(excluded.commandCount)"),
-            ("unlistedEntries", "\(excluded.unlistedEntries)"), ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
-        ]
-        return JSON.object([
+        let common: [(String, String)] = [
             ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
-            ("oldCluster", JSON.string("\(oldCluster)")), ("source", "\(recovery.source)"), ("index", "\(index)"),
-            ("time", "\(recovery.machine.time.milliseconds)"), ("keys", "\(keys)"), ("quorum", "\(recovery.hasQuorum)"),
-            ("bytes", "\(bytes)"), ("leftOut", JSON.object(leftOutFields)),
-        ]) + "\n"
+            ("oldCluster", JSON.string("\(oldCluster)")),
+        ]
+        if shards.count == 1 { return JSON.object(common + shards[0].fields) + "\n" }
+        let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }
+        let totals: [(String, String)] = [
+            ("shards", JSON.list(list)), ("keys", "\(keys)"), ("quorum", "\(shards.allSatisfy(\.hasQuorum))"),
+            ("bytes", "\(bytes)"),
+        ]
+        return JSON.object(common + totals) + "\n"
     }
 }

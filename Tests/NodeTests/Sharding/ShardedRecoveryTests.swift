@@ -1,0 +1,214 @@
+import Base
+import Commands
+import RESP
+import Storage
+import Testing
+
+@testable import Database
+@testable import Node
+@testable import Restoring
+
+/// Rebuilding stopped shards while transactions are under way. The keys `b`, `c` and `a` belong to the shards 0, 1 and 2.
+@Suite struct ShardedRecoveryTests {
+    private static let keys = ["b", "c", "a"]
+
+    private func start(nodes: UInt32 = 1) throws -> MiniCluster {
+        let cluster = try MiniCluster.serving(shards: 3, nodes: nodes)
+        try #require(cluster.call("MSET b 0 c 0 a 0") == "+OK")
+        cluster.skip(milliseconds: 50)
+        return cluster
+    }
+
+    private func stopped(_ cluster: MiniCluster, without absent: [Int] = []) throws -> [StoppedNode] {
+        try cluster.machines.enumerated().filter { !absent.contains($0.offset) }.map { _, machine in
+            // kvd writes this file; the node itself does not.
+            let disk = MiniCluster.Disk()
+            disk.files = machine.disk.files
+            disk.files[MemberList.fileName] = MemberList(cluster.machines.map(\.id).filter { $0.shard == machine.id.shard })
+                .encode()
+            return try StoppedNode(disk, identity: NodeIdentity(clusterID: cluster.clusterID, nodeID: machine.id, salt: 7))
+        }
+    }
+
+    private func recover(_ nodes: [StoppedNode], limit: ShardedRecovery.Limit? = nil, allowsMinority: Bool = false) throws
+        -> [StateMachine]
+    {
+        let slots = try #require(ShardedRecovery.slots(of: nodes, commands: .standard))
+        var recovery = try ShardedRecovery(nodes, of: slots, limit: limit, allowsMinority: allowsMinority, commands: .standard)
+        var states: [StateMachine] = []
+        while let shard = try recovery.next() { states.append(shard.machine) }
+        return states
+    }
+
+    private func check(_ states: [StateMachine]) throws -> CutVerification.Check {
+        var verification = CrossShardVerification()
+        for state in states { verification.add(state) }
+        #expect(verification.checks.dropLast().flatMap(\.problems) == [])
+        return try #require(verification.checks.last)
+    }
+
+    private func values(_ states: [StateMachine]) -> [String] {
+        zip(states, Self.keys).map { state, key in
+            let arguments = Arguments()
+            arguments.replace(with: [Array("get".utf8), Array(key.utf8)])
+            let reply = ByteBuffer()
+            state.read(
+                state.table.command(for: arguments.views)!.takeUnretainedValue(), arguments: arguments, database: 0,
+                readTime: state.time, random: 0, reply: ReplyWriter(reply))
+            return String(String(decoding: reply.view.array, as: UTF8.self).split(separator: "\r\n").last ?? "")
+        }
+    }
+
+    private func send(_ commands: String, on index: Int, _ cluster: MiniCluster) {
+        cluster.send(commands + "\r\n", cluster.connect(cluster.machines[index]), cluster.machines[index])
+    }
+
+    /// Runs one turn of one machine.
+    private func step(_ index: Int, _ cluster: MiniCluster) {
+        cluster.paused = Set(cluster.machines.indices).subtracting([index])
+        cluster.now.instant = cluster.now.instant + .milliseconds(1)
+        cluster.now.wall.microseconds += 1000
+        cluster.settle(rounds: 1)
+        cluster.paused = []
+    }
+
+    private func live(_ cluster: MiniCluster) -> [StateMachine] { cluster.machines.map { $0.node!.machine } }
+
+    /// Stops an MSET at the first moment at which its home, shard 0, satisfies a condition.
+    private func interrupted(when isReached: (TransactionSummary.Coordinated) -> Bool) throws -> MiniCluster {
+        let cluster = try start()
+        send("MSET b 1 c 1 a 1", on: 0, cluster)
+        func isDone() -> Bool { TransactionSummary(live(cluster)[0])?.coordinated.contains(where: isReached) == true }
+        // Shard 2 is slower, so that shard 1 votes first.
+        for turn in 0..<2_000 where !isDone() { step(turn % 40 == 39 ? 2 : turn % 2, cluster) }
+        try #require(isDone())
+        return cluster
+    }
+
+    // MARK: transactions under way
+
+    @Test(arguments: [1, 2, 3] as [UInt64]) func everyMomentOfConflictingTransactionsFitsAndReadsWhole(seed: UInt64) throws {
+        let cluster = try start()
+        send("MSET b 1 c 1 a 1", on: 0, cluster)
+        send("MSET a 2 b 2 c 2", on: 2, cluster)
+        send("MSET c 3 a 3 b 3", on: 1, cluster)
+        send("EVAL \"for _, key in ipairs(KEYS) do redis.call('set', key, 4) end\" 3 a c b", on: 0, cluster)
+        send("WATCH a\r\nMULTI\r\nSET c 5\r\nSET a 5\r\nSET b 5\r\nEXEC", on: 1, cluster)
+        var random = RandomGenerator(seed: seed)
+        var (shares, halves) = (0, 0)
+        var applied: [LogIndex] = []
+        for _ in 0..<500 {
+            step(random.index(below: 3), cluster)
+            if live(cluster).map(\.appliedIndex) == applied { continue }
+            applied = live(cluster).map(\.appliedIndex)
+            let result = try check(live(cluster))
+            try #require(result.problems == [])
+            shares += result.count
+
+            let states = try recover(stopped(cluster))
+            if Set(values(states)).count > 1 { halves += 1 }
+            var completion = TransactionCompletion()
+            for state in states { completion.add(state) }
+            for state in states { completion.complete(state) }
+            try #require(Set(values(states)).count == 1, "\(values(states))")
+        }
+        #expect(shares > 0 && halves > 0)
+    }
+
+    @Test func transactionThatTimedOutFitsWhileItsReleasesAreUnderWay() throws {
+        let cluster = try interrupted { $0.locked.count == 2 }
+        cluster.paused = [1, 2]
+        for _ in 0..<200 where live(cluster)[0].shard?.transactions.openCount != 0 { cluster.skip(milliseconds: 100) }
+        try #require(live(cluster)[0].shard?.transactions.openCount == 0)
+        let result = try check(recover(stopped(cluster)))
+        #expect(result.problems == [] && result.count == 2)
+    }
+
+    @Test func recoveredClusterCompletesACommittedTransaction() throws {
+        let states = try recover(stopped(interrupted { $0.isCommitted }))
+        #expect(values(states) == ["1", "0", "0"])
+        var completion = TransactionCompletion()
+        completion.add(states[1])
+        #expect(completion.missingHomes(of: states[1]) == [ShardID(0)])
+
+        let id = ClusterID(high: 77, low: 78)
+        let files = states.enumerated().map { shard, state in
+            state.resetMembersOfOtherShards(nodeCount: 1)
+            return MiniCluster.files(state, node: ShardID(shard).node(1), of: 1, in: id)
+        }
+        let new = try MiniCluster(1, shards: 3, clusterID: id, files: files)
+        new.skip(milliseconds: 1_500)
+        #expect(new.call("MGET b c a") == "*3 1 1 1")
+    }
+
+    @Test(arguments: [false, true]) func lostShareIsReported(isCommitted: Bool) throws {
+        let states = try recover(stopped(interrupted { isCommitted ? $0.isCommitted : $0.locked.count == 2 }))
+        let id = try #require(TransactionSummary(states[1])?.shares.first?.id)
+        states[1].shard?.transactions.participant.receive(TransactionMessage(kind: .release, id: id), from: .first)
+        let problem =
+            isCommitted
+            ? "is committed, but shard 1 has not executed its share and never will" : "counts on locks that shard 1 does not hold"
+        #expect(try check(states).problems == ["transaction \(id) of shard 0 \(problem)"])
+    }
+
+    @Test func lostTransactionIsReportedForEachShare() throws {
+        let states = try recover(stopped(interrupted { $0.locked.count == 2 }))
+        let store = try #require(states[0].shard?.transactions.coordinator.store)
+        let transaction = try #require(store.all.first)
+        store.remove(transaction)
+        #expect(
+            try check(states).problems
+                == (0..<3).map {
+                    "transaction \(transaction.id) of shard 0 has a share in shard \($0) that it will never commit or release"
+                })
+    }
+
+    @Test func lostRequestIsReported() throws {
+        let cluster = try start()
+        cluster.paused = [1, 2]
+        _ = cluster.call("MSET b 1 c 1")
+        let states = try recover(stopped(cluster))
+        let transaction = try #require(states[0].shard?.transactions.coordinator.store.all.first)
+        let box = try #require(states[0].shard?.outboxes[ShardID(1)])
+        let other = try #require(TransactionSummary(states[1]))
+        let result = TransactionVerification(
+            home: .init(try #require(TransactionSummary(states[0])), received: [0, 0, 0]),
+            participant: .init(other, received: [box.last, 0, 0]))
+        #expect(result.problems == ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
+    }
+
+    // MARK: limits
+
+    @Test func indexDropsOnlyEntriesThatNoOtherShardDependsOn() throws {
+        let cluster = try start()
+        let before = ShardedRecovery.Limit(shard: ShardID(1), index: live(cluster)[1].appliedIndex)
+        try #require(cluster.call("SET c 1", "SET a 1") == "+OK +OK")
+        #expect(try values(recover(stopped(cluster), limit: before)) == ["0", "0", "1"])
+
+        try #require(cluster.call("MSET b 2 c 2") == "+OK")
+        cluster.skip(milliseconds: 50)
+        let error = #expect(throws: ShardedRecoveryError.self) { try recover(stopped(cluster), limit: before) }
+        guard case .inconsistent(let problems, before, []) = error else { throw try #require(error) }
+        #expect(problems.count == 2 && problems[0].hasSuffix(" lost") && problems[1].hasSuffix(" never sent"), "\(problems)")
+    }
+
+    @Test func everyShardNeedsDirectoriesAndAQuorum() throws {
+        let cluster = try start(nodes: 3)
+        #expect(try values(recover(stopped(cluster, without: [0, 4, 8]))) == ["0", "0", "0"])
+        #expect(throws: ShardedRecoveryError.shardsMissing([ShardID(1)], shardCount: 3)) {
+            try recover(stopped(cluster, without: [3, 4, 5]))
+        }
+        let minority = try stopped(cluster, without: [3, 4])
+        let error = #expect(throws: ShardedRecoveryError.self) { try recover(minority) }
+        guard case .shard(ShardID(1), .noQuorum) = error else { throw try #require(error) }
+        #expect(try values(recover(minority, allowsMinority: true)) == ["0", "0", "0"])
+    }
+
+    @Test func unshardedClusterMayHaveTheIDsOfSeveralShards() throws {
+        let cluster = try MiniCluster(1)
+        try #require(cluster.elect() == 0 && cluster.ask("SET a 1", cluster.machines[0]) == "+OK\r\n")
+        let other = try StoppedNode(
+            MiniCluster.Disk(), identity: NodeIdentity(clusterID: cluster.clusterID, nodeID: NodeID(10_001), salt: 7))
+        #expect(try ShardedRecovery.slots(of: [other] + stopped(cluster), commands: .standard) == nil)
+    }
+}
