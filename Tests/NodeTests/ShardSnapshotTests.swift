@@ -137,8 +137,11 @@ import Testing
 
     @Test func shardsOfDifferentSnapshotsDoNotFit() throws {
         let cluster = try start(nodes: 1)
+        // Messages are acknowledged after a delay.
+        cluster.skip(milliseconds: 200)
         let earlier = try take(cluster)
         try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
+        cluster.skip(milliseconds: 200)
         let later = try take(cluster)
         #expect(
             problems([try restore(0, earlier, cluster), try restore(1, later, cluster)]) == [

@@ -1,6 +1,5 @@
 import Base
 import Commands
-import RESP
 import Storage
 import Testing
 
@@ -49,13 +48,10 @@ import Testing
 
     private func values(_ states: [StateMachine]) -> [String] {
         zip(states, Self.keys).map { state, key in
-            let arguments = Arguments()
-            arguments.replace(with: [Array("get".utf8), Array(key.utf8)])
-            let reply = ByteBuffer()
-            state.read(
-                state.table.command(for: arguments.views)!.takeUnretainedValue(), arguments: arguments, database: 0,
-                readTime: state.time, random: 0, reply: ReplyWriter(reply))
-            return String(String(decoding: reply.view.array, as: UTF8.self).split(separator: "\r\n").last ?? "")
+            // A read through the state machine would forbid changes until the next entry.
+            Array(key.utf8).withView { state.execution.keyspaces[0].find($0) }.map { entry in
+                entry.integer.map { "\($0)" } ?? String(decoding: entry.bytes.array, as: UTF8.self)
+            } ?? ""
         }
     }
 
@@ -186,7 +182,7 @@ import Testing
         #expect(try values(recover(stopped(cluster), limit: before)) == ["0", "0", "1"])
 
         try #require(cluster.call("MSET b 2 c 2") == "+OK")
-        cluster.skip(milliseconds: 50)
+        cluster.skip(milliseconds: 200)
         let error = #expect(throws: ShardedRecoveryError.self) { try recover(stopped(cluster), limit: before) }
         guard case .inconsistent(let problems, before, []) = error else { throw try #require(error) }
         #expect(problems.count == 2 && problems[0].hasSuffix(" lost") && problems[1].hasSuffix(" never sent"), "\(problems)")
