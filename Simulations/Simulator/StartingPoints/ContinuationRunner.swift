@@ -98,11 +98,9 @@ final class ContinuationRunner: Component {
 
     /// Checks that the shards of a cut have all of each transaction or nothing. The states can't be restored afterwards.
     private func checkTransactions(_ states: [StateMachine], of id: SnapshotID) throws(Violation) {
-        let sent: [TransactionSummary.Sent] = states.compactMap(TransactionSummary.init).flatMap(\.sent)
-        for state in states {
-            let payload: [UInt8] = state.payloadCompletingTransactions(sent)
-            state.apply([Entry(term: state.appliedTerm, index: state.appliedIndex.next, kind: .command, payload: payload)])
-        }
+        var completion: TransactionCompletion = TransactionCompletion()
+        for state in states { completion.add(state) }
+        states.forEach(completion.complete)
         do throws(Violation) {
             for type in ShardedWorkload.applicationTypes { try type.checkCut(states, world) }
         } catch {

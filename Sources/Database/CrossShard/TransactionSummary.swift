@@ -64,19 +64,25 @@ extension StateMachine {
         resetSessions()
         // Otherwise an unlock could let one of them commit here, although the other shards are read without it.
         if let store = shard?.transactions.coordinator.store { store.all.forEach(store.remove) }
-        let commits: [TransactionSummary.Sent] = sent.filter { $0.to == shard?.record.shard && $0.message.kind == .commit }
+        let commits: [(home: ShardID, message: TransactionMessage)] = sent.filter {
+            $0.to == shard?.record.shard && $0.message.kind == .commit
+        }.map { ($0.from, $0.message) }
+        // An element may wait for one of the other locks to be requeued.
+        let releases: [(home: ShardID, message: TransactionMessage)] = (TransactionSummary(self)?.shares ?? []).map {
+            ($0.home, TransactionMessage(kind: .release, id: $0.id))
+        }
         let arguments: Arguments = Arguments()
         return ByteBuffer.bytes { payload in
             CommandBatch.beginPayload(time: time, seed: seed, to: payload)
-            for (position, commit) in commits.enumerated() {
-                arguments.replace(with: commit.message.words)
+            for (position, (home, message)) in (commits + releases).enumerated() {
+                arguments.replace(with: message.words)
                 let item: [UInt8] = ByteBuffer.bytes {
                     CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: $0)
                 }
                 // A new incarnation for each, because the messages in between are left out.
                 CommandBatch.appendBatchHeader(
-                    owner: commit.from.sender, incarnation: Incarnation(UInt64(2 + position)), first: 1, count: 1,
-                    byteCount: item.count, to: payload)
+                    owner: home.sender, incarnation: Incarnation(UInt64(2 + position)), first: 1, count: 1, byteCount: item.count,
+                    to: payload)
                 payload.append(item)
             }
         }
