@@ -11,13 +11,16 @@ import RESP
 final class RemoteMultiClientSubject: MultiClientSubject {
     private let addresses: [Address]
     private let controls: [Connection]
+    /// The writes that reach every shard.
+    private let barrier: [Step]
     private var connections: [Connection] = []
     private var identifiers: [String] = []
     private var waiting: [Bool] = []
     /// The number of polls, 1 ms apart, before giving up.
     private static let pollsMax = 20_000
 
-    init(_ addresses: [Address]) throws(SubjectError) {
+    init(_ addresses: [Address], shards: Int = 1) throws(SubjectError) {
+        barrier = RemoteSubject.keyOfEachShard.prefix(shards).map { Step("set \($0) 1") }
         self.addresses = addresses
         var opened: [Connection] = []
         for address in addresses { opened.append(try Connection(address)) }
@@ -81,7 +84,7 @@ final class RemoteMultiClientSubject: MultiClientSubject {
 
     /// Sends a write through each node.
     private func synchronize() throws(SubjectError) {
-        for control in controls { _ = try control.run([Step("set kvdiff-sync 1")], in: 15) }
+        for control in controls { _ = try control.run(barrier, in: 15) }
     }
 
     /// The number of blocked clients that the servers report.
@@ -113,12 +116,17 @@ func compareMultiClient(_ request: Request) -> Int32 {
     do throws(SubjectError) {
         let peer: Address
         if let given = request.peer { peer = given } else { peer = try servers.startRedis() }
-        let nodes = try servers.startCluster(max(request.mode.nodes, 1))
-        let run = MultiClientRun(coracle: try RemoteMultiClientSubject(nodes), peer: try RemoteMultiClientSubject([peer]))
+        let shards: Int = request.mode.shards
+        let all: [Address] = try servers.startCluster(max(request.mode.nodes, 1), shards: shards)
+        // The sequences expect at most three nodes, so take one of each shard.
+        let nodes: [Address] = shards == 1 ? all : (0..<shards).map { all[$0 * request.mode.nodes + $0] }
+        let run = MultiClientRun(
+            coracle: try RemoteMultiClientSubject(nodes, shards: shards), peer: try RemoteMultiClientSubject([peer]))
         if request.isSelfTest { run.injectedBug = InjectedBug.swappedClients }
         var failures = 0
         for number in request.first..<(request.first + request.sequences) {
-            let sequence = MultiClientSequence(seed: request.options.seed, number: number, length: request.options.length)
+            let sequence = MultiClientSequence(
+                seed: request.options.seed, number: number, length: request.options.length, isSharded: shards > 1)
             guard let mismatch = try run.run(sequence) else { continue }
             failures += 1
             let (short, found) = try run.shrink(sequence, mismatch)

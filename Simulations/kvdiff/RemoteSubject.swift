@@ -7,11 +7,14 @@ import RESP
 ///
 /// A cluster gets the commands in pipelines of random length, each on a different node. A pipeline is sent only when the previous
 /// one is fully answered. So the order of all commands is known, and each pipeline must see what was written through the other
-/// nodes.
+/// nodes. A sharded cluster gets a whole sequence on one node, because watches and the scripts of EVAL stay with that node.
 final class RemoteSubject: Subject {
     private var connections: [Connection]
     private let addresses: [Address]
     private let isPeer: Bool
+    private let isSharded: Bool
+    /// A key in each of three shards.
+    static let keyOfEachShard: [String] = ["kvdiff{b}", "kvdiff{c}", "kvdiff{a}"]
     /// The length of a pause. It must give a server's background expiry time to run.
     var pauseMicroseconds: UInt32 = 3000
     /// The source of pipeline lengths, and the node that got the last pipeline.
@@ -28,20 +31,22 @@ final class RemoteSubject: Subject {
     /// Connects to the servers.
     ///
     /// - Parameter isPeer: whether the server is Redis.
-    init(_ addresses: [Address], isPeer: Bool) throws(SubjectError) {
+    init(_ addresses: [Address], isPeer: Bool, isSharded: Bool = false) throws(SubjectError) {
         var opened: [Connection] = []
         for address in addresses { opened.append(try Connection(address)) }
         connections = opened
         self.addresses = addresses
         self.isPeer = isPeer
+        self.isSharded = isSharded
     }
 
     func begin(_ sequence: CommandSequence) throws(SubjectError) {
         random = RandomGenerator(seed: UInt64(sequence.number))
-        currentNode = 0
+        currentNode = isSharded ? sequence.number % connections.count : 0
         database = 0
         for connection in connections { try connection.useProtocol(version: sequence.isRESP3 ? 3 : 2) }
-        var steps = [Step("flushall")]
+        // The last sequence may have left a watch, or selected a database inside a transaction.
+        var steps = [Step("unwatch"), Step("select 0"), Step("flushall")]
         if sequence.hasScripts { steps += [Step("script flush"), Step("function flush")] }
         if limits != sequence.limits {
             var words = ["config", "set"]
@@ -49,18 +54,28 @@ final class RemoteSubject: Subject {
             steps.append(Step(words.map { Word($0.utf8) }))
         }
         limits = nil
-        for reply in try connections[0].run(steps, in: 0) where reply != Array("+OK\r\n".utf8) {
-            throw SubjectError("\(connections[0].name) could not be reset for the next sequence: \(reply.literal)")
+        for reply in try connections[currentNode].run(steps, in: 0) where reply != Array("+OK\r\n".utf8) {
+            throw SubjectError("\(connections[currentNode].name) could not be reset for the next sequence: \(reply.literal)")
         }
         limits = sequence.limits
     }
 
     func run(_ steps: [Step]) throws(SubjectError) -> [[UInt8]] {
+        guard steps.contains(where: \.isTransaction) else { return try run(commands: steps) }
+        var replies: ArraySlice<[UInt8]> = try run(commands: steps.flatMap(\.commands))[...]
+        return steps.map { step in
+            let count: Int = step.commands.count
+            defer { replies.removeFirst(count) }
+            return Array((step.isTransaction ? "*\(count)\r\n" : "").utf8) + replies.prefix(count).joined()
+        }
+    }
+
+    private func run(commands steps: [Step]) throws(SubjectError) -> [[UInt8]] {
         var replies: [[UInt8]] = []
         replies.reserveCapacity(steps.count)
         while replies.count < steps.count {
             var end = steps.count
-            if connections.count > 1 {
+            if connections.count > 1 && !isSharded {
                 end = min(end, replies.count + 1 + random.index(below: RemoteSubject.pipelineLengthMax))
                 currentNode = (currentNode + 1 + random.index(below: connections.count - 1)) % connections.count
             }
@@ -84,7 +99,8 @@ final class RemoteSubject: Subject {
     func pause() throws(SubjectError) {
         usleep(pauseMicroseconds)
         // A write advances the log's time past the expiry times.
-        if !isPeer { _ = try connections[0].run([Step("del kvdiff-pause")], in: database) }
+        let keys: [String] = isSharded ? RemoteSubject.keyOfEachShard : ["kvdiff-pause"]
+        if !isPeer { _ = try connections[currentNode].run(keys.map { Step("del \($0)") }, in: database) }
     }
 
     /// Each node's name and its reply to DEBUG DIGEST.

@@ -10,15 +10,19 @@ enum Mode: String, CaseIterable, ArgumentValue {
     case node
     /// A cluster of three, with commands sent to all nodes in rotation.
     case cluster
+    /// Three shards of three nodes, with each sequence on another node's ordinary port.
+    case sharded
     /// No comparison: prints the digest of the state after each sequence.
     case digest
 
-    /// Nodes to start.
+    var shards: Int { self == .sharded ? 3 : 1 }
+
+    /// Nodes to start in each shard.
     var nodes: Int {
         switch self {
         case .direct, .digest: 0
         case .node: 1
-        case .cluster: 3
+        case .cluster, .sharded: 3
         }
     }
 }

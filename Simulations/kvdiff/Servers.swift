@@ -1,3 +1,4 @@
+import Database
 import Differential
 import Glibc
 import Harness
@@ -64,21 +65,23 @@ final class Servers {
         return address
     }
 
-    /// Starts a cluster of `count` nodes, using the `kvd` in this program's directory.
-    func startCluster(_ count: Int) throws(SubjectError) -> [Address] {
+    /// Starts a cluster with `nodes` nodes in each shard, using the `kvd` in this program's directory.
+    func startCluster(_ nodes: Int, shards: Int) throws(SubjectError) -> [Address] {
+        let count: Int = nodes * shards
+        let ids: [UInt32] = (0..<count).map { ShardID($0 / nodes).node($0 % nodes + 1).rawValue }
         var ports: [UInt16] = []
         for _ in 0..<2 * count { ports.append(try freePort()) }
-        let peers = (0..<count).map { "\($0 + 1)=127.0.0.1:\(ports[count + $0])" }.joined(separator: ",")
+        let peers = (0..<count).map { "\(ids[$0])=127.0.0.1:\(ports[count + $0])" }.joined(separator: ",")
         let clusterID = (0..<32).map { _ in String(UInt8.random(in: 0...15), radix: 16) }.joined()
         for index in 0..<count {
             try start(
                 [
-                    Servers.directory + "/kvd", "--id", "\(index + 1)", "--cluster-id", clusterID, "--listen",
+                    Servers.directory + "/kvd", "--id", "\(ids[index])", "--cluster-id", clusterID, "--listen",
                     "127.0.0.1:\(ports[index])",
                     "--peer-listen", "127.0.0.1:\(ports[count + index])", "--peers", peers, "--segment-bytes", "\(8 << 20)",
                     "--log-level",
                     "warning",
-                ], dataOption: "--data")
+                ] + (shards > 1 ? ["--shards", "\(shards)"] : []), dataOption: "--data")
         }
         let addresses = ports.prefix(count).map { Address(port: $0) }
         try waitFor(addresses, isPeer: false, "the cluster")

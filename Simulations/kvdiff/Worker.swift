@@ -62,7 +62,7 @@ struct Worker {
         if assignment.nodes.isEmpty {
             coracle = DirectSubject(clock: { wallTime() })
         } else {
-            coracle = try RemoteSubject(assignment.nodes, isPeer: false)
+            coracle = try RemoteSubject(assignment.nodes, isPeer: false, isSharded: request.mode == .sharded)
         }
         let peer = try RemoteSubject([assignment.peer], isPeer: true)
         // HLEN counts expired hash fields until Redis removes them.
@@ -117,7 +117,8 @@ struct Worker {
             direct.checkInvariants()
             forms.add(direct.forms)
         }
-        guard let cluster = coracle as? RemoteSubject else { return }
+        // A sharded cluster has no DEBUG DIGEST.
+        guard let cluster = coracle as? RemoteSubject, request.mode != .sharded else { return }
         if try !replicasAgree(cluster, sequence, "") { return }
         sequencesDone += 1
         // Restart rarely, because it takes as long as a hundred sequences.
@@ -150,7 +151,10 @@ struct Worker {
 
     /// Shrinks a sequence and reports the result.
     private func report(_ sequence: CommandSequence, _ mismatch: Mismatch) {
-        var shrinker = Shrinker(budget: request.mode == .direct ? 3000 : 300) { [run] in (try? run.run($0))?.mismatch }
+        var shrinker = Shrinker(budget: request.mode == .direct ? 3000 : 300) { [run] candidate in
+            guard let found = (try? run.run(candidate))?.mismatch else { return nil }
+            return ShardedSteps.isRefusal(found) == ShardedSteps.isRefusal(mismatch) ? found : nil
+        }
         let (short, found) = shrinker.shrink(sequence, mismatch)
         let report = MismatchReport(
             title: "sequence \(sequence.number) of seed \(request.options.seed)", original: sequence, shortest: short,

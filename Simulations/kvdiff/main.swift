@@ -53,7 +53,9 @@ let sequencesPerCluster = 1000
 
 /// Starts the servers and runs all sequences.
 func compare(_ request: Request) -> Int32 {
-    let jobs = request.peer == nil ? max(1, min(request.jobs, request.sequences)) : 1
+    // The range of ports is enough for two sharded clusters.
+    let jobsMax: Int = request.peer != nil ? 1 : request.mode == .sharded ? 2 : .max
+    let jobs: Int = min(request.jobs, request.sequences, jobsMax)
     let end = request.first + request.sequences
     let sequencesPerPart = request.mode.nodes == 0 ? request.sequences : jobs * sequencesPerCluster
     let begin = wallTime()
@@ -86,7 +88,7 @@ func run(_ request: Request, _ part: Range<Int>, jobs: Int, _ outcome: inout Wor
         for job in 0..<jobs {
             let peer: Address
             if let given = request.peer { peer = given } else { peer = try servers.startRedis() }
-            let nodes = request.mode.nodes == 0 ? [] : try servers.startCluster(request.mode.nodes)
+            let nodes = request.mode.nodes == 0 ? [] : try servers.startCluster(request.mode.nodes, shards: request.mode.shards)
             assignments.append(
                 Assignment(next: part.lowerBound + job, step: jobs, end: part.upperBound, peer: peer, nodes: nodes))
         }
@@ -129,8 +131,8 @@ func main() -> Int32 {
     let mode = Option(
         "mode", default: Mode.direct,
         help:
-            "What to compare with Redis: the state machine in this process (direct), one kvd (node) or three (cluster). "
-            + "The mode digest compares nothing and prints the state's digest after each sequence.")
+            "What to compare with Redis: the state machine in this process (direct), one kvd (node), three (cluster) or "
+            + "three shards (sharded). The mode digest compares nothing and prints the state's digest after each sequence.")
     let peer = Option<String>(
         "peer", placeholder: "host:port", help: "Use this Redis instead of starting one. All its data is deleted."
     ) {
@@ -148,7 +150,7 @@ func main() -> Int32 {
     let multiClient = Flag(
         "multi-client",
         help:
-            "Test transactions, blocking commands and pub/sub on several connections. Runs in mode node or cluster."
+            "Test transactions, blocking commands and pub/sub on several connections. Runs in mode node, cluster or sharded."
     )
     let json = Flag("json", help: "Print the result as one JSON object; differences go to standard error.")
     let pages = Flag("print-commands", help: "Print the command reference (docs/reference/commands) and exit.")
@@ -180,6 +182,7 @@ func main() -> Int32 {
         request.sequences = values[sequences]
         request.jobs = values[jobs]
         request.mode = values[mode]
+        request.options.isSharded = request.mode == .sharded
         request.peer = values[ifGiven: peer].flatMap { Address($0) }
         request.options.includesFieldDeadlines = values[fieldTTLs]
         request.options.newerPeer = values[ifGiven: newerPeer].flatMap { NewerPeer(rawValue: $0) }

@@ -20,6 +20,8 @@ package enum ReplyRule: Sendable, Equatable {
     case sorted
     /// A script's reply, which contains the replies of the commands that it called.
     case script
+    /// The replies to a MULTI block.
+    case transaction
     /// DUMP: the bytes are implementation-specific, so each side must restore the other's payload instead.
     case dump
     /// Any key of the database.
@@ -58,7 +60,7 @@ package enum ReplyRule: Sendable, Equatable {
     }
 
     /// Whether two replies with different bytes agree, for rules that need no extra queries.
-    func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
+    package func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         // Replies of different types never agree, nor do different kinds of null or different errors.
         guard ours.type == theirs.type, ours.isNull == theirs.isNull, !ours.isError else { return false }
         switch self {
@@ -66,6 +68,7 @@ package enum ReplyRule: Sendable, Equatable {
         case .dump: return true
         case .streamTimes: return StreamTimes.without(ours) == StreamTimes.without(theirs)
         case .script: return ScriptRule.agrees(step, ours, theirs)
+        case .transaction: return TransactionRule.agrees(step, ours, theirs)
         case .places: return GeoRule.agrees(step, ours, theirs)
         case .sorted: return ours.isAggregate && SortRule.agrees(step, ours, theirs)
         case .unordered: return ours.isAggregate && ReplyRule.sorted(ours.elements) == ReplyRule.sorted(theirs.elements)

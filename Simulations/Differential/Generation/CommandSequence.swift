@@ -16,6 +16,8 @@ package struct SequenceOptions: Sendable, Equatable {
     package var includesFieldDeadlines = false
     /// Whose newer commands and options to include.
     package var newerPeer: NewerPeer?
+    /// Whether to follow the rules of a sharded cluster, and to include transactions.
+    package var isSharded: Bool = false
 
     package init() {}
 }
@@ -43,7 +45,15 @@ package struct CommandSequence: Sendable, Equatable {
         steps = []
         steps.reserveCapacity(options.length + 1)
         let kinds = options.family == nil ? BorderShapes.kinds : families.flatMap(\.kinds)
-        while steps.count < options.length { steps += CommandSequence.steps(families, kinds, generator) }
+        while steps.count < options.length {
+            if !options.isSharded {
+                steps += CommandSequence.steps(families, kinds, generator)
+            } else if generator.chance(10) {
+                steps += ShardedSteps.transaction(families, generator)
+            } else {
+                steps += CommandSequence.steps(families, kinds, generator).compactMap(ShardedSteps.adapted)
+            }
+        }
         steps.removeLast(steps.count - options.length)
         steps.append(.reload)
     }
@@ -58,7 +68,9 @@ package struct CommandSequence: Sendable, Equatable {
 
     /// Whether it may leave a script or function on the server.
     package var hasScripts: Bool {
-        steps.contains { $0.name.hasPrefix("eval") || $0.name.hasPrefix("fcall") || $0.name == "script" || $0.name == "function" }
+        steps.lazy.flatMap(\.commands).contains {
+            $0.name.hasPrefix("eval") || $0.name.hasPrefix("fcall") || $0.name == "script" || $0.name == "function"
+        }
     }
 
     /// Chooses all families, or only one or two so that their commands hit the same keys. The generic families are always

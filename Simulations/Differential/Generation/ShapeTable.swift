@@ -77,6 +77,7 @@ package enum ShapeTable {
 
     /// The comparison rule for a command, even if its arguments were corrupted.
     package static func rule(of step: Step) -> ReplyRule {
+        if step.isTransaction { return .transaction }
         let name = step.name
         if let shape = byName[name] { return shape.rule }
         guard step.words.count > 1 else { return .exact }

@@ -16,6 +16,23 @@ package struct Step: Equatable, Sendable {
     /// Parses a command whose arguments are separated by spaces.
     package init(_ text: String) { self.init(text.split(separator: " ").map { Word($0.utf8) }) }
 
+    /// A whole MULTI block as one step, so that shrinking can't leave it open. Its reply is an array of all replies.
+    package init(transaction commands: [Step]) {
+        self.init([Step.transactionName] + commands.map(\.words).joined(separator: [Step.commandSeparator]))
+    }
+
+    private static let transactionName: Word = "transaction".word
+    private static let commandSeparator: Word = "&&".word
+    package var isTransaction: Bool { words.first == Step.transactionName }
+
+    /// The commands that are sent for this step.
+    package var commands: [Step] {
+        guard isTransaction else { return [self] }
+        return [Step("multi")] + words.dropFirst().split(separator: Step.commandSeparator).map { Step(Array($0)) } + [
+            Step("exec")
+        ]
+    }
+
     /// Makes Coracle serialize its state, load it and compare. It is not sent to Redis. Every sequence ends with it.
     package static let reload = Step("debug reload")
     package var isReload: Bool { words == Step.reload.words }

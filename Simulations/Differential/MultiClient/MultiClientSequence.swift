@@ -34,8 +34,9 @@ package struct MultiClientSequence: Equatable, Sendable {
     }
 
     /// Generates sequence `number` of a seed.
-    package init(seed: UInt64, number: Int, length: Int) {
-        var generator = MultiClientGenerator(seed: seed &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(number) &* 0xD6E8_FEB8_6659_FD93)
+    package init(seed: UInt64, number: Int, length: Int, isSharded: Bool = false) {
+        var generator = MultiClientGenerator(
+            seed: seed &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(number) &* 0xD6E8_FEB8_6659_FD93, isSharded: isSharded)
         self.number = number
         isRESP3 = generator.isRESP3
         connections = generator.connections
@@ -53,7 +54,7 @@ package struct MultiClientSequence: Equatable, Sendable {
         Word(
             "local all = redis.pcall('xpending', 's0', 'g', '-', '+', 100) for _, one in ipairs(all) do one[3] = 0 end return all"
                 .utf8),
-        Word("0".utf8),
+        Word("1".utf8), Word("s0".utf8),
     ])
 }
 
@@ -62,13 +63,17 @@ private struct MultiClientGenerator {
     var random: RandomGenerator
     let isRESP3: Bool
     let connections: Int
+    /// In a sharded cluster, a blocking command has one hash tag, and a transaction has only commands on keys. There are no
+    /// subscribers, because a message may arrive after the reply to its transaction.
+    private let isSharded: Bool
     /// Which connections are inside MULTI, as far as the generator can know.
     private var isInTransaction: [Bool]
     /// Which have sent SUBSCRIBE or PSUBSCRIBE.
     private var maySubscribe: [Bool]
     private var entries = 0
 
-    init(seed: UInt64) {
+    init(seed: UInt64, isSharded: Bool) {
+        self.isSharded = isSharded
         random = RandomGenerator(seed: seed)
         isRESP3 = random.chance(1, in: 2)
         connections = 2 + random.index(below: 5)
@@ -87,6 +92,8 @@ private struct MultiClientGenerator {
     mutating func draw() -> MultiClientStep {
         let connection = random.index(below: connections)
         switch random.index(below: 20) {
+        case 16 where isSharded: return MultiClientStep(connection, transaction(connection))
+        case 17 where isSharded && isInTransaction[connection]: return MultiClientStep(connection, write())
         case 0...5: return MultiClientStep(connection, write())
         case 6...11:
             // Connection 0 never blocks, so the sequence can always continue.
@@ -104,7 +111,7 @@ private struct MultiClientGenerator {
             let other = others[random.index(below: others.count)]
             return MultiClientStep(connection, "client unblock %\(other) " + pick("", "timeout", "error"))
         case 18: return script(connection)
-        default: return MultiClientStep(connection, other())
+        default: return MultiClientStep(connection, other(connection))
         }
     }
 
@@ -112,11 +119,12 @@ private struct MultiClientGenerator {
     private mutating func script(_ connection: Int) -> MultiClientStep {
         switch random.index(below: 10) {
         case 0...1:
+            if isSharded && isInTransaction[connection] { return MultiClientStep(connection, "ping") }
             var step = MultiClientStep(connection, "function load replace")
             step.words.append(MultiClientGenerator.library)
             return step
-        case 2...3: return MultiClientStep(connection, "fcall update 1 \(text()) \(value())")
-        case 4: return MultiClientStep(connection, "fcall_ro update 1 \(text()) \(value())")
+        case 2...3: return MultiClientStep(connection, "fcall update 2 \(text()) l0 \(value())")
+        case 4: return MultiClientStep(connection, "fcall_ro update 2 \(text()) l0 \(value())")
         case 5: return MultiClientStep(connection, "eval redis.call('set',KEYS[1],'5')error('middle') 1 \(text())")
         case 6:
             return MultiClientStep(
@@ -124,7 +132,7 @@ private struct MultiClientGenerator {
         case 7:
             return MultiClientStep(
                 connection, "eval return{redis.pcall('blmpop',0,1,KEYS[1],'left'),false,{err='MINE'}} 1 \(list())")
-        case 8: return MultiClientStep(connection, "eval redis.setresp(3)return{redis.call('hgetall','none'),true} 0")
+        case 8: return MultiClientStep(connection, "eval redis.setresp(3)return{redis.call('hgetall',KEYS[1]),true} 1 none")
         default:
             if getsOwnMessageWithinReply(connection) { return MultiClientStep(connection, "ping") }
             return MultiClientStep(connection, "eval return(redis.call('publish',KEYS[1],'x')) 1 n2")
@@ -159,15 +167,17 @@ private struct MultiClientGenerator {
     private mutating func blockingCommand(_ seconds: String, _ milliseconds: Int) -> String {
         // If several keys are non-empty, Redis 7.0 pops from the one that changed first, and 7.2 from the first in the command.
         // So only one of the keys is ever filled.
-        let keys = (random.chance(1, in: 3) ? "l9 " : "") + list()
-        let sets = (random.chance(1, in: 3) ? "z9 " : "") + sortedSet()
+        let (source, set): (String, String) = (list(), sortedSet())
+        let keys = (random.chance(1, in: 3) ? "{\(source)}empty " : "") + source
+        let sets = (random.chance(1, in: 3) ? "{\(set)}empty " : "") + set
+        let target: String = isSharded ? source : list()
         switch random.index(below: 14) {
         case 0...3: return "blpop \(keys) \(seconds)"
         case 4: return "brpop \(keys) \(seconds)"
         case 5...6:
-            return "blmove \(list()) \(list()) " + pick("left", "right") + " " + pick("left", "right") + " \(seconds)"
-        case 7: return "brpoplpush \(list()) \(list()) \(seconds)"
-        case 8: return "blmpop \(seconds) 2 l9 \(list()) " + pick("left", "right") + " count \(number())"
+            return "blmove \(source) \(target) " + pick("left", "right") + " " + pick("left", "right") + " \(seconds)"
+        case 7: return "brpoplpush \(source) \(target) \(seconds)"
+        case 8: return "blmpop \(seconds) 2 {\(source)}empty \(source) " + pick("left", "right") + " count \(number())"
         case 9...10: return pick("bzpopmin", "bzpopmax") + " \(sets) \(seconds)"
         case 11: return "bzmpop \(seconds) 1 \(sortedSet()) " + pick("min", "max") + " count \(number())"
         case 12: return "xread count \(number()) block \(milliseconds) streams s0 " + pick("$", "5-3")
@@ -214,8 +224,11 @@ private struct MultiClientGenerator {
         }
     }
 
-    private mutating func other() -> String {
+    private mutating func other(_ connection: Int) -> String {
         switch random.index(below: 12) {
+        case 0 where isSharded: return pick("del", "exists", "mget") + " \(key()) \(key()) \(key())"
+        case 6 where isSharded: return "mset \(text()) \(number()) \(key()) \(number())"
+        case 8 where isSharded && isInTransaction[connection]: return "ping"
         case 0...2: return "del \(key())"
         case 3: return "set \(key()) 7"
         case 4...5: return pick("incr", "get") + " \(text())"

@@ -12,7 +12,7 @@ package struct MismatchReport {
             "\(title): '\(mismatch.name)' differs (RESP\(shortest.isRESP3 ? 3 : 2), \(shortest.limits.text)); "
                 + "\(shortest.steps.count) of \(original.steps.count) commands reproduce it:"
         ]
-        lines += shortest.steps.map { "    " + $0.line }
+        lines += shortest.steps.flatMap(\.commands).map { "    " + $0.line }
         lines += ["  Coracle replies:"] + MismatchReport.indented(mismatch.ours)
         lines += ["  Redis replies:"] + MismatchReport.indented(mismatch.theirs)
         if !mismatch.note.isEmpty { lines.append("  \(mismatch.note)") }

@@ -214,7 +214,8 @@ package final class PairRun {
         guard let ours = ReplyNode(ours), let theirs = ReplyNode(theirs), !ours.isError, !ours.isNull, !theirs.isNull else {
             return nil
         }
-        let key = "kvdiff-moved".word
+        // The hash tag keeps both copies in one shard.
+        let key = "{kvdiff}moved".word
         func restore(_ payload: Word) -> Step { Step(["restore".word, key, "0".word, payload, "replace".word]) }
         let roundTrip = try peer.run([restore(ours.text), Step(["dump".word, key])])
         if roundTrip[0] != "+OK\r\n".word { return "Redis rejected Coracle's DUMP payload: \(roundTrip[0].literal)" }

@@ -62,7 +62,8 @@ enum ScriptShapes {
         StreamShapes.family, KeyShapes.family, ExpiryShapes.family,
     ]
 
-    private static func isPlain(_ shape: CommandShape) -> Bool {
+    /// Whether a command's reply can be compared inside another reply.
+    static func isPlain(_ shape: CommandShape) -> Bool {
         [.exact, .unordered, .unorderedPairs, .scores].contains(shape.rule) && !left.contains(shape.name)
     }
 
