@@ -1,7 +1,9 @@
 """A local cluster of three shards, for `shards` and `sharded-snapshots`."""
+import binascii
 import contextlib
 import itertools
 import os
+import secrets
 import signal
 import subprocess
 
@@ -14,6 +16,11 @@ SHARDS: range = range(len(TAGS))
 # The node of the plain clients, which is never killed.
 HOME: int = 10_001
 SECONDS_MAX: int = 60
+
+
+def shard_of(key: str) -> int:
+    """The shard of a key without a hash tag."""
+    return binascii.crc_hqx(key.encode(), 0) % 16384 * len(SHARDS) // 16384
 
 
 class Shards(Servers):
@@ -77,3 +84,58 @@ class Shards(Servers):
     def close(self) -> None:
         with contextlib.suppress(RuntimeError):
             self.kvctl("cluster", "down")
+
+
+class HostedShards(Shards):
+    """The same cluster with a host for each node, so that it can be partitioned."""
+
+    def __init__(self, hosts, work: str, binaries: str, port: int) -> None:
+        super().__init__(work, binaries, port)
+        self.hosts, self.cluster_id = hosts, secrets.token_hex(16)
+
+    def host(self, node: int) -> int:
+        return self.nodes.index(node) + 1
+
+    def address(self, node: int, offset: int = 0) -> tuple[str, int]:
+        return self.hosts.address(self.host(node), self.port + offset)
+
+    def endpoint(self, node: int, offset: int = 0) -> str:
+        return "{}:{}".format(*self.address(node, offset))
+
+    def up(self) -> None:
+        os.makedirs(self.work)
+        self.start(self.nodes)
+
+    def start(self, nodes: list[int]) -> None:
+        peers = ",".join(f"{node}={self.endpoint(node, 1)}" for node in self.nodes)
+        for node in nodes:
+            self.spawn(node, self.host(node), [
+                os.path.join(self.binaries, "kvd"), "--id", str(node), "--cluster-id", self.cluster_id, "--shards", str(len(SHARDS)),
+                "--data", os.path.join(self.work, f"node-{node}"), "--listen", self.endpoint(node), "--peers", peers,
+                "--peer-listen", self.endpoint(node, 1), "--segment-bytes", "4mb", "--protected-mode", "no"])
+        self.whole()
+
+    def kill(self, nodes: list[int]) -> None:
+        for node in nodes:
+            self.signal(node, signal.SIGKILL)
+        for node in nodes:
+            self.ended(node)
+
+    def cut(self, nodes: list[int]) -> None:
+        """Separates these nodes from the others, but not from clients. Without network namespaces, it pauses them instead."""
+        self.partition(nodes, "add", signal.SIGSTOP)
+
+    def join(self, nodes: list[int]) -> None:
+        self.partition(nodes, "delete", signal.SIGCONT)
+
+    def partition(self, nodes: list[int], action: str, substitute: int) -> None:
+        for node in self.nodes:
+            if self.hosts.cuts_all:
+                routes = [f"route {action} blackhole {self.address(other)[0]}\n"
+                          for other in self.nodes if (other in nodes) != (node in nodes)]
+                subprocess.run(["ip", "-n", f"host{self.host(node)}", "-batch", "-"], input="".join(routes), text=True, check=True)
+            elif node in nodes:
+                self.signal(node, substitute)
+
+    def close(self) -> None:
+        Servers.close(self)
