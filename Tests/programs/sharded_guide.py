@@ -95,6 +95,19 @@ def connect_applications(site) -> None:
         expect("NOAUTH", site.admin(f"redis-cli -h 10.0.0.2 -p {port} --tls --cacert ca.crt get {KEYS[0]}"))
 
 
+def use_keys_of_several_shards(site) -> None:
+    """redis-py wraps a pipeline in MULTI by default. A key that the user may not use stops the commands in all shards."""
+    client = redis.Redis("10.0.0.2", 7002, **login(site))
+    assert client.mset(dict.fromkeys(KEYS, 1))
+    assert client.pipeline().incr(KEYS[0]).incrby(KEYS[1], 2).incrby(KEYS[2], 3).execute() == [2, 3, 4]
+    for forbidden in (lambda: client.mset({KEYS[0]: 0, "price:{a}": 0}), client.pipeline().incr(KEYS[0]).incr("price:{a}").execute):
+        try:
+            forbidden()
+        except redis.ResponseError as error:
+            expect("permissions", str(error))
+        assert client.mget(KEYS) == [b"2", b"3", b"4"] and site.kvctl("exists 'price:{a}'") == "0"
+
+
 def use_kvctl(site) -> None:
     status = json.loads(site.kvctl("status --json"))
     assert [shard["keys"] > 0 for shard in status["shards"]] == [True] * 3, status
@@ -230,5 +243,5 @@ def restore(site) -> None:
     assert redis.Redis("10.0.0.3", 7002, **login(site)).get("invoice:17") == b"paid"
 
 
-STEPS: tuple = (set_up, connect_applications, refuse_misconfigured_nodes, lose_a_host, replace_a_whole_shard, use_kvctl, back_up,
-                lose_a_shard, restore)
+STEPS: tuple = (set_up, connect_applications, use_keys_of_several_shards, refuse_misconfigured_nodes, lose_a_host,
+                replace_a_whole_shard, use_kvctl, back_up, lose_a_shard, restore)
