@@ -59,6 +59,8 @@ package enum ShardedSteps {
         if g.chance(40) {
             steps.append(Step(["watch".word] + g.several(4) { [g.anyKey()] }))
             steps += (0..<g.number(0...2)).map { _ in queued(families, g, mayCopyValues: true) }
+            // A BITFIELD whose operations all overflow creates its key, but Redis doesn't count that as a change.
+            steps.removeAll { $0.words.contains("bitfield".word) }
             if g.chance(10) { steps.append(Step("unwatch")) }
         }
         // A transaction can't both copy values between shards and use the whole keyspace.
