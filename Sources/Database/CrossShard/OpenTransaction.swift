@@ -192,7 +192,7 @@ struct TransactionSystemTable: SystemTable {
             return value.count >= 8 && state.isTime(value.integer(at: 0, as: Int64.self))
         default:
             payloads.append((id, key[8]))
-            return true
+            return !value.isEmpty
         }
     }
 

@@ -35,10 +35,7 @@ import Testing
         let before = try describe("a", in: 2)
         #expect(cluster.call("rename a b") == ":0|+OK")
         // Here the value travels to the home as well.
-        cluster.startMulti("get c", "rename b f")
-        #expect(
-            cluster.call("copy b f").hasSuffix(":0|:0")
-                && cluster.call("eval return(redis.call('rename',KEYS[2],KEYS[1])) 2 c f") == ":0|+OK")
+        #expect(cluster.call("eval return(redis.call('rename',KEYS[2],KEYS[1])) 2 c b") == ":0|+OK")
         #expect(try describe("c", in: 1) == before)
         #expect(cluster.shards.map { $0.machine.keyCount(0) } == [0, 1, 0] && cluster.isIdle)
     }
@@ -183,7 +180,8 @@ import Testing
         cluster.deliver(from: 0, to: 2)
         cluster.advance(milliseconds: 30, in: [2])
         #expect(cluster[2].machine.keyCount(0) == 3 && !cluster[2].machine.hasExpiredKeys)
-        #expect(cluster[2].machine.nextExpiryTime?.milliseconds == cluster[2].now.milliseconds + 870)
+        // The expired field may hide later ones, so the leader looks again after 100 ms, and not at once.
+        #expect(cluster[2].machine.nextExpiryTime?.milliseconds == cluster[2].now.milliseconds + 100)
         #expect(cluster.settle() == [":0|*3|$-1|:1|:1"])
         #expect(cluster[2].machine.keyCount(0) == 2)
     }

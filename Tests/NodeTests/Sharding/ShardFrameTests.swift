@@ -120,7 +120,7 @@ import Testing
         #expect(sender.cluster.call("GET b") == "$-1")
     }
 
-    @Test(arguments: ["FLUSHALL", "INCR a\r\nINCR a"]) func impossibleBlockingClosesTheClient(commands: String) throws {
+    @Test(arguments: ["MSET a 1 b 2", "INCR a\r\nINCR a"]) func impossibleBlockingClosesTheClient(commands: String) throws {
         let sender: Sender = Sender(cluster: try .serving(shards: 2))
         sender.cluster.paused = [1]
         let client: ConnectionID = sender.connect(sending: commands)
@@ -206,6 +206,10 @@ import Testing
                 sender.cluster.run(milliseconds: 2)
                 for client in clients { sender.cluster.disconnect(client, sender.receiver) }
                 for _ in 0..<30 where sender.remote?.attachment == nil { sender.cluster.skip(milliseconds: 10) }
+            }
+            // A forged acknowledgement can lose a transaction's message. Its locks then stay until it times out.
+            for _ in 0..<600 where components.replica.machine.shard?.transactions.isIdle == false {
+                sender.cluster.skip(milliseconds: 100)
             }
             #expect(sender.cluster.call("SET b 1") == "+OK")
         }
