@@ -2,7 +2,13 @@ import Base
 import RESP
 
 extension Connection {
-    /// The reply to KV.SHARDS; nil if the cluster is unsharded, the server lacks the command, or the user may not run it.
+    /// Whether the cluster is sharded, which it stays when it shrinks to one shard.
+    package func isSharded() throws(Failure) -> Bool {
+        let section: Reply = try ask(["INFO", "sharding"], deadline: monotonicNow() + .milliseconds(2000))
+        return section.isError ? try askForShards() != nil : section.text?.isEmpty == false
+    }
+
+    /// The reply to KV.SHARDS; nil if the cluster has one shard, the server lacks the command, or the user may not run it.
     package func askForShards() throws(Failure) -> Reply? {
         // The users of an unsharded cluster need no permission for KV.SHARDS, and a refusal would show in ACL LOG.
         let section: Reply = try ask(["INFO", "sharding"], deadline: monotonicNow() + .milliseconds(2000))

@@ -105,7 +105,7 @@ package final class Node {
         case .peerBytes(let link, let bytes): components.peerRouter.bytesArrived(link, bytes)
         case .peerClosed(let link):
             components.transport.closed(link)
-            components.sharding?.frames.closed(link)
+            components.sharding.frames.closed(link)
         case .diskCompleted(let operation): route(operation, .completed)
         case .diskRead(let operation, let bytes): route(operation, .read(bytes))
         case .diskRefused(let operation, let reason):
@@ -124,11 +124,16 @@ package final class Node {
     }
 
     /// Nil unless the node belongs to another shard.
-    private func sharding(for peer: NodeID) -> ShardComponents? { peer.shard == id.shard ? nil : components.sharding }
+    private func sharding(for peer: NodeID) -> ShardComponents? {
+        peer.shard == id.shard || !context.topology.hasLinks ? nil : components.sharding
+    }
+
+    /// How many shards the cluster has, as far as this node knows.
+    package var shardCount: Int { context.topology.slots.shardCount }
 
     @inline(__always)
     private func peerLink(_ id: PeerLinkID) -> PeerLink? {
-        components.transport.links[id.rawValue] ?? components.sharding?.links.transport.links[id.rawValue]
+        components.transport.links[id.rawValue] ?? components.sharding.links.transport.links[id.rawValue]
     }
 
     private func route(_ operation: UInt64, _ outcome: DiskResult.Outcome) {

@@ -67,8 +67,8 @@ final class NodeComponents {
     let logWriter: LogWriter
     let rounds: ProposalRounds
     let idleFreeing: IdleFreeing
-    /// Nil in an unsharded cluster.
-    let sharding: ShardComponents?
+    /// Idle in an unsharded cluster.
+    let sharding: ShardComponents
 
     init(_ context: NodeContext, _ recovered: RecoveredNode, marker: ApplyMarker?) {
         let options: NodeOptions = context.options
@@ -91,7 +91,7 @@ final class NodeComponents {
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
         readIndex = ReadIndexQueue(context, disk, replica, scripts)
         let upgrader = ClusterUpgrader(context, transport, replica, proposer)
-        let shardLinks: ShardLinks? = if let slots = options.slots { ShardLinks(context, replica, slots: slots) } else { nil }
+        let shardLinks: ShardLinks = ShardLinks(context, replica)
         absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)
         membership = Membership(context, disk, transport, replica, absentNodes)
         store = StateFileStore(context, disk, replica, proposer)
@@ -124,22 +124,19 @@ final class NodeComponents {
         users = UserDirectory(context, replica, proposer)
         let denials = DenialRecorder(context, replica, clients, describer)
         authenticator = Authenticator(context, replica, readIndex, clients, subscribers, users, denials)
+        let bounced: BouncedCommands = BouncedCommands(context, proposer, clients, blocked, subscribers)
         let deliveries = DeliveryRouter(
-            context, replica, clients, recorder, subscribers, blocked, tracker, denials, authenticator)
+            context, replica, clients, recorder, subscribers, blocked, tracker, denials, authenticator, bounced)
         let volatileChannels = VolatileChannels(context, transport, replica, clients, recorder, deliveries)
         announcer = LeaderAnnouncer(context, transport, replica, clients, subscribers, deliveries)
         outage = OutageDisconnects(context, replica, clients, subscribers)
         writes = WriteSubmitter(context, replica, proposer, readIndex, space, clients, recorder, subscribers, blocked)
         let misses = MissedKeys(context: context, replica: replica, proposer: proposer)
-        if let shardLinks {
-            sharding = ShardComponents(
-                context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
-                subscribers, blocked, deliveries, misses, writes, scripts, raft, snapshots)
-        } else {
-            sharding = nil
-        }
+        sharding = ShardComponents(
+            context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
+            subscribers, blocked, bounced, deliveries, misses, writes, scripts, raft, snapshots)
         transactions = Transactions(
-            context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding?.router)
+            context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding.router)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions, sharding)
         rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
@@ -152,26 +149,26 @@ final class NodeComponents {
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
             recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown,
-            logExporter, rdbDownloads, sharding?.clusterWide)
+            logExporter, rdbDownloads, sharding.clusterWide)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
             local, misses)
         let runningTransaction = RunningTransaction(context, replica, clients, recorder, tracker, local)
         replies = ClientReplies(
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
-            readServer, runningTransaction, sharding?.requests)
+            readServer, runningTransaction, sharding.requests)
         let busyScript = BusyScriptCommands(
-            context, replica, scripts, clients, recorder, transactions, readServer, sharding?.router)
+            context, replica, scripts, clients, recorder, transactions, readServer, sharding.router)
         let clusterPort = ClusterPort(
             context: context, replica: replica, proposer: proposer, clients: clients, recorder: recorder, pause: pause,
-            subscribers: subscribers, authenticator: authenticator, forwarder: sharding?.forwarder)
+            subscribers: subscribers, authenticator: authenticator, forwarder: sharding.forwarder)
         admission = CommandAdmission(
             context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript, clusterPort)
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(
             context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, describer,
             authenticator, admission, busyScript, httpFilter, transactions, writes, readServer, local,
-            ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer), sharding?.router)
+            ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer), sharding.router)
         connections = ConnectionEvents(
             context, clients, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
         keepalives = Keepalives(
@@ -180,7 +177,7 @@ final class NodeComponents {
         peerRouter = PeerRouter(
             context, transport, replica, entries, proposer, busyKeepalive, rejoin, membership, keepalives, handshake, sender,
             fetcher, installer, raft, snapshots, subscribers, volatileChannels, replicaWaits, memory, shutdown,
-            otherShards: sharding?.frames)
+            otherShards: sharding.frames)
         logWriter = LogWriter(context, disk, replica, rejoin, peerRouter, clients, recorder, gate)
         rounds = ProposalRounds(context, replica, proposer, entries, readIndex, applier, raft, writes, dispatcher)
         idleFreeing = IdleFreeing(context, replica, rounds)
@@ -208,7 +205,7 @@ final class NodeComponents {
         visitor.visit(absentNodes)
         visitor.visit(readServer)
         visitor.visit(readIndex)
-        sharding?.forEach(&visitor)
+        sharding.forEach(&visitor)
         visitor.visit(outage)
         visitor.visit(announcer)
         visitor.visit(http)

@@ -11,6 +11,7 @@ final class NodeContext {
     let incarnation: Incarnation
     let startedAt: Instant
     let traits: CommandTraits
+    let topology: Topology
     let driverStatistics: DriverStatistics = DriverStatistics()
     let payloads: PayloadPool
 
@@ -34,6 +35,7 @@ final class NodeContext {
         startedAt = now.instant
         traits = CommandTraits(
             options.commands, hasClusterPort: options.server.listeners.cluster != nil, isSharded: options.slots != nil)
+        topology = Topology(options)
         payloads = PayloadPool(sharedBytesMin: options.limits.sharedPayloadBytesMin)
         self.now = now
         self.random = random

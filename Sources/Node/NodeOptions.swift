@@ -12,8 +12,12 @@ package struct NodeOptions: Sendable {
     package var members: [Member]
     /// The other nodes in `--peers`, which joined after this node's first start. They provide only addresses.
     package var laterMembers: [Member] = []
-    /// Nil in an unsharded cluster. Otherwise `id` names this node's shard, and `members` are the members of that shard.
+    /// The shards of a new cluster; nil if it starts unsharded. If it is set, `id` names this node's shard, and `members` are the
+    /// members of that shard. Once the cluster has a log, `Topology` follows that.
     package var slots: SlotMap?
+    /// A blank shard does not take its part of `slots`, but waits to be added to a running cluster.
+    package var isNewShard: Bool = false
+    package var moveStep: MoveBudget = MoveBudget()
     /// The nodes of the other shards. They provide addresses, and the members of a shard that has not reported its own yet.
     package var otherShards: [Member] = []
     package var raft: RaftOptions

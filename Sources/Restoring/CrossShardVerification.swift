@@ -10,6 +10,7 @@ package struct CrossShardVerification {
     private struct Summary {
         let record: ShardRecord
         let seed: UInt64
+        let move: SlotMove
         let identities: [UInt64?]
         let outboxes: [Outboxes.Box]
         let transactions: TransactionVerification.Shard
@@ -26,7 +27,8 @@ package struct CrossShardVerification {
         let shards: [ShardID] = state.record.slots.shards
         summaries.append(
             Summary(
-                record: state.record, seed: machine.seed, identities: shards.map { state.members(of: $0)?.identity },
+                record: state.record, seed: machine.seed, move: state.moves.move,
+                identities: shards.map { state.members(of: $0)?.identity },
                 outboxes: shards.map { state.outboxes[$0] },
                 transactions: .init(transactions, received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 })))
     }
@@ -41,6 +43,7 @@ package struct CrossShardVerification {
         let related: String = "the shards belong to one cluster"
         let delivered: String = "no message between shards is lost, or received without being sent"
         let agreed: String = "the shards agree on every open transaction"
+        let owned: String = "every slot has one owner, or a target that is about to take it"
         let transactions: [TransactionVerification] = transactions
         return [
             CutVerification.Check(
@@ -54,12 +57,27 @@ package struct CrossShardVerification {
             CutVerification.Check(
                 name: agreed, label: agreed, items: "shares", count: transactions.reduce(0) { $0 + $1.count },
                 problems: transactions.flatMap(\.problems)),
+            CutVerification.Check(name: owned, label: owned, items: "slots", count: KeySlot.count, problems: slotProblems),
         ]
     }
 
     /// - Throws: the first problem.
     package func require() throws(RestorationError) {
         if let problem = checks.flatMap(\.problems).first { throw .inconsistentCut(problem) }
+    }
+
+    /// Empty unless all shards were added.
+    private var slotProblems: [String] {
+        guard summaries.count == summaries.first?.record.slots.shardCount else { return [] }
+        var (seen, problems): (SlotSet, [String]) = (SlotSet(), [])
+        for summary in summaries {
+            let own: SlotSet = summary.record.slots.slots(of: summary.record.shard)
+            let all: SlotSet = SlotSet(seen.ranges + own.ranges)
+            if all.count < seen.count + own.count { problems.append("shard \(summary.record.shard) has slots of an earlier shard") }
+            seen = all
+        }
+        let covered: SlotSet = SlotSet(seen.ranges + summaries.filter(\.move.isPromised).flatMap(\.move.slots.ranges))
+        return problems + (covered == .all ? [] : ["\(KeySlot.count - covered.count) slots have no owner"])
     }
 
     private var pairs: [(from: Summary, to: Summary)] {

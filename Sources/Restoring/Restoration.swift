@@ -66,10 +66,11 @@ package struct Restoration {
         machine.requireScriptDecisions(afterEach: scriptQuota)
         machine.apply(entries)
         machine.resetSessions()
-        guard machine.shard?.record.shard ?? .first == shard, machine.shard?.record.slots.shardCount ?? 1 == manifest.shardCount
-        else {
+        guard machine.shard?.record.shard ?? .first == shard else {
             throw .notApplicable(chosen.state.nodeIncarnation.node, "it does not hold shard \(shard) of \(manifest.shardCount)")
         }
+        let count: Int = machine.shard?.record.slots.shardCount ?? 1
+        if count != manifest.shardCount { throw .shardsChanged(shard, count: count, recorded: manifest.shardCount) }
         check(machine.appliedIndex == end, "the restored state is at the chosen index")
         (source, entriesApplied) = (chosen.state.nodeIncarnation.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
@@ -192,6 +193,8 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
     case partsMissing([NodeID])
     /// A sharded cluster's snapshot has too few parts of one shard.
     case noQuorum(ShardID, parts: Int)
+    /// A shard knows of another number of shards than the snapshot has.
+    case shardsChanged(ShardID, count: Int, recorded: Int)
     /// The parts contradict each other. The text describes the problem and names the part.
     case inconsistentCut(String)
     case notApplicable(NodeID, String)
@@ -204,6 +207,9 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
             "the parts of some nodes are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
         case .noQuorum(let shard, let parts):
             "the snapshot has the parts of only \(parts) of the nodes of shard \(shard), but needs a quorum of every shard"
+        case .shardsChanged(let shard, let count, let recorded):
+            "the snapshot has \(recorded) shards, but shard \(shard) knows of \(count): it was taken while a shard was added or "
+                + "removed. Use another snapshot"
         case .inconsistentCut(let problem): "the parts do not form a consistent snapshot: \(problem)"
         case .notApplicable(let node, let reason): "the part of node \(node) can't be restored: \(reason)"
         }

@@ -2,7 +2,7 @@ import Base
 import Consensus
 import Database
 
-/// Lets a tool read a restored shard's keys without seeing half of a transaction.
+/// Lets a tool read a restored shard's keys without seeing half of a transaction, or a key in both shards of a move.
 ///
 /// A home executes its share when it commits, and the other shards later. A cut in between has the commit in the home's outbox.
 /// This type keeps those commits, so the caller can load one shard at a time.
@@ -10,22 +10,31 @@ package struct TransactionCompletion {
     /// By home.
     private var commits: [ShardID: [TransactionSummary.Sent]] = [:]
 
+    /// The newest owners that the added shards know.
+    private var slots: SlotMap?
+
     package init() {}
 
     /// Takes a restored state before `complete` changes it. That of an unsharded cluster is ignored.
     package mutating func add(_ machine: StateMachine) {
         guard let summary = TransactionSummary(machine) else { return }
         commits[summary.shard] = summary.sent.filter { $0.message.kind == .commit }
+        if let known = machine.shard?.record.slots { slots = slots?.merging(known) ?? known }
     }
 
-    /// The shards that must be added before `complete` can finish all of this state's committed transactions.
+    /// The shards that must be added before `complete` can finish all of this state's committed transactions, and knows
+    /// who owns the slots of its move.
     package func missingHomes(of machine: StateMachine) -> [ShardID] {
         let homes: [ShardID] = TransactionSummary(machine)?.shares.filter(\.isLocked).map(\.home) ?? []
-        return Set(homes).filter { commits[$0] == nil }.ordered()
+        // Only the source knows whether it has given up the slots.
+        let source: [ShardID] = machine.shard.flatMap { $0.moves.move.isPromised ? [$0.moves.move.peer] : nil } ?? []
+        return Set(homes + source).filter { commits[$0] == nil }.ordered()
     }
 
-    /// Executes this state's shares of the committed transactions. Afterwards the state can be read, but not restored.
+    /// Executes this state's shares of the committed transactions, and removes the keys that another shard owns. Afterwards the
+    /// state can be read, but not restored.
     package func complete(_ machine: StateMachine) {
+        defer { if let own = machine.shard?.record.slots { machine.removeKeys(notOwnedIn: slots.map { own.merging($0) } ?? own) } }
         guard let summary = TransactionSummary(machine), summary.shares.contains(where: \.isLocked) else { return }
         let sent: [TransactionSummary.Sent] = commits.ordered { $0.key < $1.key }.flatMap(\.value)
         let payload: [UInt8] = machine.payloadCompletingTransactions(sent)

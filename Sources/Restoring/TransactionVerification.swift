@@ -59,7 +59,7 @@ struct TransactionVerification {
             return switch share {
             case .waiting: true
             case .locked: answer == .locked
-            case .absent: answer == .busy || answer == .lostWatch || answer == .refused
+            case .absent: answer == .busy || answer == .lostWatch || answer == .refused || answer == .moved
             }
         }
     }

@@ -4,6 +4,9 @@ import Posix
 
 /// Handles socket events.
 extension Server {
+    /// Every other shard brings up to 9 nodes, and each may have a second link while it reconnects.
+    private var peersMax: Int { options.peersMax + 20 * (handler.shardCount - 1) }
+
     func owner(of socket: SocketID) -> SocketOwner {
         Int(socket.index) < owners.count ? owners[Int(socket.index)] : .none
     }
@@ -22,7 +25,7 @@ extension Server {
             return outOfDescriptors || web.count + unreported >= options.webMax
                 ? "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" : nil
         }
-        return outOfDescriptors || peers.count >= options.peersMax ? "" : nil
+        return outOfDescriptors || peers.count >= peersMax ? "" : nil
     }
 
     package func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
@@ -33,7 +36,7 @@ extension Server {
         lastRefusalReport = now.instant
         let (kind, limit) =
             purpose.isForClients
-            ? ("client", clientsMax) : purpose == Purpose.web ? ("HTTP", options.webMax) : ("peer", options.peersMax)
+            ? ("client", clientsMax) : purpose == Purpose.web ? ("HTTP", options.webMax) : ("peer", peersMax)
         let reason =
             outOfDescriptors
             ? "the process has no file descriptor left for connections; raise the limit (ulimit -n) or lower --max-clients"

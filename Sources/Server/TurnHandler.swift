@@ -11,6 +11,8 @@ package protocol TurnHandler: AnyObject {
     var canDeferClientPolling: Bool { get }
     /// Whether the free disk space must be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
+    /// The number of shards in the cluster, which raises the limit for peer connections.
+    var shardCount: Int { get }
     /// Set by the server. The handler calls it at most once within `turnEnded`, before work that may take long, to start busy
     /// keepalives.
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? { get set }
@@ -22,4 +24,5 @@ package protocol TurnHandler: AnyObject {
 
 extension TurnHandler {
     package var wantsDiskMeasurement: Bool { false }
+    package var shardCount: Int { 1 }
 }

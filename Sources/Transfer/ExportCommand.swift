@@ -38,6 +38,8 @@ package enum ExportCommand {
             var database = 0
             while database < ImportCommand.databases, try run.export(database) { database += 1 }
         }
+        // The cluster may have got its second shard meanwhile.
+        _ = try connection.coveringAllShards()
         try run.finish()
         run.bar.clear()
         let seconds = Double((monotonicNow() - started).rawValue) / 1e9

@@ -211,10 +211,14 @@ struct ImportRun {
 
     /// Sends the functions and all keys.
     ///
-    /// A node waits for the replies of one shard before it sends to the next, so a pipeline is fast only within a shard.
+    /// A node waits for the replies of one shard before it sends to the next, so a pipeline is fast only within a shard. If slots
+    /// move meanwhile, the import only gets slower.
     mutating func send() throws(Failure) {
-        let count: Int = try connection.askForShards()?.elements?.count ?? 1
-        let slots: SlotMap = SlotMap(shardCount: min(count, ShardID.countMax))
+        let shards: [Reply] = Array((try connection.askForShards()?.elements ?? []).prefix(ShardID.countMax))
+        var slots: SlotMap = SlotMap(shardCount: max(1, shards.count))
+        for (shard, element) in zip(slots.shards, shards) {
+            slots = slots.assigning(SlotSet(ofShard: element) ?? SlotSet(), to: shard, epoch: 0)
+        }
         for shard in slots.shards { try send(keysOf: shard, in: slots) }
     }
 

@@ -65,6 +65,11 @@ package struct KeyspaceDifference: Equatable, Sendable {
             }
             first.insert(key, at: low)
         }
+
+        fileprivate mutating func add(_ other: Group, limit: Int) {
+            for key in other.first { add(key, limit: limit) }
+            count += other.count - other.first.count
+        }
     }
 
     package var added = Group()
@@ -78,11 +83,12 @@ package struct KeyspaceDifference: Equatable, Sendable {
     /// Compares two states key by key. It uses value digests, because versions are not comparable across clusters.
     ///
     /// - Parameter limit: the number of keys to list in each group.
-    package init(from before: StateMachine, to after: StateMachine, limit: Int) {
+    package init(from before: StateMachine, to after: StateMachine, in slots: SlotSet = .all, limit: Int) {
         // Any seed works, as long as both sides use the same one.
         let seed = before.seed
         for database in 0..<Execution.databases {
             before.forEachEntry(database) { old in
+                if !slots.contains(key: old.key) { return }
                 guard let new = after.entry(of: old.key, database) else {
                     removed.add(KeyspaceDifference.key(database, old, nil), limit: limit)
                     return
@@ -94,11 +100,19 @@ package struct KeyspaceDifference: Equatable, Sendable {
                 }
             }
             after.forEachEntry(database) { new in
-                if before.entry(of: new.key, database) == nil {
+                if slots.contains(key: new.key) && before.entry(of: new.key, database) == nil {
                     added.add(KeyspaceDifference.key(database, nil, new), limit: limit)
                 }
             }
         }
+    }
+
+    /// Adds the difference of other keys.
+    package mutating func add(_ other: KeyspaceDifference, limit: Int) {
+        added.add(other.added, limit: limit)
+        removed.add(other.removed, limit: limit)
+        changed.add(other.changed, limit: limit)
+        equal += other.equal
     }
 
     /// Whether the states have the same data.

@@ -144,9 +144,13 @@ extension Options {
     private static let shards = Option<Int>(
         "shards", default: 1, placeholder: "n",
         help:
-            "The number of shards, the same on all nodes. It is fixed when the cluster is created. With more than one, a node's id "
+            "The number of shards of a new cluster, the same on all nodes. With more than one, a node's id "
             + "names its shard (1 to 9998 are in shard 0, 10001 to 19998 in shard 1, and so on), and --peers lists the nodes of all shards.",
         problem: { $0 >= 1 && $0 <= ShardID.countMax ? nil : "a number from 1 to \(ShardID.countMax)" })
+    private static let newShard: Flag = Flag(
+        "new-shard",
+        help: "The shard that --id names is for a running cluster: it starts without slots and waits for 'kvctl shard add'. "
+            + "--peers lists its nodes and those of shard 0. Keep the option when the node restarts.")
     private static let http = Option<Address>(
         "http", placeholder: "host:port",
         help:
@@ -223,7 +227,7 @@ extension Options {
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, logLevel, logFormat, electionTimeout,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, newShard, logLevel, logFormat, electionTimeout,
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
@@ -246,7 +250,10 @@ extension Options {
                 + "move that directory to \(path)")
     }
 
-    private static func problem(withPeers peers: [NodeID], of id: NodeID, in slots: SlotMap?) -> String? {
+    private static func problem(withPeers peers: [NodeID], of id: NodeID, in slots: SlotMap?, isNew: Bool) -> String? {
+        if isNew && (slots == nil || id.shard == .first) {
+            return "--new-shard needs an --id of shard 1 to \(ShardID.countMax - 1), such as 10001"
+        }
         guard let slots else {
             return peers.count > 9 ? "--peers lists \(peers.count) nodes; a cluster has at most 9 in each shard" : nil
         }
@@ -258,7 +265,7 @@ extension Options {
         for shard in slots.shards {
             let count: Int = peers.count { $0.shard == shard }
             if count > 9 { return "--peers lists \(count) nodes of shard \(shard); a shard has at most 9" }
-            if count == 0 && shard != id.shard { return "--peers lists no node of shard \(shard), such as \(shard.node(1))" }
+            if count == 0 && shard != id.shard && (!isNew || shard == .first) { return "--peers lists no node of shard \(shard), such as \(shard.node(1))" }
         }
         return nil
     }
@@ -269,8 +276,11 @@ extension Options {
             return .failure(error)
         }
         var addresses = values[ifGiven: peers]?.addresses ?? [:]
-        let slots: SlotMap? = values[shards] > 1 ? SlotMap(shardCount: values[shards]) : nil
-        if let message = problem(withPeers: Array(addresses.keys), of: id, in: slots) {
+        let highest: Int = addresses.keys.reduce(id, max).shard.rawValue
+        let slots: SlotMap? =
+            values[newShard]
+            ? SlotMap(shardCount: 1).resized(to: highest + 1) : values[shards] > 1 ? SlotMap(shardCount: values[shards]) : nil
+        if let message = problem(withPeers: Array(addresses.keys), of: id, in: slots, isNew: values[newShard]) {
             return .failure(Problem(message: message))
         }
         addresses[id] = addresses[id] ?? values[peerListen].value
@@ -284,7 +294,7 @@ extension Options {
         let nodes = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }.ordered { $0.id < $1.id }
         let members = nodes.filter { slots == nil || $0.id.shard == id.shard }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
-        node.slots = slots
+        (node.slots, node.isNewShard) = (values[newShard] ? slots?.resized(to: id.shard.rawValue + 1) : slots, values[newShard])
         node.otherShards = nodes.filter { !members.contains($0) }
         node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
@@ -317,7 +327,6 @@ extension Options {
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses
-        options.server.peersMax += 20 * (values[shards] - 1)
         options.server.clientsMax = values[clientsMax]
         options.server.memoryLimitBytes = parseMemorySize(values[memoryLimit]).map(Int.init)
         return .success(options)

@@ -19,6 +19,20 @@ import Client
         #expect(try cluster(shards: 2).nodes.map(\.id) == [1, 2, 3, 10001, 10002, 10003])
     }
 
+    @Test(arguments: [1, 2]) func removingAnAddedShardRestoresTheFile(shards: Int) throws {
+        let original: ClusterFile = try cluster(shards: shards)
+        var file: ClusterFile = original
+        file.appendShard()
+        file.appendNode(client: Address(port: 8001), peer: Address(port: 8101)) { "node-\($0)" }
+        #expect(file.format == 3)
+        #expect(try ClusterFile(file.json) == file)
+        #expect(file.nodes.last?.id == shards * 10_000 + 1)
+        #expect(file.peerOptions(of: file.nodes[0]) == original.peerOptions(of: original.nodes[0]))
+        #expect(file.peerOptions(of: try #require(file.nodes.last)).last == "--new-shard")
+        file.removeLastShard()
+        #expect(file.json.text == original.json.text)
+    }
+
     @Test func format2RejectsInvalidNodes() throws {
         var file: ClusterFile = try cluster(shards: 2)
         file.nodes[5].storedPortOffset = nil
@@ -37,7 +51,7 @@ import Client
     @Test func shardComesFromTheOptionOrTheNode() throws {
         func shard(_ number: Int?, _ node: Int?, of shards: Int = 3) throws -> Int? {
             let file: ClusterFile = try cluster(shards: shards)
-            return (try? ShardChoice(number: number, node: node).shard(in: file.slots))?.rawValue
+            return (try? ShardChoice(number: number, node: node).shard(of: file.shardCount))?.rawValue
         }
         #expect(try [shard(2, nil), shard(nil, 10002), shard(1, 10002), shard(nil, 10002, of: 1)] == [2, 1, 1, 0])
         let refused: [Int?] = try [shard(nil, nil), shard(3, nil), shard(0, 10002), shard(nil, 30001), shard(1, nil, of: 1)]
@@ -52,7 +66,7 @@ import Client
                 status.fields = [("leader", .integer(leaders[node.id] ?? 0))]
                 return status
             }
-            return ClusterStatus(nodes, slots: file.slots).leaderlessShards
+            return ClusterStatus(nodes, shardCount: file.shardCount).leaderlessShards
         }
         #expect(leaderless([1: 2, 10001: 10001, 20003: 20001]) == nil)
         #expect(leaderless([1: 2, 20003: 20001]) == "shard 1 has no leader")

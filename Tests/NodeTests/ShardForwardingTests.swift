@@ -28,7 +28,7 @@ import Testing
 
     @Test func movingSlotsIsRefusedByName() throws {
         let cluster = try start()
-        #expect(cluster.call("CLUSTER SETSLOT 1 STABLE").hasPrefix("-ERR a sharded cluster does not support moving slots"))
+        #expect(cluster.call("CLUSTER SETSLOT 1 STABLE").hasPrefix("-ERR slots move and shards are added with 'kvctl shard'"))
         #expect(cluster.call("CLUSTER NOTHING").hasPrefix("-ERR unknown subcommand"))
     }
 
@@ -76,11 +76,11 @@ import Testing
     @Test func nodeWithAnotherShardCountIsIgnored() throws {
         let cluster = try MiniCluster(1, shards: 2) { if $0.id.shard != .first { $0.slots = SlotMap(shardCount: 3) } }
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.machines[0].lines.contains("a node of shard 1 has --shards 3, but node 1 has 2"))
+        #expect(cluster.machines[0].lines.contains { $0.hasPrefix("shard 1 was created with --shards 3, but shard 0 with 2") })
         #expect(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards == false)
     }
 
-    @Test func emptyNodeWithMoreShardsExitsWhenItResyncs() throws {
+    @Test func emptyNodeTakesTheNumberOfShardsFromTheLog() throws {
         var shardCount: Int = 2
         let cluster = try start(nodes: 3) { $0.slots = SlotMap(shardCount: shardCount) }
         let machine = cluster.machines[5]
@@ -88,8 +88,8 @@ import Testing
         (machine.disk.files, shardCount) = ([:], 3)
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
-        #expect(machine.exit == 1)
-        #expect(machine.lines.contains { $0.hasPrefix("the cluster was created with --shards 2, but this node has --shards 3") })
+        #expect(machine.exit == nil && machine.node?.shardCount == 2)
+        #expect(cluster.call("MSET a 1 b 2", "DBSIZE", on: 5) == "+OK :2")
     }
 
     @Test func shardThatReturnsEmptyServesNoClients() throws {

@@ -33,7 +33,7 @@ import Testing
     @Test func ownerBuildsNoReplyThatTheOriginHasNoMemoryFor() throws {
         #expect(cluster.ask("SETRANGE a 3000000 x", origin) == ":3000001\r\n")
         limitOrigin()
-        let link = try #require(cluster.machines[1].node?.components.sharding?.links[origin.id]?.link)
+        let link = try #require(cluster.machines[1].node?.components.sharding.links[origin.id]?.link)
         let sent = link.output.buffer.passed
         let reply = cluster.ask("GET a", origin).prefix(200)
         #expect(reply.hasPrefix("-OOM the reply is larger") && reply.hasSuffix("smaller parts\r\n"))

@@ -11,7 +11,8 @@ struct ExpiryChecker {
         /// When a reader first learnt that the key was gone after it had been set.
         var goneAt: Instant?
         var mayExist = true
-        var shard: ShardID = .first
+        /// Nil if it is unknown, because slots move.
+        var shard: ShardID?
         /// The last PTTL reply, when it arrived, and which leader's clock it used.
         var left: (milliseconds: Int64, at: Instant, clock: Int)?
     }
@@ -40,9 +41,9 @@ struct ExpiryChecker {
     }
 
     /// The key was set.
-    mutating func acknowledged(_ number: Int, by shard: ShardID, at time: Instant) {
+    mutating func acknowledged(_ number: Int, by shard: ShardID?, at time: Instant) {
         (entries[number].setAt, entries[number].shard) = (time, shard)
-        lastWrites[shard] = (entries[number].sentAt, time)
+        if let shard { lastWrites[shard] = (entries[number].sentAt, time) }
     }
 
     /// The key was certainly not set.
@@ -96,7 +97,7 @@ struct ExpiryChecker {
                 throw Violation(.expiry, "\(name) holds \(abbreviated(bytes)), which was never written to it")
             }
             // The log's time decides whether a key exists, and every write to that log advances it to its leader's clock.
-            if let slack, let setAt = entry.setAt, let write = lastWrites[entry.shard], write.setAt < sentAt,
+            if let slack, let setAt = entry.setAt, let write = entry.shard.flatMap({ lastWrites[$0] }), write.setAt < sentAt,
                 write.sentAt > setAt + entry.lifetime + slack + .milliseconds(2)
             {
                 throw Violation(

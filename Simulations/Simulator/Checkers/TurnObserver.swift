@@ -19,6 +19,7 @@ final class TurnObserver: Component {
     }
 
     func observe(_ machine: Machine) throws(Violation) {
+        if options.isSharded { try workloads.sharded.observe(machine) }
         guard let node = machine.node else { return }
         #if Mutants
             if options.planted == .scriptClock { MutantSwitch.nodeClock = machine.clock.now(at: time).wall }

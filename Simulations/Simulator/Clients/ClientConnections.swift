@@ -28,6 +28,10 @@ final class ClientConnections: Component {
         {
             target = leader.index
         }
+        // Clients learn of a new shard when it has been added.
+        if options.addsShard && machines[target].shard == options.shards.last && machines[target].node?.machine.shard?.knowsAllShards != true {
+            target = client.random.choice(of: world.group(.first)).index
+        }
         switch client.role {
         case .auditor(let only): target = only
         case .snapshots, .lastSnapshot: if options.isSharded { target = client.random.choice(of: world.group(.first)).index }

@@ -33,6 +33,8 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     case coordinator, lockHolder
     /// Any node whose state has parked commands.
     case parker
+    /// The leader of a shard at a phase of a move.
+    case mover
 
     /// Its name for `--without`, such as "atLeader".
     var omissionName: String { "at" + rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
@@ -42,6 +44,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .learner, .changingLeader, .joined: options.changesMembers
         case .recorder: options.takesSnapshots
         case .origin, .feedSender, .outboxSender, .coordinator, .lockHolder, .parker: options.isSharded
+        case .mover: options.movesSlots
         case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
         default: true
         }
@@ -94,6 +97,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
             // It changes with every vote and reply that arrives.
             return world.options.shards.reduce(1) { $0 + (node.machine.lastApplied(of: $1.sender)?.number ?? 0) }
         case .lockHolder: return raft.role == .leader ? UInt64(node.machine.shard?.transactions.lockCount ?? 0) : 0
+        case .mover: return raft.role == .leader ? UInt64(node.machine.shard?.moves.move.phase.rawValue ?? 0) : 0
         case .parker: return UInt64(node.machine.shard?.transactions.parkedCount ?? 0)
         }
         return holds ? 1 : 0

@@ -75,8 +75,13 @@ final class MachineFactory: Component {
         result.access.secret = [UInt8(machine.index)]
         if world.hasUsersFile { try? result.access.begin(withUsers: [], path: "users.acl", commands: .standard) }
         if options.isSharded {
-            result.slots = SlotMap(shardCount: options.shardCount)
-            result.otherShards = machines.filter { $0.shard != machine.shard && !$0.isGone }.map(\.id).ordered().map(Self.member)
+            let founders: Int = options.shardCount - (options.addsShard ? 1 : 0)
+            result.isNewShard = machine.shard.rawValue == founders
+            result.slots =
+                result.isNewShard ? SlotMap(shardCount: 1).resized(to: founders + 1) : founders > 1 ? SlotMap(shardCount: founders) : nil
+            let known: Int = result.isNewShard ? 1 : founders
+            result.otherShards = machines.filter { $0.shard != machine.shard && $0.shard.rawValue < known && !$0.isGone }.map(\.id)
+                .ordered().map(Self.member)
             result.server.listeners.cluster = ClientAddress(text: "machine\(machine.id):7400")
         }
         return result

@@ -487,7 +487,7 @@ final class NodeDriver: Component {
         try workloads.sharded.checkClose(of: link, by: machine)
         let isExplained: Bool =
             machine.isStopping || checkers[machine].members.wasRemoved(machine) || hasReasonToClose(link, machine)
-            || workloads.parameters.isIdleTooLong(link, at: machine)
+            || workloads.parameters.isIdleTooLong(link, at: machine) || options.movesSlots && link.awaitsPushes
         if link.hasQuit && afterOutput {
             link.owesAllReplies =
                 !isExplained && link.pipes[1].endsAt == nil && !link.closesAfterOutput

@@ -11,18 +11,23 @@ final class PhaseController: Component {
     private let connections: ClientConnections
     private let workloads: Workloads
     private let checkers: Checkers
+    private let crashes: CrashInjector
 
     init(
         _ world: World, activeFaults: ActiveFaults, injector: FaultInjector, connections: ClientConnections, workloads: Workloads,
-        checkers: Checkers
+        checkers: Checkers, crashes: CrashInjector
     ) {
         self.activeFaults = activeFaults
         self.injector = injector
         self.connections = connections
         self.workloads = workloads
         self.checkers = checkers
+        self.crashes = crashes
         super.init(world)
     }
+
+    /// The checkers of the shards that are in the cluster.
+    private var groups: ArraySlice<GroupCheckers> { checkers.groups.prefix(world.shards.count) }
 
     private static let pollInterval = Nanoseconds.milliseconds(20)
 
@@ -48,8 +53,8 @@ final class PhaseController: Component {
         case .silent:
             for group in checkers.groups { try group.members.stopOrphanedNodes() }
             // A node that was asked to stop just before the healing may still be stopping or restarting.
-            if workloads.expiry.haveAllExpired, checkers.groups.allSatisfy(\.members.allMembersAreRunning),
-                world.phases.hasLasted(Self.silenceMin, at: time)
+            if workloads.expiry.haveAllExpired, groups.allSatisfy(\.members.allMembersAreRunning),
+                world.phases.hasLasted(Self.silenceMin, at: time), try workloads.sharded.finishLayout(crashes)
             {
                 for machine in machines where machine.isUp {
                     connections.connect(world.addClient(.auditor(machine: machine.index), waitsForever: true))
@@ -109,7 +114,7 @@ final class PhaseController: Component {
                 return false
             }
         }
-        if !checkers.groups.allSatisfy(\.divergence.replicasAreRepaired) || !workloads.parameters.idleClientsAreClosed {
+        if !groups.allSatisfy(\.divergence.replicasAreRepaired) || !workloads.parameters.idleClientsAreClosed {
             return false
         }
         if try !checkers.snapshots.snapshotsAreOver() {
@@ -117,11 +122,11 @@ final class PhaseController: Component {
             return false
         }
         if try !workloads.composed.isSettled() { return false }
-        if !checkers.groups.allSatisfy(\.budgets.hasNoLeaks) || !workloads.sharded.isSettled() { return false }
+        if !groups.allSatisfy(\.budgets.hasNoLeaks) || !workloads.sharded.isSettled() { return false }
         if !workloads.sharded.allNodesKnow(checkers.groups.map(\.members.membership.configuration)) { return false }
         if !checkers.inspector.hasMadeFinalVisits() { return false }
         try checkers.snapshots.checkParts()
-        for group in checkers.groups {
+        for group in groups {
             try group.state.compareFinalStates()
             try group.raft.compareAllLogs()
         }

@@ -18,6 +18,9 @@ package struct RunOptions: Sendable {
     package var nodeCount: Int
     /// 1 for an unsharded cluster.
     package var shardCount: Int = 1
+    /// Whether the operator adds and removes the last shard, and the mean pause between its commands (`ReshardingApplication`).
+    var layoutChanges: (adds: Bool, removes: Bool) = (false, false)
+    var movePause: Nanoseconds = .milliseconds(100)
     /// For a sharded run that has only one kind of fault, and checks that clients don't notice it.
     var availabilityCheck: AvailabilityCheck?
     /// How long faults are injected, in simulated time.

@@ -53,6 +53,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var undecided = 0
     /// Machines that restarted with data loss.
     package var losses = 0
+    /// Completed moves of slots, as far as their epochs tell.
+    package var moves: Int = 0
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
     /// Committed membership changes.
@@ -93,6 +95,7 @@ package struct RunReport: Sendable {
             "\(s.events) events, \(s.operations) operations (\(s.acknowledged) answered, \(s.unknown) unknown, \(s.refused) refused), "
         text += "\(s.drawn) generated, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
         if s.corruptions > 0 { text += ", \(s.corruptions) replicas corrupted" }
+        if s.moves > 0 { text += ", \(s.moves) moves" }
         if s.losses > 0 { text += ", \(s.losses) data losses" }
         if s.memberChanges > 0 { text += ", \(s.memberChanges) membership changes" }
         if s.olderDisks > 0 { text += " (\(s.olderDisks) older disk copies restored)" }

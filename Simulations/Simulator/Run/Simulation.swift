@@ -85,7 +85,7 @@ package final class Simulation {
             workloads: workloads, checkers: checkers)
         phaseController = PhaseController(
             world, activeFaults: activeFaults, injector: injector, connections: connections, workloads: workloads,
-            checkers: checkers)
+            checkers: checkers, crashes: crashes)
         factory.buildMachines()
         if !options.isScripted { clientDriver.buildClients() }
     }

@@ -41,6 +41,7 @@ final class World {
         randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
         faultRandom = randomness.generator(for: .faults)
         groups = Array(repeating: [], count: options.shardCount)
+        shards = options.shards
         trace = TraceHash(seed: options.seed)
         phases = PhaseTracker(endOfSafety: time + options.duration)
     }
@@ -113,9 +114,13 @@ final class World {
         reply.isError(TransactionItem.abortPrefix + "CROSSSLOT ") || reply.isError("OOM the replies of a command across shards")
     }
 
+    /// The shards of the run. After the healing, it lacks one that has been removed or never added.
+    var shards: [ShardID]
+
     private lazy var refusals: [String] =
         (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
-        + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : []))
+        + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : [])
+        + (options.addsShard ? ["TRYAGAIN the cluster has just"] : []))
         .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
 
     /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.

@@ -86,10 +86,10 @@ final class BankApplication: Application {
 
     override class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {
         for accounts in banks(world) {
-            let values: [Reply] = accounts.map { StateReader(states[world.owner(of: $0).rawValue]).ask("GET \($0)", in: 0) }
+            let values: [Reply] = accounts.map { world.reader(of: $0, in: states).ask("GET \($0)", in: 0) }
             _ = try balances(in: .array(values), count: accounts.count)
         }
     }
 
-    override func checkFinalState() throws(Violation) { try Self.checkCut(options.shards.map(world.finalState), world) }
+    override func checkFinalState() throws(Violation) { try Self.checkCut(world.finalStates, world) }
 }

@@ -45,9 +45,9 @@ final class FlushApplication: Application {
 
     override class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {
         for database in databases {
-            try checkEqual(zip(states, keys(world)).map { StateReader($0).ask("GET \($1)", in: database) })
+            try checkEqual(keys(world).map { world.reader(of: $0, in: states).ask("GET \($0)", in: database) })
         }
     }
 
-    override func checkFinalState() throws(Violation) { try Self.checkCut(options.shards.map(world.finalState), world) }
+    override func checkFinalState() throws(Violation) { try Self.checkCut(world.finalStates, world) }
 }

@@ -143,7 +143,7 @@ final class ListApplication: Application {
 
     private func finalTokens(ofString key: String) -> [String] {
         let bytes: [UInt8] = Array(
-            (StateReader(world.finalState(of: world.owner(of: key))).ask("GET \(key)", in: 0).text ?? "").utf8)
+            (world.reader(of: key, in: world.finalStates).ask("GET \(key)", in: 0).text ?? "").utf8)
         return stride(from: 0, to: bytes.count, by: Self.stringTokenBytes).map {
             String(decoding: bytes[$0...].prefix(Self.stringTokenBytes), as: UTF8.self)
         }
@@ -192,16 +192,17 @@ final class ListApplication: Application {
         let own: ShardID = machines[link.machines[1] ?? 0].shard
         let list: Int = client.random.chance(1, in: 6) ? client.random.index(below: keys.count) : 2 * own.rawValue
         let (key, owner): (String, ShardID) = (keys[list], world.owner(of: keys[list]))
-        if owner == own { return append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] } }
+        if owner == own && !options.movesSlots { return append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] } }
         let follow: (Reply) throws(Violation) -> Void = { [unowned self, unowned client] reply throws(Violation) in
             let slot: Int = World.slot(of: Array(key.utf8))
             guard
-                let target = world.group(owner).first(where: { reply == .error(Array("MOVED \(slot) machine\($0.id):7400".utf8)) }
-                )
+                let target = machines.first(where: { reply == .error(Array("MOVED \(slot) machine\($0.id):7400".utf8)) }),
+                options.movesSlots ? target.shard != own : target.shard == owner
             else { throw Violation(.placement, "\(key) is in slot \(slot) of shard \(owner), but shard \(own) answers \(reply)") }
             client.nextMachine = target.index
             connections.disconnect(client)
         }
+        if options.movesSlots { return append(to: list, from: client, to: buffer, onError: follow) { ["RPUSH", $0, $1] } }
         let token: String = client.nextToken()
         history.refuse(history.invoke([.append(list: list, token: token)], connection: client.connection))
         send(["RPUSH", key, token], from: client, to: buffer) { reply throws(Violation) in if let reply { try follow(reply) } }

@@ -126,7 +126,7 @@ final class QueueApplication: Application {
             if exists && job.isRefused { throw Violation(.exactlyOnce, "job \(job.token) was refused, but pushed") }
             // The deliveries of a node that stays down are requeued only after the timeout.
             let mayBePending: Bool = machines.contains { machine in
-                !machine.isUp && options.shards.contains { world.finalState(of: $0).hasPendingDeliveries(machine.id) }
+                !machine.isUp && world.shards.contains { world.finalState(of: $0).hasPendingDeliveries(machine.id) }
             }
             if !exists && job.isAcknowledged && !mayBePending { throw Violation(.delivery, "job \(job.token) is lost") }
         }

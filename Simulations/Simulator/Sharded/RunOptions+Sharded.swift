@@ -12,6 +12,10 @@ enum AvailabilityCheck {
 
 extension RunOptions {
     var isSharded: Bool { shardCount > 1 }
+    var movesSlots: Bool { isSharded && availabilityCheck != .outages && !omittedFeatures.contains(ReshardingApplication.name) }
+    /// The last shard starts as a candidate, and the first starts unsharded if there are two.
+    var addsShard: Bool { movesSlots && layoutChanges.adds }
+    var removesShard: Bool { movesSlots && layoutChanges.removes }
     var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
 
     /// Draws the options of a sharded run: those of the unsharded seed, without the features that assume a single log.
@@ -30,6 +34,7 @@ extension RunOptions {
         }
         // The snapshot checks would reject replicas that differ.
         options.takesSnapshots = random.chance(1, in: 2) && !options.faultWeights.contains { $0.kind == .corruptReplica }
+        options.drawMoves(&random)
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options
@@ -38,9 +43,23 @@ extension RunOptions {
     /// The options of a run that starts from a restored snapshot. It omits the applications that need empty keys.
     static func continuing(shards: Int, seed: UInt64, nodeCount: Int, duration: Nanoseconds) -> RunOptions {
         var options: RunOptions = sharded(seed: seed, nodeCount: nodeCount, duration: duration)
-        options.shardCount = shards
+        (options.shardCount, options.layoutChanges) = (shards, (false, false))
+        // Those checks need default parameters, and slots that have never moved.
+        options.availabilityCheck = nil
         options.omittedFeatures = [ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name]
         return options
+    }
+
+    private mutating func drawMoves(_ random: inout RandomGenerator) {
+        movePause = .milliseconds(random.choice(of: [10, 60, 300]))
+        node.moveStep.visits = random.choice(of: [4, 30, 2048, 2048])
+        node.moveStep.bytes = random.choice(of: [1, 2_000, node.moveStep.bytes])
+        // A flush aborts every move.
+        if random.chance(1, in: 2) { omittedFeatures.append(FlushApplication.name) }
+        guard availabilityCheck == nil, random.chance(1, in: 3) else { return }
+        layoutChanges = random.choice(of: [(true, false), (false, true), (true, true)])
+        // The snapshot checks expect every shard in every cut.
+        takesSnapshots = false
     }
 
     private mutating func omitUnshardedFeatures() {
@@ -59,7 +78,8 @@ extension RunOptions {
         (generatorCount, expiryClientCount) = (random.choice(of: [0, 1]), random.choice(of: [0, 1]))
         (streamerCount, streamPause) = (min(streamerCount, 2), max(streamPause, .milliseconds(20)))
         thinkTime = random.choice(of: [.milliseconds(30), .milliseconds(80), max(thinkTime, .milliseconds(30))])
-        for type in ShardedWorkload.applicationTypes where type != ProbeApplication.self && random.chance(1, in: 3) {
+        for type in ShardedWorkload.applicationTypes
+        where type != ProbeApplication.self && type != ReshardingApplication.self && random.chance(1, in: 3) {
             omittedFeatures.append(type.name)
         }
     }

@@ -90,7 +90,7 @@ final class SettingsApplication: Application {
 
     override func checkFinalState() throws(Violation) {
         let first: [String] = settings(of: .first)
-        for shard in options.shards.dropFirst() {
+        for shard in world.shards.dropFirst() {
             guard let (own, other) = zip(settings(of: shard), first).first(where: { $0 != $1 }) else { continue }
             throw Violation(.settings, "shard \(shard) has \(own), but shard 0 has \(other)")
         }

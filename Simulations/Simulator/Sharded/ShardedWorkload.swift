@@ -75,12 +75,13 @@ final class ShardedWorkload: Component {
         [
             ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
-            LimitsApplication.self,
+            LimitsApplication.self, ReshardingApplication.self,
         ]
     }
 
     private let connections: ClientConnections
     private var applications: [Application] = []
+    private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
 
     init(_ world: World, connections: ClientConnections, activeFaults: ActiveFaults) {
@@ -113,11 +114,19 @@ final class ShardedWorkload: Component {
     /// Call when a node closes a client's connection.
     func checkClose(of link: Link, by machine: Machine) throws(Violation) {
         guard options.availabilityCheck == .failovers, !machine.isStopping, !link.hasQuit else { return }
+        // The slot of its shard channel may have moved.
+        if options.movesSlots && link.awaitsPushes { return }
         throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
     }
 
     /// Call when bytes leave a node for a client that blocks or subscribes.
     func noteSent(_ bytes: [UInt8], on link: Link) { queues?.noteSent(bytes, on: link) }
+
+    /// Call after a node's turn.
+    func observe(_ machine: Machine) throws(Violation) { try resharding?.observe(machine) }
+
+    /// Call after the healing, until it returns true. `World.shards` then has the shards that remain.
+    func finishLayout(_ crashes: CrashInjector) throws(Violation) -> Bool { try resharding?.finishLayout(crashes) ?? true }
 
     /// Call after the healing.
     func releaseBlockedClients() { queues?.releaseBlockedClients() }
@@ -130,7 +139,7 @@ final class ShardedWorkload: Component {
             return false
         }
         for client in clients { connections.disconnect(client) }
-        for shard in options.shards {
+        for shard in world.shards {
             let state: StateMachine = world.finalState(of: shard)
             guard
                 let origin = machines.first(where: {
@@ -150,7 +159,7 @@ final class ShardedWorkload: Component {
     /// - Parameter configurations: the committed configuration of each shard.
     func allNodesKnow(_ configurations: [Configuration]) -> Bool {
         for node in machines.compactMap(\.node) where options.isSharded {
-            for (shard, configuration) in zip(options.shards, configurations) where shard != node.id.shard {
+            for (shard, configuration) in zip(world.shards, configurations) where shard != node.id.shard {
                 let stored: [NodeID] = node.machine.shard?.members(of: shard)?.members.map(\.id) ?? []
                 if stored == configuration.members.ordered() { continue }
                 world.unsettledReason = "node \(node.id) has stored \(stored) as the members of shard \(shard)"
@@ -162,7 +171,7 @@ final class ShardedWorkload: Component {
 
     func checkFinalState() throws(Violation) {
         if !options.isSharded { return }
-        for shard in options.shards {
+        for shard in world.shards where !options.movesSlots {
             let reader: StateReader = StateReader(world.finalState(of: shard))
             for database in 0...FlushApplication.databases.upperBound {
                 for case .bulk(let key) in reader.ask("KEYS *", in: database).elements ?? [] where world.owner(of: key) != shard {

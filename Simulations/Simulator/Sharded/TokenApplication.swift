@@ -59,7 +59,7 @@ final class TokenApplication: Application {
     }
 
     private static func count(in states: [StateMachine], _ world: World) -> Int {
-        keys(world).count { StateReader(states[world.owner(of: $0).rawValue]).ask("EXISTS \($0)", in: 0) == .integer(1) }
+        keys(world).count { world.reader(of: $0, in: states).ask("EXISTS \($0)", in: 0) == .integer(1) }
     }
 
     override class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {
@@ -67,7 +67,7 @@ final class TokenApplication: Application {
     }
 
     override func checkFinalState() throws(Violation) {
-        let count: Int = Self.count(in: options.shards.map(world.finalState), world)
+        let count: Int = Self.count(in: world.finalStates, world)
         if count > 1 || isCreated && count == 0 { throw Violation(.transaction, "the token exists \(count) times") }
     }
 }

@@ -20,15 +20,27 @@ extension World {
         return Int(sum) % 16_384
     }
 
+    /// The owner if the slots are divided evenly among all shards of the run. It holds while no slot moves.
     func owner(of key: [UInt8]) -> ShardID {
         options.isSharded ? ShardID(World.slot(of: key) * options.shardCount / 16_384) : .first
     }
 
     func owner(of key: String) -> ShardID { owner(of: Array(key.utf8)) }
 
+    /// The newest owner that any of the states knows.
+    func owner(of key: [UInt8], in states: [StateMachine]) -> ShardID {
+        let maps: [SlotMap] = states.compactMap { $0.shard?.record.slots }
+        return maps.first.map { maps.dropFirst().reduce($0) { $0.merging($1) }.owner(ofSlot: World.slot(of: key)) } ?? .first
+    }
+
+    /// Reads a key's shard, given the state of each.
+    func reader(of key: String, in states: [StateMachine]) -> StateReader { StateReader(states[owner(of: Array(key.utf8), in: states).rawValue]) }
+
+    var finalStates: [StateMachine] { shards.map(finalState) }
+
     /// A key's value, given the state of each shard; nil if the model can't represent it.
     func value(of key: [UInt8], in states: [StateMachine]) -> KeyValue? {
-        StateReader(states[owner(of: key).rawValue]).value(of: key)
+        StateReader(states[owner(of: key, in: states).rawValue]).value(of: key)
     }
 
     /// A hash tag, with its braces, that belongs to the shard. Each number gives another one.
@@ -49,7 +61,7 @@ extension World {
 
     /// The elements of a list in database 0, once the run has settled.
     func finalList(_ key: String) -> [String] {
-        StateReader(finalState(of: owner(of: key))).ask("LRANGE \(key) 0 -1", in: 0).texts ?? []
+        reader(of: key, in: finalStates).ask("LRANGE \(key) 0 -1", in: 0).texts ?? []
     }
 }
 

@@ -53,6 +53,7 @@ final class ExpiryWorkload: Component {
         guard options.sendsPTTL, expiries.wasSet(number, before: sentAt),
             case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             let state = machines[index].node?.machine, !state.isSuspended,
+            !expiries.name(number).withView(state.execution.keyspaces[0].hides),
             StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
         else { return }
         throw Violation(
@@ -80,7 +81,7 @@ final class ExpiryWorkload: Component {
 
     func takeExpirySet(_ number: Int, _ reply: Reply) throws(Violation) {
         if reply == .ok {
-            expiries.acknowledged(number, by: world.owner(of: expiries.name(number)), at: realTime)
+            expiries.acknowledged(number, by: options.movesSlots ? nil : world.owner(of: expiries.name(number)), at: realTime)
         } else if world.isRefusal(reply) {
             expiries.refused(number)
         } else {

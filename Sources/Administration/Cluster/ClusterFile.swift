@@ -8,10 +8,15 @@ import Storage
 
 /// The description of a local cluster, stored as `cluster.json` in its data directory.
 package struct ClusterFile: Equatable, Sendable {
-    /// Version of this file's format. Format 2 has shards, which an earlier kvctl would start as one Raft group.
-    package var format: Int { slots == nil ? 1 : 2 }
-    /// Nil for an unsharded cluster.
-    package var slots: SlotMap?
+    /// Version of this file's format. Format 2 has shards, which an earlier kvctl would start as one Raft group. Format 3
+    /// also has shards that are added to or removed from the running cluster.
+    package var format: Int { shardCount == nil ? 1 : firstAddedShard == nil && !isLastShardPending ? 2 : 3 }
+    /// Nil for a cluster with one shard, whose nodes may have any IDs.
+    package var shardCount: Int?
+    /// The nodes of this shard and of all later ones start with `--new-shard`.
+    package var firstAddedShard: Int?
+    /// Whether `cluster add-shard` or `remove-shard` is unfinished, so that the last shard may not belong to the cluster.
+    package var isLastShardPending: Bool = false
     /// 32 random hexadecimal digits. Nodes with different cluster IDs reject each other.
     package var clusterID: String
     /// Set once the nodes have stored data. If all node directories later vanish, `cluster up` reports data loss instead of
@@ -93,9 +98,9 @@ package struct ClusterFile: Equatable, Sendable {
         check(count > 0, "a cluster has at least one node")
         try ClusterFile.requirePorts(count, clientPort, peerPort)
         httpPort = request.httpPort
-        slots = request.shards.flatMap { $0 > 1 ? SlotMap(shardCount: $0) : nil }
+        shardCount = request.shards.flatMap { $0 > 1 ? $0 : nil }
         clusterPort = request.clusterPort
-        if slots != nil && clusterPort == nil {
+        if shardCount != nil && clusterPort == nil {
             clusterPort = ClusterFile.portRange(
                 after: max(clientPort, peerPort), nodes: count, avoiding: [request.httpPort, request.sentinelPort])
         }
@@ -164,7 +169,9 @@ package struct ClusterFile: Equatable, Sendable {
         if let httpPort { members.append(.init("httpPort", .integer(httpPort))) }
         if let clusterPort { members.append(.init("clusterPort", .integer(clusterPort))) }
         if let sentinelPort { members.append(.init("sentinelPort", .integer(sentinelPort))) }
-        if let slots { members.append(.init("shards", .integer(slots.shardCount))) }
+        if let shardCount { members.append(.init("shards", .integer(shardCount))) }
+        if let firstAddedShard { members.append(.init("firstAddedShard", .integer(firstAddedShard))) }
+        if isLastShardPending { members.append(.init("lastShardPending", .bool(true))) }
         return .object(members)
     }
 
@@ -177,10 +184,16 @@ package struct ClusterFile: Equatable, Sendable {
             return value
         }
         let format: Int = try need(json["format"]?.integer, "format")
-        guard format == 1 || format == 2 else { throw Failure("format \(format) is not supported by this kvctl") }
-        if format == 2 {
-            let count: Int? = json["shards"]?.integer.flatMap { (2...ShardID.countMax).contains($0) ? $0 : nil }
-            slots = SlotMap(shardCount: try need(count, "shards"))
+        guard (1...3).contains(format) else { throw Failure("format \(format) is not supported by this kvctl") }
+        if format > 1 {
+            let count: Int = try need(
+                json["shards"]?.integer.flatMap { (2...ShardID.countMax).contains($0) ? $0 : nil }, "shards")
+            shardCount = count
+            firstAddedShard = json["firstAddedShard"]?.integer
+            isLastShardPending = json["lastShardPending"] == .bool(true)
+            if let first = firstAddedShard, !(1..<count).contains(first) {
+                throw Failure("'firstAddedShard' must be from 1 to \(count - 1)")
+            }
         }
         clusterID = try need(json["clusterID"]?.string, "clusterID")
         logLevel = try need(json["logLevel"]?.string, "logLevel")
@@ -205,8 +218,8 @@ package struct ClusterFile: Equatable, Sendable {
         guard !nodes.isEmpty, ClusterID(text: clusterID) != nil else {
             throw Failure("it lists no nodes or has an invalid cluster ID")
         }
-        if let slots, let stray = nodes.first(where: { !slots.admits(id: $0.id) }) {
-            throw Failure("node \(stray.id) is in none of its \(slots.shardCount) shards")
+        if let shardCount, let stray = nodes.first(where: { !isNode($0.id, ofShards: shardCount) }) {
+            throw Failure("node \(stray.id) is in none of its \(shardCount) shards")
         }
     }
 }
@@ -267,10 +280,13 @@ struct ClusterDirectory {
     func processPath(of node: ClusterFile.Node) -> String { directory(of: node) + ".pid" }
 
     /// Takes the lock that prevents two `kvctl` processes from starting nodes at once. Closing the descriptor releases it.
-    func lock() throws(Failure) -> Int32 {
+    ///
+    /// - Parameter deadline: how long to wait for another process; by default not at all.
+    func lock(until deadline: Instant = monotonicNow()) throws(Failure) -> Int32 {
         let descriptor = open(path + "/cluster.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         if descriptor < 0 { throw .system("can't write to '\(path)'") }
-        if flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
+        while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
+            if monotonicNow() < deadline && poll(nil, 0, 20) == 0 { continue }
             close(descriptor)
             throw Failure("another kvctl is starting or stopping nodes in '\(path)'; try again when it is done")
         }

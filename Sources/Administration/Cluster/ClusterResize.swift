@@ -83,7 +83,7 @@ enum ClusterResize {
     }
 
     /// The next client and peer ports that are neither assigned to a node nor in use.
-    private static func freeAddresses(_ cluster: ClusterFile) throws(Failure) -> (client: Address, peer: Address) {
+    static func freeAddresses(_ cluster: ClusterFile) throws(Failure) -> (client: Address, peer: Address) {
         let taken = Set(cluster.nodes.flatMap { [$0.client.port, $0.peer.port] })
         func next(_ ports: [UInt16], besides other: UInt16?) throws(Failure) -> Address {
             var port = Int(ports.max() ?? 1024) + 1

@@ -85,7 +85,7 @@ struct ClusterUp {
                     + "with no data. Put the directories back, or restore a snapshot into a new directory. To start from scratch, remove '\(directory.path)' first"
             )
         }
-        if cluster.slots != nil && stored.hasData { try requireDataInEveryShard() }
+        if cluster.shardCount != nil && stored.hasData { try requireDataInEveryShard() }
         try cluster.requireDistinctListeners()
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         for node in starting { try cluster.requireFreeListeners(of: node) }
@@ -98,10 +98,10 @@ struct ClusterUp {
             close(lock)
             let isQuiet = values[Tool.json]
             if !isQuiet {
-                let awaited: String = cluster.slots.map { "its \($0.shardCount) shards" } ?? "a leader"
+                let awaited: String = cluster.shardCount.map { "its \($0) shards" } ?? "a leader"
                 Console.output("\(isNew ? "created" : "found") the cluster in '\(directory.path)', waiting for \(awaited)…\n")
             }
-            guard let status = try waitForLeader(seconds: values[Tool.wait]) else {
+            guard let status = try waitForLeader(seconds: values[Tool.wait])?.withSlots() else {
                 stopStarted()
                 return 1
             }
@@ -110,6 +110,11 @@ struct ClusterUp {
                 try directory.write(stored)
             }
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + hints(status, values))
+            if cluster.isLastShardPending {
+                Console.error(
+                    "shard \(cluster.shards.count - 1) was being added or removed; to finish that, run '\(directory.tool) cluster "
+                        + "add-shard' or 'remove-shard'\n")
+            }
             for (node, message) in exited {
                 Console.error(
                     Colour.red.paint("node \(node) failed to start; the other nodes continue without it. ") + message
@@ -126,7 +131,7 @@ struct ClusterUp {
 
     /// A shard that starts empty gets another identity, and the other shards never accept it.
     private func requireDataInEveryShard() throws(Failure) {
-        for shard in cluster.shards where !cluster.nodes(in: shard).contains(where: directory.hasData) {
+        for shard in cluster.settledShards where !cluster.nodes(in: shard).contains(where: directory.hasData) {
             throw Failure(
                 "shard \(shard) of the cluster in '\(directory.path)' had data, but all its node directories are missing or empty. "
                     + "Put them back. To run the other shards without it, start each of their nodes with '\(directory.tool) cluster start NODE'"
@@ -196,7 +201,7 @@ struct ClusterUp {
                     exited.append((node.id, "node \(node.id) \(ProcessExit(status: code).text); \(message)"))
                 }
             }
-            if !exited.isEmpty && (isNew || !cluster.shards.allSatisfy { isMajority(runningCount(in: $0), of: $0) }) {
+            if !exited.isEmpty && (isNew || !cluster.settledShards.allSatisfy { isMajority(runningCount(in: $0), of: $0) }) {
                 throw Failure(exited.map(\.message).joined(separator: "\n"))
             }
             let status = ClusterStatus.query(directory, cluster, timeout: .milliseconds(300))
@@ -207,14 +212,14 @@ struct ClusterUp {
                 return status
             }
             let isPastDeadline = deadline < monotonicNow()
-            let leaderless: ShardID? = cluster.shards.first { !hasLeader($0, status, needsAllNodes: !isPastDeadline) }
+            let leaderless: ShardID? = cluster.settledShards.first { !hasLeader($0, status, needsAllNodes: !isPastDeadline) }
             let problem: String? = leaderless == nil ? routingProblem(status, needsAllNodes: !isPastDeadline) : nil
             if leaderless == nil && problem == nil { return status }
             if isPastDeadline {
                 let shard: ShardID = leaderless ?? .first
                 let summary: String =
                     problem.map { "the shards did not serve within \(seconds) s: \($0)" }
-                    ?? "no leader was elected \(cluster.slots == nil ? "" : "in shard \(shard) ")within \(seconds) s"
+                    ?? "no leader was elected \(cluster.shardCount == nil ? "" : "in shard \(shard) ")within \(seconds) s"
                 let logs: [String] =
                     exited.isEmpty ? cluster.nodes(in: shard).prefix(1).map { directory.logTail(of: $0) } : exited.map(\.message)
                 throw Failure(
@@ -233,8 +238,9 @@ struct ClusterUp {
 
     /// Why a node can't yet serve the keys of all shards; nil if the running nodes can.
     private func routingProblem(_ status: ClusterStatus, needsAllNodes: Bool) -> String? {
-        if cluster.slots == nil { return nil }
+        if cluster.shardCount == nil { return nil }
         for node in status.nodes where node.state == .running && (needsAllNodes || node.isLeader) {
+            if !cluster.settledShards.contains(status.shard(of: node)) { continue }
             if let shard = (try? ShardListing.all(at: node.client))?.first(where: { $0.leader == nil }) {
                 return "node \(node.id) knows no leader of shard \(shard.shard)"
             }
@@ -301,5 +307,6 @@ struct ClusterUp {
 
     private func stopStarted() { _ = ClusterCommands.stop(directory, starting) }
 
-    private func stopAll() { _ = ClusterCommands.stop(directory, cluster.nodes) }
+    /// Nodes may have been added since the start.
+    private func stopAll() { _ = ClusterCommands.stop(directory, ((try? directory.file()) ?? cluster).nodes) }
 }

@@ -17,14 +17,16 @@ extension ClusterFile {
     /// How the operator specified the cluster, for messages.
     static func place(_ values: Values) -> String { values[ifGiven: Tool.server].map { "\($0)" } ?? values[Tool.data] }
 
-    /// Rediscovers the cluster, because nodes may have joined or moved. Unreachable nodes are kept.
+    /// Rediscovers the cluster, because nodes may have joined or moved. Unreachable nodes are kept, unless their shard was removed.
     func rediscovered() -> ClusterFile {
         let known: [Address] = nodes.map(\.client)
         for address in known + givenAddresses.filter({ !known.contains($0) }) {
             guard let status = try? NodeStatus(of: address), var now = try? ClusterFile(of: status, given: givenAddresses),
                 now.clusterID == clusterID
             else { continue }
-            now.nodes += nodes.filter { known in !now.nodes.contains { $0.id == known.id } }
+            now.nodes += nodes.filter { known in
+                now.shards.contains(shard(ofNode: known.id)) && !now.nodes.contains { $0.id == known.id }
+            }
             now.nodes.sort { $0.id < $1.id }
             return now
         }
@@ -67,7 +69,7 @@ extension ClusterFile {
     }
 
     private mutating func addOtherShards(_ listings: [ShardListing], besides id: Int) {
-        slots = SlotMap(shardCount: listings.count)
+        shardCount = listings.count
         for member in listings.filter({ $0.shard != ShardID(ofNode: id) }).flatMap(\.members) {
             let client: Address = member.client ?? NodeStatus.unknownAddress
             nodes.append(Node(id: member.id, client: client, peer: client, directory: ""))
@@ -99,11 +101,11 @@ extension ClusterStatus {
                     status.ask(timeout: timeout)
                 }
                 // KV.SHARDS also lists the last known addresses of disconnected nodes, which another cluster may have taken.
-                if cluster.slots != nil, let found = status.text("cluster-id"), found != cluster.clusterID {
+                if cluster.shardCount != nil, let found = status.text("cluster-id"), found != cluster.clusterID {
                     (status.state, status.fields) = (.unreachable, [])
                     status.reason = "\(node.client) leads to a node of another cluster, \(found)"
                 }
                 return status
-            }, slots: cluster.slots)
+            }, shardCount: cluster.shardCount)
     }
 }

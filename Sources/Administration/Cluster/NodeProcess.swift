@@ -141,13 +141,12 @@ extension ClusterDirectory {
 
     /// The `kvd` arguments for a node.
     func arguments(of node: ClusterFile.Node, in cluster: ClusterFile) -> [String] {
-        let peers = cluster.nodes.map { "\($0.id)=\($0.peer)" }.joined(separator: ",")
         let listeners: [String] = cluster.listeners(of: node).flatMap { ["--\($0.name)-listen", "\($0.address)"] }
-        let shards: [String] = cluster.slots.map { ["--shards", "\($0.shardCount)"] } ?? []
+        let http: [String] = cluster.http(of: node).map { ["--http", "\($0)"] } ?? []
         return [
             "--id", "\(node.id)", "--cluster-id", cluster.clusterID, "--data", directory(of: node), "--listen",
-            "\(node.client)", "--peer-listen", "\(node.peer)", "--peers", peers, "--log-level", cluster.logLevel,
-        ] + (cluster.http(of: node).map { ["--http", "\($0)"] } ?? []) + listeners + shards + cluster.options
+            "\(node.client)", "--peer-listen", "\(node.peer)", "--log-level", cluster.logLevel,
+        ] + cluster.peerOptions(of: node) + http + listeners + cluster.options
     }
 
     /// Starts a node in its own session, so that Ctrl-C does not reach it. No signals are blocked, and output goes to its log.

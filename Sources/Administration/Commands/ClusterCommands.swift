@@ -39,7 +39,7 @@ enum ClusterCommands {
     }
 
     /// Sends SIGTERM to the nodes, waits, and reports how each exited. Returns true if all exited cleanly.
-    static func stop(_ directory: ClusterDirectory, _ nodes: [ClusterFile.Node]) -> Bool {
+    static func stop(_ directory: ClusterDirectory, _ nodes: [ClusterFile.Node], isShown: Bool = true) -> Bool {
         var left: [(node: ClusterFile.Node, process: NodeProcess)] = []
         for node in nodes {
             guard let process = directory.process(of: node) else { continue }
@@ -64,8 +64,8 @@ enum ClusterCommands {
                 if process.state == .stopped {
                     let ending = codes[process.id].map { ProcessExit(status: $0) }
                     if let ending, !ending.isGood { allGood = false }
-                    Console.output(
-                        "node \(node.id) (pid \(process.id)) \(ending.map { $0.isGood ? "stopped" : $0.text } ?? "stopped")\n")
+                    let how: String = ending.map { $0.isGood ? "stopped" : $0.text } ?? "stopped"
+                    if isShown { Console.output("node \(node.id) (pid \(process.id)) \(how)\n") }
                     return false
                 }
                 if late {

@@ -47,7 +47,7 @@ enum ExportOptions {
         (options.replaces, options.finishes) = (values[replace], values[finish])
         (options.compares, options.isJSON) = (!values[skipComparison], values[Tool.json])
         let connection: Connection = try Servers.connect(values)
-        if try connection.askForShards() != nil { throw .unsupportedWithShards("export --follow", use: "export FILE") }
+        if try connection.isSharded() { throw .unsupportedWithShards("export --follow", use: "export FILE") }
         let first: Address = connection.address
         let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []
         // Without the permission to discover the other nodes, the given ones have to do.

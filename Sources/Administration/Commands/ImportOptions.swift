@@ -59,7 +59,7 @@ enum ImportOptions {
         }
         let access: Access = try Access.redis(values)
         let connection: Connection = try Servers.connect(values).withLinearizableReads()
-        if try connection.askForShards() != nil { throw .unsupportedWithShards("import --follow", use: "import FILE") }
+        if try connection.isSharded() { throw .unsupportedWithShards("import --follow", use: "import FILE") }
         // Without the permission to discover the other nodes, the given ones have to do.
         let discovered: [Address] = (try? ClusterFile.chosen(values))?.nodes.map(\.client) ?? []
         let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []

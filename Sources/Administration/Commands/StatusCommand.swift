@@ -29,14 +29,14 @@ enum TransferCommand {
         let nodes = try Nodes(values)
         let all: ClusterStatus = try nodes.status()
         let shard: ShardID = try ShardChoice(number: values[ifGiven: Tool.shard], node: values[ifGiven: Tool.to]).shard(
-            in: all.slots)
+            of: all.shardCount)
         let before: ClusterStatus = all.group(shard)
         guard let leader = before.leader else {
             // The leader may be one of the nodes that kvctl could not discover.
             if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
                 throw Failure("node \(before.nodes[0].id) is not the leader; point --server at node \(known)")
             }
-            throw Failure("\(all.slots == nil ? "the cluster" : "shard \(shard)") has no leader; see 'kvctl status'")
+            throw Failure("\(all.shardCount == nil ? "the cluster" : "shard \(shard)") has no leader; see 'kvctl status'")
         }
         let target = values[ifGiven: Tool.to]
         if let target, !nodes.mayHave(target) { throw .usage("there is no node \(target)") }

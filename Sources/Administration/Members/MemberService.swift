@@ -50,7 +50,7 @@ struct MemberService {
     /// This service for one shard.
     func restricted(to choice: ShardChoice) throws(Failure) -> MemberService {
         var service: MemberService = self
-        service.shard = try choice.shard(in: listings.isEmpty ? nil : SlotMap(shardCount: listings.count))
+        service.shard = try choice.shard(of: listings.isEmpty ? nil : listings.count)
         if listings.isEmpty { return service }
         service.addresses += listings[service.shard.rawValue].members.compactMap(\.client).filter { !addresses.contains($0) }
         return service

@@ -2,6 +2,7 @@ import Base
 import Client
 import Database
 import RESP
+import Transfer
 
 /// One shard, as a node reports it in KV.SHARDS.
 package struct ShardListing: Equatable, Sendable {
@@ -16,6 +17,7 @@ package struct ShardListing: Equatable, Sendable {
     }
 
     package let shard: ShardID
+    package let slots: SlotSet
     package let leader: Int?
     package let members: [Member]
 
@@ -35,7 +37,7 @@ package struct ShardListing: Equatable, Sendable {
         var shards: [ShardListing] = []
         for element in elements {
             guard element.number(named: "shard") == shards.count, let leader = element.number(named: "leader"),
-                let nodes = element.value(named: "nodes")?.elements
+                let nodes = element.value(named: "nodes")?.elements, let slots = SlotSet(ofShard: element)
             else { throw unexpected }
             var members: [Member] = []
             for node in nodes {
@@ -45,20 +47,9 @@ package struct ShardListing: Equatable, Sendable {
                 let client: Address? = node.value(named: "client")?.text.flatMap { Address(argument: $0) }
                 members.append(Member(id: id, peer: peer, client: client, isLinked: node.number(named: "linked") == 1))
             }
-            shards.append(ShardListing(shard: ShardID(shards.count), leader: leader > 0 ? leader : nil, members: members))
+            shards.append(
+                ShardListing(shard: ShardID(shards.count), slots: slots, leader: leader > 0 ? leader : nil, members: members))
         }
         return shards
-    }
-}
-
-/// A reply that is a list of names and values.
-extension Reply {
-    func value(named name: String) -> Reply? {
-        let all: [Reply] = elements ?? []
-        return stride(from: 0, to: all.count - 1, by: 2).first { all[$0].text == name }.map { all[$0 + 1] }
-    }
-
-    func number(named name: String) -> Int? {
-        if case .integer(let number)? = value(named: name) { Int(number) } else { nil }
     }
 }

@@ -77,7 +77,7 @@ enum RecoverCommand {
         _ nodes: [StoppedNode], to point: PointInTimeRecovery.Target, _ values: Values,
         write: (PointInTimeRecovery) throws(Failure) -> Void
     ) throws(Failure) {
-        if let slots = ShardedRecovery.slots(of: nodes, commands: .standard) {
+        if let slots = try slots(of: nodes, at: point, shard: values[ifGiven: Tool.shard]) {
             let limit: ShardedRecovery.Limit? = try limit(point, shard: values[ifGiven: Tool.shard], in: slots)
             var recovery: ShardedRecovery = try explaining { () throws(ShardedRecoveryError) in
                 try ShardedRecovery(nodes, of: slots, limit: limit, allowsMinority: values[allowMinority], commands: .standard)
@@ -91,12 +91,28 @@ enum RecoverCommand {
         } catch {
             throw Failure("can't recover: \(explain(error))")
         }
-        if let record = recovery.machine.shard?.record {
+        if let record = recovery.machine.shard?.record, record.slots.shardCount > 1 {
             let others: [ShardID] = record.slots.shards.filter { $0 != record.shard }
             throw Failure("can't recover: \(explain(.shardsMissing(others, shardCount: record.slots.shardCount)))")
         }
         if values[ifGiven: Tool.shard] ?? 0 != 0 { throw .usage("the cluster is not sharded; omit --shard") }
         try write(recovery)
+    }
+
+    /// The shards of the cluster; nil if the nodes form one Raft group.
+    private static func slots(of nodes: [StoppedNode], at point: PointInTimeRecovery.Target, shard: Int?) throws(Failure)
+        -> SlotMap?
+    {
+        // Shard 0 may have begun unsharded, so ask the last shard first.
+        let ordered: [StoppedNode] = nodes.sorted { $0.identity.nodeID > $1.identity.nodeID }
+        guard let early = ShardedRecovery.slots(of: ordered, commands: .standard) else { return nil }
+        // Shards may have been added or removed since, and shard 0 decides that.
+        let limit: ShardedRecovery.Limit? = try limit(point, shard: shard, in: early)
+        let first: [StoppedNode] = nodes.filter { $0.identity.nodeID.shard == .first }
+        if first.isEmpty { return early }
+        let end: PointInTimeRecovery.Target = limit?.shard == .first ? point : .endOfLog
+        let recovery: PointInTimeRecovery? = try? PointInTimeRecovery(first, to: end, allowsMinority: true, commands: .standard)
+        return recovery?.machine.shard?.record.slots ?? early
     }
 
     private static func limit(_ point: PointInTimeRecovery.Target, shard: Int?, in slots: SlotMap) throws(Failure)
@@ -108,7 +124,8 @@ enum RecoverCommand {
             return nil
         case .index(let index):
             if shard == nil { throw .usage("each shard has its own log; name the shard of --to-index with --shard") }
-            return ShardedRecovery.Limit(shard: try ShardChoice(number: shard, node: nil).shard(in: slots), index: index)
+            return ShardedRecovery.Limit(
+                shard: try ShardChoice(number: shard, node: nil).shard(of: slots.shardCount), index: index)
         case .time:
             throw .usage(
                 "a sharded cluster can't be recovered with --to-time, because the shards' clocks differ and a transaction could be "

@@ -67,7 +67,9 @@ final class RestoreTarget {
         _ machine: StateMachine, as cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
     ) throws(Failure) -> Int {
         // The new cluster would hold only this shard's keys.
-        if machine.shard != nil { throw .unsupportedWithShards("snapshot restore --until", use: "snapshot restore") }
+        if machine.shard?.record.slots.shardCount ?? 1 > 1 {
+            throw .unsupportedWithShards("snapshot restore --until", use: "snapshot restore")
+        }
         let written: Int = try writeShard(machine, of: cluster, clusterID: clusterID, stateBytes: stateBytes, isQuiet: isQuiet)
         try finish(cluster)
         return written

@@ -43,7 +43,7 @@ struct SnapshotCollector {
     mutating func collect(into target: SnapshotTarget, allowsAbsent: Bool) throws(Failure) -> Collected {
         defer { bar.clear() }
         let (content, manifest) = try manifest()
-        if manifest.shardCount > 1 && cluster.slots == nil {
+        if manifest.shardCount > 1 && cluster.shardCount == nil {
             throw Failure("the cluster is sharded, but this user may not list the nodes of all shards; grant it +kv.shards")
         }
         let total = size(of: manifest)

@@ -16,21 +16,7 @@ enum SnapshotDiff {
         let (first, second) = (
             try SnapshotDirectory(values[Tool.firstSnapshot]), try SnapshotDirectory(values[Tool.secondSnapshot])
         )
-        guard first.manifest.shardCount == second.manifest.shardCount else {
-            throw Failure(
-                "'\(first.path)' has \(counted(first.manifest.shardCount, "shard")) and '\(second.path)' has "
-                    + "\(second.manifest.shardCount); only snapshots with the same number of shards can be compared")
-        }
-        var differences: [SnapshotDifference] = []
-        var readers: [SnapshotReader] = [first, second].map { SnapshotReader($0, isQuiet: isQuiet) }
-        for shard in first.manifest.shards {
-            let before: Loaded = try side(shard, &readers[0])
-            let after: Loaded = try side(shard, &readers[1])
-            differences.append(
-                SnapshotDifference(
-                    before: before.side, after: after.side,
-                    data: KeyspaceDifference(from: before.machine, to: after.machine, limit: values[Tool.diffKeys])))
-        }
+        let differences: [SnapshotDifference] = try compare(first, second, limit: values[Tool.diffKeys], isQuiet: isQuiet)
         if differences.count == 1 {
             Console.output(isQuiet ? differences[0].json + "\n" : differences[0].text)
         } else if isQuiet {
@@ -39,6 +25,51 @@ enum SnapshotDiff {
             Console.output(differences[0].heading + differences.enumerated().map { "\nshard \($0)\n\($1.body)" }.joined())
         }
         return 0
+    }
+
+    /// One difference for each shard, or one for the whole cluster if the snapshots divide the slots differently.
+    private static func compare(_ first: SnapshotDirectory, _ second: SnapshotDirectory, limit: Int, isQuiet: Bool)
+        throws(Failure)
+        -> [SnapshotDifference]
+    {
+        var readers: [SnapshotReader] = [first, second].map { SnapshotReader($0, isQuiet: isQuiet) }
+        var sides: [[ShardID: (side: SnapshotDifference.Side, slots: SlotSet)]] = [[:], [:]]
+        func load(_ shard: ShardID, of index: Int) throws(Failure) -> (machine: StateMachine, slots: SlotSet) {
+            let loaded: Loaded = try side(shard, &readers[index])
+            let slots: SlotSet = readers[index].slots(of: loaded.machine)
+            sides[index][shard] = (loaded.side, slots)
+            return (loaded.machine, slots)
+        }
+        var data: [KeyspaceDifference] = []
+        for shard in first.manifest.shards {
+            let (before, own): (StateMachine, SlotSet) = try load(shard, of: 0)
+            var remaining: SlotSet = own
+            var difference: KeyspaceDifference = KeyspaceDifference()
+            // Unless slots have moved, the shard with the same number has them all, and no other is read.
+            for other in second.manifest.shards.filter({ $0 == shard }) + second.manifest.shards.filter({ $0 != shard }) {
+                if (sides[1][other]?.slots ?? .all).intersection(remaining).isEmpty { continue }
+                let (after, slots): (StateMachine, SlotSet) = try load(other, of: 1)
+                let part = KeyspaceDifference(from: before, to: after, in: slots.intersection(remaining), limit: limit)
+                difference.add(part, limit: limit)
+                remaining = remaining.subtracting(slots)
+            }
+            data.append(difference)
+        }
+        for shard in second.manifest.shards where sides[1][shard] == nil { _ = try load(shard, of: 1) }
+        let lists: [[SnapshotDifference.Side]] = sides.map { $0.sorted { $0.key < $1.key }.map(\.value.side) }
+        if sides[0].mapValues(\.slots) == sides[1].mapValues(\.slots) {
+            return data.indices.map { SnapshotDifference(before: lists[0][$0], after: lists[1][$0], data: data[$0]) }
+        }
+        let total: KeyspaceDifference = data.reduce(into: KeyspaceDifference()) { $0.add($1, limit: limit) }
+        var whole: SnapshotDifference = SnapshotDifference(before: joined(lists[0]), after: joined(lists[1]), data: total)
+        whole.coversAllShards = true
+        return [whole]
+    }
+
+    private static func joined(_ shards: [SnapshotDifference.Side]) -> SnapshotDifference.Side {
+        var side: SnapshotDifference.Side = shards.first { $0.problem != nil } ?? shards[0]
+        side.nodes = shards.flatMap(\.nodes)
+        return side
     }
 
     private static func side(_ shard: ShardID, _ reader: inout SnapshotReader) throws(Failure) -> Loaded {

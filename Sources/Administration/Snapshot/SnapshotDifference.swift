@@ -47,6 +47,9 @@ package struct SnapshotDifference: Sendable {
         self.data = data
     }
 
+    /// Whether `data` compares the keys of all shards together, because slots have moved.
+    var coversAllShards: Bool = false
+
     package var isSameCluster: Bool { before.cluster == after.cluster }
 
     package var text: String { heading + body }
@@ -71,7 +74,9 @@ package struct SnapshotDifference: Sendable {
     var body: String {
         var text: String = table
         text +=
-            "data, as restored: entry \(before.index) of node \(before.source) -> entry \(after.index) of node \(after.source)\n"
+            coversAllShards
+            ? "data of all shards together, because slots have moved:\n"
+            : "data, as restored: entry \(before.index) of node \(before.source) -> entry \(after.index) of node \(after.source)\n"
         for side in [before, after] {
             guard let problem = side.problem else { continue }
             text += "  \(side.path) can't be restored (\(problem)); comparing the applied state of node \(side.source) instead\n"

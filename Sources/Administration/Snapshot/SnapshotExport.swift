@@ -66,7 +66,7 @@ enum SnapshotExport {
 
     private static func shard(_ values: Values, of snapshot: SnapshotDirectory) throws(Failure) -> ShardID {
         let (number, count): (Int?, Int) = (values[ifGiven: Tool.shard], snapshot.manifest.shardCount)
-        if count == 1 && number ?? 0 != 0 { throw .usage("the snapshot is of an unsharded cluster; omit --shard") }
-        return try ShardChoice(number: number, node: nil).shard(in: count == 1 ? nil : SlotMap(shardCount: count))
+        if count == 1 && number ?? 0 != 0 { throw .usage("the snapshot has only one shard; omit --shard") }
+        return try ShardChoice(number: number, node: nil).shard(of: count == 1 ? nil : count)
     }
 }

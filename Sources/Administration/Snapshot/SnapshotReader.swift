@@ -10,6 +10,8 @@ struct SnapshotReader {
     let snapshot: SnapshotDirectory
     let isQuiet: Bool
     private var completion: TransactionCompletion = TransactionCompletion()
+    /// The newest owners that the shards read so far know.
+    private var owners: SlotMap?
 
     init(_ snapshot: SnapshotDirectory, isQuiet: Bool) { (self.snapshot, self.isQuiet) = (snapshot, isQuiet) }
 
@@ -23,7 +25,7 @@ struct SnapshotReader {
         do {
             let (machine, value): (StateMachine?, Value) = try restore()
             guard let machine else { return value }
-            completion.add(machine)
+            add(machine)
             homes = completion.missingHomes(of: machine)
             if homes.isEmpty {
                 completion.complete(machine)
@@ -33,7 +35,7 @@ struct SnapshotReader {
         for home in homes {
             do throws(Failure) {
                 let parts: SnapshotParts = try snapshot.parts(of: home, isQuiet: isQuiet, toleratesDamage: true)
-                completion.add(try parts.restore(allowsMissing: true).machine)
+                add(try parts.restore(allowsMissing: true).machine)
             } catch {
                 try unreadable(Failure("only shard \(home) knows whether its open transactions are committed: \(error.message)"))
             }
@@ -41,5 +43,16 @@ struct SnapshotReader {
         let (machine, value): (StateMachine?, Value) = try restore()
         if let machine { completion.complete(machine) }
         return value
+    }
+
+    /// The slots whose keys a state has after `read`.
+    func slots(of machine: StateMachine) -> SlotSet {
+        guard let record = machine.shard?.record else { return .all }
+        return record.slots.merging(owners ?? record.slots).slots(of: record.shard)
+    }
+
+    private mutating func add(_ machine: StateMachine) {
+        completion.add(machine)
+        if let known = machine.shard?.record.slots { owners = owners?.merging(known) ?? known }
     }
 }

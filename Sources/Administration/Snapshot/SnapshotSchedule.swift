@@ -49,14 +49,19 @@ struct SnapshotSchedule {
                 "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping the last \(keep); press Ctrl-C to stop"
             )
         }
-        if archives && cluster.slots != nil {
-            log("the log of a sharded cluster is not archived, so only the snapshots themselves can be restored")
+        if archives && isSharded {
+            log(Self.noArchiveNote)
         } else if archives {
             archiver = try LogArchiver(cluster, backups.clusterID, in: backups.path, isJSON: isJSON)
         }
         var next = monotonicNow()
         var isNeeded = false
         while true {
+            if archiver != nil && isSharded {
+                archiver?.stop()
+                archiver = nil
+                log(Self.noArchiveNote)
+            }
             if archiver?.snapshotBegins() == true { isNeeded = true }
             if round() { isNeeded = false }
             // Keep a fixed schedule: a slow snapshot does not shift later ones, and missed ones are skipped.
@@ -68,6 +73,14 @@ struct SnapshotSchedule {
                 return 0
             }
         }
+    }
+
+    private static let noArchiveNote: String =
+        "the log of a sharded cluster is not archived, so only the snapshots themselves can be restored"
+
+    /// It can become true while the schedule runs.
+    private var isSharded: Bool {
+        cluster.shardCount != nil || (try? Servers.firstResponding(cluster, place).connection.isSharded()) == true
     }
 
     /// Returns true on a signal, and false at the deadline or as soon as the archive needs a snapshot.
@@ -124,7 +137,7 @@ struct SnapshotSchedule {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
         let node = try SnapshotTake.firstInitiator(cluster, place)
-        log("\(cluster.slots == nil ? "the cluster" : "shard 0") has no leader; node \(node.id) starts the snapshot")
+        log("\(cluster.shardCount == nil ? "the cluster" : "shard 0") has no leader; node \(node.id) starts the snapshot")
         return SnapshotServer(node, of: cluster, stop: stop)
     }
 

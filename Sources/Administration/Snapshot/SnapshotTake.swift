@@ -71,7 +71,7 @@ enum SnapshotTake {
         var candidates: ClusterFile = cluster
         candidates.nodes = cluster.nodes(in: .first)
         do throws(Failure) { return try Servers.firstResponding(candidates, place).node } catch {
-            if cluster.slots == nil { throw error }
+            if cluster.shardCount == nil { throw error }
             throw Failure("a snapshot must start on a node of shard 0, and none is usable: \(error.message)")
         }
     }
@@ -103,7 +103,7 @@ enum SnapshotTake {
                 isExplained = true
                 bar.clear()
                 for node in Servers.unresponsive(cluster) {
-                    let wait: String = cluster.slots == nil ? "waiting" : "if it was still connected, waiting"
+                    let wait: String = cluster.shardCount == nil ? "waiting" : "if it was still connected, waiting"
                     Console.error(
                         "node \(node) is not responding; \(wait) for its part until the snapshot times out (--timeout)\n")
                 }

@@ -7,16 +7,16 @@ extension ClusterStatus {
     /// Queries the cluster of `--server` if given, otherwise the local cluster in `--data`.
     static func chosen(_ values: Values) throws(Failure) -> ClusterStatus {
         let cluster = try ClusterFile.chosen(values)
-        if values[ifGiven: Tool.server] != nil { return ClusterStatus(asking: cluster).matchingMembership() }
-        return query(ClusterDirectory(values[Tool.data]), cluster).matchingMembership()
+        if values[ifGiven: Tool.server] != nil { return ClusterStatus(asking: cluster).matchingMembership().withSlots() }
+        return query(ClusterDirectory(values[Tool.data]), cluster).matchingMembership().withSlots()
     }
 
     /// This status adjusted to the leader's member list, or to any node's list if there is no leader.
     ///
     /// - Parameter given: addresses to try for a member that is running but does not respond at its known address.
     func matchingMembership(given: [Address] = []) -> ClusterStatus {
-        if slots != nil {
-            return ClusterStatus(shards.flatMap { group($0).matchingMembership(given: given).nodes }, slots: slots)
+        if shardCount != nil {
+            return ClusterStatus(shards.flatMap { group($0).matchingMembership(given: given).nodes }, shardCount: shardCount)
         }
         guard let source = leader ?? nodes.first(where: { $0.state == .running }),
             let members = ClusterMember.known(to: source.client)

@@ -64,7 +64,7 @@ struct HealthCommand {
         let detail: String =
             availableCount == 0
             ? status.leaderlessShards ?? "a quorum of the nodes must be running and connected"
-            : status.slots.map { "all \($0.shardCount) shards have a leader" } ?? leader.map { "node \($0) is the leader" }
+            : status.shardCount.map { "all \($0) shards have a leader" } ?? leader.map { "node \($0) is the leader" }
                 ?? "no leader is known"
         return "\(colour.paint(verdict)): \(availableCount) of \(counted(memberCount, "node")) available; \(detail)\n"
             + problems.map { "  node \($0.node): \(printable($0.reason))\n" }.joined()

@@ -118,14 +118,25 @@ package struct NodeStatus: Equatable, Sendable {
 /// The status of all nodes of a cluster.
 package struct ClusterStatus: Sendable {
     package var nodes: [NodeStatus]
-    /// Nil for an unsharded cluster.
-    package let slots: SlotMap?
+    /// Nil for a cluster with one shard.
+    package let shardCount: Int?
+    /// Empty unless `withSlots` has found them.
+    package var slots: [ShardID: SlotSet] = [:]
 
-    package init(_ nodes: [NodeStatus], slots: SlotMap? = nil) { (self.nodes, self.slots) = (nodes, slots) }
+    package init(_ nodes: [NodeStatus], shardCount: Int? = nil) { (self.nodes, self.shardCount) = (nodes, shardCount) }
 
-    package var shards: [ShardID] { slots?.shards ?? [.first] }
+    package var shards: [ShardID] { (0..<(shardCount ?? 1)).map { ShardID($0) } }
 
-    package func shard(of node: NodeStatus) -> ShardID { slots == nil ? .first : ShardID(ofNode: node.id) }
+    /// This status with each shard's slots, as the first node that responds knows them.
+    func withSlots() -> ClusterStatus {
+        var status: ClusterStatus = self
+        for node in nodes where shardCount != nil && node.state == .running && status.slots.isEmpty {
+            for listing in (try? ShardListing.all(at: node.client)) ?? [] { status.slots[listing.shard] = listing.slots }
+        }
+        return status
+    }
+
+    package func shard(of node: NodeStatus) -> ShardID { shardCount == nil ? .first : ShardID(ofNode: node.id) }
 
     /// The status of one shard's Raft group. Terms and log indexes can be compared only within a group.
     package func group(_ shard: ShardID) -> ClusterStatus { ClusterStatus(nodes.filter { self.shard(of: $0) == shard }) }
@@ -142,7 +153,7 @@ package struct ClusterStatus: Sendable {
                     state: NodeStatus.State(process?.state))
                 if status.state == .running { status.ask(timeout: timeout) }
                 return status
-            }, slots: cluster.slots)
+            }, shardCount: cluster.shardCount)
     }
 
     /// The node with the highest term among those that claim to be the leader, in shard 0 if there are shards.
@@ -157,7 +168,7 @@ package struct ClusterStatus: Sendable {
 
     /// Names the shards in which no node knows a leader; nil if there is none, or if the cluster is unsharded.
     package var leaderlessShards: String? {
-        let names: [String] = (slots?.shards ?? []).filter { group($0).knownLeader == nil }.map(\.description)
+        let names: [String] = shards.filter { shardCount != nil && group($0).knownLeader == nil }.map(\.description)
         if names.isEmpty { return nil }
         return names.count == 1 ? "shard \(names[0]) has no leader" : "shards \(names.joined(separator: ", ")) have no leader"
     }

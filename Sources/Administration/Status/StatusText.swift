@@ -27,16 +27,15 @@ package enum StatusText {
                 text += Colour.yellow.paint("      \(printable(warning))") + "\n"
             }
         }
-        return text + (status.slots.map { "\n" + shardTable(status, $0) } ?? "")
+        return text + (status.shardCount == nil ? "" : "\n" + shardTable(status))
     }
 
-    private static func shardTable(_ status: ClusterStatus, _ slots: SlotMap) -> String {
-        let groups: [ClusterStatus] = slots.shards.map(status.group)
+    private static func shardTable(_ status: ClusterStatus) -> String {
+        let groups: [ClusterStatus] = status.shards.map(status.group)
         func running(_ part: ClusterStatus) -> String { "\(part.nodes.count { $0.state == .running }) of \(part.nodes.count)" }
-        var rows: [[String]] = zip(slots.shards, groups).map { shard, group in
-            let range: Range<Int> = slots.slots(of: shard)
-            return [
-                "\(shard)", "\(range.lowerBound)-\(range.upperBound - 1)", group.leader.map { "\($0.id)" } ?? "none",
+        var rows: [[String]] = zip(status.shards, groups).map { shard, group in
+            [
+                "\(shard)", status.slots[shard]?.summary ?? "?", group.leader.map { "\($0.id)" } ?? "none",
                 running(group), group.keys.map { "\($0)" } ?? "-",
             ]
         }
@@ -49,11 +48,14 @@ package enum StatusText {
 
     /// The JSON field that lists the shards; none for an unsharded cluster.
     static func shardFields(_ status: ClusterStatus) -> [(String, String)] {
-        guard let slots = status.slots else { return [] }
-        let list: [String] = slots.shards.map { shard in
-            let (group, range): (ClusterStatus, Range<Int>) = (status.group(shard), slots.slots(of: shard))
+        if status.shardCount == nil { return [] }
+        let list: [String] = status.shards.map { shard in
+            let (group, slots): (ClusterStatus, SlotSet?) = (status.group(shard), status.slots[shard])
+            let range: Range<Int>? = slots?.ranges.first
             return JSON.object([
-                ("shard", "\(shard)"), ("firstSlot", "\(range.lowerBound)"), ("lastSlot", "\(range.upperBound - 1)"),
+                ("shard", "\(shard)"), ("firstSlot", range.map { "\($0.lowerBound)" } ?? "null"),
+                ("lastSlot", range.map { "\($0.upperBound - 1)" } ?? "null"),
+                ("slots", slots.map { JSON.string("\($0)") } ?? "null"),
                 ("leader", group.leader.map { "\($0.id)" } ?? "null"), ("keys", group.keys.map { "\($0)" } ?? "null"),
             ])
         }
@@ -96,7 +98,7 @@ package enum StatusText {
                     fields.append((JSON.camelCase(name), JSON.value(value)))
                 }
             }
-            if status.slots != nil && node.text("shard") == nil { fields.append(("shard", "\(status.shard(of: node))")) }
+            if status.shardCount != nil && node.text("shard") == nil { fields.append(("shard", "\(status.shard(of: node))")) }
             for (name, value) in node.fields where name != "id" && !named.contains(name) {
                 fields.append((JSON.camelCase(name), JSON.value(value)))
             }

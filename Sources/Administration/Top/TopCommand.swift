@@ -54,7 +54,7 @@ struct TopCommand {
     /// Queries every node seen so far, so that the view keeps working if the `--server` node goes down.
     private mutating func refreshStatus() {
         // Only another shard can tell the addresses of a shard that was down.
-        if values[ifGiven: Tool.server] == nil || status.slots != nil, let found = try? ClusterStatus.chosen(values) {
+        if values[ifGiven: Tool.server] == nil || status.shardCount != nil, let found = try? ClusterStatus.chosen(values) {
             status = found
             return
         }
@@ -64,7 +64,7 @@ struct TopCommand {
             // Another node may have taken the address.
             return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
         }
-        status = ClusterStatus(nodes, slots: status.slots).matchingMembership(
+        status = ClusterStatus(nodes, shardCount: status.shardCount).matchingMembership(
             given: values[ifGiven: Tool.server]?.addresses ?? [])
     }
 

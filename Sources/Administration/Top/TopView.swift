@@ -24,8 +24,8 @@ package struct TopView {
     /// The view as text.
     package var lines: [Line] {
         var headline = status.leader.map { "node \($0.id) is the leader in term \($0.number("term") ?? 0)" } ?? "no leader"
-        if let slots = status.slots { headline = status.leaderlessShards ?? "all \(slots.shardCount) shards have a leader" }
-        let lacksLeader: Bool = status.slots == nil ? status.leader == nil : status.leaderlessShards != nil
+        if let count = status.shardCount { headline = status.leaderlessShards ?? "all \(count) shards have a leader" }
+        let lacksLeader: Bool = status.shardCount == nil ? status.leader == nil : status.leaderlessShards != nil
         headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
         var lines = [Line(text: headline, colour: lacksLeader ? .red : .bold), Line(text: "")]

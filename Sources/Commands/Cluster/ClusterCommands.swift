@@ -67,6 +67,25 @@ enum ClusterCommands {
                     complexity: "O(N) for N nodes", summary: "Starts a snapshot of all nodes and returns its ID."),
             ]),
         CommandDefinition(
+            "kv.shard", arity: -2, [], group: .coracle, since: "0.4.0", complexity: "Depends on the subcommand.",
+            summary: "Moves slots, and adds and removes shards. It acts on the shard of this node.", version: .fifth,
+            subcommands: [
+                shard("abort", arity: 2, summary: "Aborts the move that this shard is in."),
+                shard("add", "shard:i", arity: 3, summary: "In shard 0: adds a shard whose nodes were started with --new-shard."),
+                shard("enable", arity: 2, summary: "Makes an unsharded cluster shard 0 of one, permanently."),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help, version: .fifth),
+                shard(
+                    "move", "slots target:i [RATE bytes-per-second:i] [MAXPAUSE milliseconds:i]", arity: -4,
+                    summary: "Starts moving slots, such as 0-99,512, to another shard, and returns the move's ID."),
+                shard("remove", arity: 2, summary: "Removes this shard, which must be the last one and own no slots."),
+                shard(
+                    "sizes", "cursor:i", arity: 3, complexity: "O(1) for each call, and O(N) for all N keys",
+                    summary: "Returns the number and size of the next keys by slot, and the large keys among them."),
+                shard("status", arity: 2, summary: "Returns this shard's slots, and its current or last move."),
+            ]),
+        CommandDefinition(
             "kv.shards", arity: 1, [.noScript, .loading, .stale], [.dangerous], group: .coracle, since: "0.4.0",
             complexity: "O(N) for N nodes", summary: "Lists the shards with their slots, leaders and nodes.", version: .fifth),
         CommandDefinition(
@@ -78,4 +97,12 @@ enum ClusterCommands {
             summary: "Starts a leadership transfer to another node. OK does not mean that it has completed."),
     ]
 
+
+    private static func shard(
+        _ name: String, _ syntax: String = "", arity: Int, complexity: String = "O(1)", summary: String
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, syntax, arity: arity, [.admin, .noScript], group: .coracle, since: "0.4.0", complexity: complexity,
+            summary: summary, version: .fifth)
+    }
 }

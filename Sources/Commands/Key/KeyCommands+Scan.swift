@@ -26,7 +26,7 @@ extension KeyCommands {
         let list = execution.reply.beginArray()
         var count = 0
         _ = execution.keyspace.scan(from: 0, count: Int.max) { entry in
-            if !execution.isAlive(entry) || !(matchesAll || globMatch(pattern, entry.key)) { return }
+            if !execution.isListed(entry) || !(matchesAll || globMatch(pattern, entry.key)) { return }
             execution.reply.bulk(entry.key)
             count += 1
         }
@@ -50,7 +50,7 @@ extension KeyCommands {
         var count = 0
         let start: UInt64 = execution.scanPosition(ofCursor: cursor)
         let next = execution.keyspace.scanPage(from: start, count: options.count, isAligned: execution.alignsScans) { entry in
-            if !execution.isAlive(entry) { return }
+            if !execution.isListed(entry) { return }
             if let type = options.type, !type.equalsIgnoringCase(entry.type.name) { return }
             if let pattern = options.pattern, !globMatch(pattern, entry.key) { return }
             writer.bulk(entry.key)

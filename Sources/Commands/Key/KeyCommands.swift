@@ -102,7 +102,7 @@ enum KeyCommands {
     }
 
     private static func randomkey(_ execution: Execution) {
-        guard let entry = execution.keyspace.randomEntry(&execution.random, isAlive: { execution.isAlive($0) }) else {
+        guard let entry = execution.keyspace.randomEntry(&execution.random, isAlive: { execution.isListed($0) }) else {
             return execution.reply.null()
         }
         execution.reply.bulk(entry.key)

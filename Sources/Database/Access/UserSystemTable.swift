@@ -32,7 +32,7 @@ struct UserSystemTable: SystemTable {
         return value
     }
 
-    private static func user(_ key: ByteView, _ value: ByteView, _ table: CommandTable) -> User? {
+    static func user(_ key: ByteView, _ value: ByteView, _ table: CommandTable) -> User? {
         var reader = ByteReader(value)
         let (words, context) = (Arguments(), Rules.Context(table: table))
         guard let id = reader.integer(UInt64.self), StoredArguments.read(&reader, into: words) else { return nil }

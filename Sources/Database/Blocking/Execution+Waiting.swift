@@ -122,11 +122,13 @@ extension Execution {
     func index(sequence: UInt64, _ record: ByteView, expiryTime: Int64?) {
         var reader = ByteReader(record)
         let arguments = Arguments()
-        guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments),
+        guard var head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments),
             head.keys.upperBound <= arguments.count
         else {
             unreachable("a blocked command's system key can be decoded")
         }
+        // The state may be loading, or become a shard while the command is blocked.
+        if head.once != nil { head.once?.slot = ItemSlots(arguments, isMulti: false, table).slots.first }
         let group = head.unblocksOnDelete ? Execution.group(in: arguments, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, expiryTime: expiryTime, byteCount: record.count)
         waiters.add(waiter, keys: head.keys.map { arguments[$0] })

@@ -143,6 +143,31 @@ extension Execution {
         }
     }
 
+    private func slot(ofStoredCommand reader: ByteReader) -> Int? {
+        var reader: ByteReader = reader
+        guard StoredArguments.read(&reader, into: indexes.storedArguments) else { return nil }
+        return ItemSlots(indexes.storedArguments, isMulti: false, table).slots.first
+    }
+
+    /// Undoes a pop of the key's earlier shard.
+    ///
+    /// - Parameter requeue: the value of its pending delivery, from the database on.
+    func requeue(_ requeue: ByteView, for client: ClientReference) {
+        let value: [UInt8] = ByteBuffer.bytes { value in
+            client.append(to: value)
+            value.append(integer: origin.entryIndex.rawValue)
+            value.append(requeue)
+        }
+        let sequence: UInt64 = changes + 1
+        value.withView { value in
+            let state: SystemTables.LoadedState = SystemTables.LoadedState(changes: sequence, table: table)
+            guard PendingDeliverySystemTable().accepts(sequenceKey(sequence), value, state) else { return }
+            setSystemKey(.pendingDelivery, sequenceKey(sequence), value)
+            indexes.pendingDeliveries.add(sequence, of: client)
+            undoDeliveries([(sequence, client)])
+        }
+    }
+
     /// Undoes pending deliveries. Pass the newest first, which restores the original order of elements.
     ///
     /// - Parameter entry: only pops by entries after this index are undone.
@@ -166,17 +191,21 @@ extension Execution {
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .pendingDelivery)
         indexes.pendingDeliveries.remove(sequence, of: client)
         var first: ByteReader = reader
-        if heldLocks != nil, let deferred = shard?.transactions.deferred, deferred.isLocked(&first) {
+        let slot: Int? = commands > 0 && shard?.mayBounce == true ? slot(ofStoredCommand: reader) : nil
+        if let deferred = shard?.transactions.deferred,
+            heldLocks != nil && deferred.isLocked(&first) || slot.flatMap({ shard?.moves.isSwitching($0) }) == true
+        {
             deferred.requeuer.append(to: copy)
             copy.append(record.dropFirst(ClientReference.byteCount))
             if client != deferred.requeuer { setSystemKey(.pendingDelivery, sequenceKey(sequence), copy.view) }
             return indexes.pendingDeliveries.add(sequence, of: deferred.requeuer)
         }
-        copy.append(record.dropFirst(reader.offset))
+        copy.append(record.dropFirst(reader.offset - 2))
         removeSystemKey(.pendingDelivery, sequenceKey(sequence))
+        if let slot, shard?.moves.forwardRequeue(copy.view, slot: slot) == true { return }
         origin.setClient(client)
         select(Int(database))
-        reader = ByteReader(copy.view)
+        reader = ByteReader(copy.view.dropFirst(2))
         let answer = ByteBuffer(capacity: 64)
         for _ in 0..<commands {
             guard StoredArguments.read(&reader, into: indexes.storedArguments),

@@ -19,7 +19,7 @@ package struct CommandSplit {
     package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap) {
         self.command = command
         if command.placement == .allShards {
-            parts = slots.shards.map { Part(shard: $0, indexes: Array(0..<arguments.count)) }
+            parts = slots.owners.map { Part(shard: $0, indexes: Array(0..<arguments.count)) }
             return
         }
         let step: Int

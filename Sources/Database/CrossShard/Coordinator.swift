@@ -7,13 +7,12 @@ import RESP
 final class Coordinator {
     private unowned let execution: Execution
     private let shard: ShardID
-    private let slots: SlotMap
     private let mail: TransactionMail
     private let participant: Participant
     let store: TransactionStore
 
     init(_ execution: Execution, _ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
-        (self.execution, shard, slots, self.mail, self.participant) = (execution, record.shard, record.slots, mail, participant)
+        (self.execution, shard, self.mail, self.participant) = (execution, record.shard, mail, participant)
         store = TransactionStore(execution, locks)
     }
 
@@ -26,15 +25,20 @@ final class Coordinator {
         if let error = refusal(of: request) { return .refused(Coordinator.error(error, for: request)) }
         execution.select(item.database)
         let once: OnceID? = request.onceID.flatMap { onceID($0, of: request) }
+        // The id may have moved with its slot.
+        if once?.slot.flatMap({ execution.shard?.moves.serves($0) }) == false { return .moved }
         if let reply = immediateReply(to: request, once) { return .executed(reply: reply, database: item.database) }
         let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
         let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
             Result { () throws(TransactionPlan.Refusal) in
-                try OpenTransaction(id: execution.changes + 1, request: value, execution.table, slots)
+                try OpenTransaction(id: execution.changes + 1, request: value, execution.table)
             }
         }
         if case .failure(let refusal) = opened { return .refused(Coordinator.error(refusal.text, for: request)) }
         guard let transaction = try? opened.get(), transaction.plan.home == shard else { return .refused(Coordinator.unreadable) }
+        guard let record = execution.shard?.record, record.status == .member,
+            transaction.plan.shards.allSatisfy({ $0.rawValue < record.slots.shardCount })
+        else { return .moved }
         if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0) }).first {
             return .refused(Coordinator.error(error, for: request))
         }
@@ -118,6 +122,7 @@ final class Coordinator {
         case (.busy, false):
             transaction.steps[position] = .busy
             execution.statistics.lockConflicts += 1
+        case (.moved, false): return abort(transaction, .moved)
         case (.lostWatch, false): return abortForWatch(transaction)
         case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self))
         case (.done, true), (.doneWithoutReplies, true):
@@ -239,7 +244,7 @@ final class Coordinator {
 
     private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply) {
         check(!transaction.isCommitted, "a committed transaction is never aborted")
-        execution.statistics.transactionsAborted += 1
+        if case .moved = reply { execution.statistics.commandsBounced += 1 } else { execution.statistics.transactionsAborted += 1 }
         for position in transaction.steps.indices { release(position, of: transaction) }
         end(transaction, reply)
     }
@@ -247,6 +252,13 @@ final class Coordinator {
     private func end(_ transaction: OpenTransaction, _ reply: TransactionReply) {
         if !transaction.isAnswered { mail.answer(transaction.item, reply) }
         store.remove(transaction)
+    }
+
+    /// A shard that is being removed has no shares, and so owes no committed transaction an answer.
+    func abortTransactions(with removed: ShardID) {
+        for transaction in store.all where !transaction.isCommitted && transaction.plan.shards.contains(removed) {
+            abort(transaction, .moved)
+        }
     }
 
     /// Aborts the oldest transaction or, if it is committed, stops its client's wait.

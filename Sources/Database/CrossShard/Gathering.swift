@@ -40,6 +40,8 @@ final class Gathering {
     private let votes: [Vote]
     private let mail: TransactionMail
     private var saved: [Slot: DetachedValue] = [:]
+    /// The home's hidden copies of the other shards' keys, which a move has brought or left. They make room while the commands run.
+    private var displaced: [(slot: Slot, value: DetachedValue)] = []
     /// The encoded size of each value that has arrived.
     private var shippedBytes: [Slot: Int] = [:]
     /// `Execution.changes` and `MemoryBudget.charged` before the commands.
@@ -100,6 +102,11 @@ final class Gathering {
 
     private func install() {
         for vote in votes {
+            forEachSlot(of: vote.shard) { slot, key, keyspace in
+                guard keyspace.moving != nil, let entry = keyspace.find(key) else { return }
+                displaced.append((slot, DetachedValue(entry)))
+                execution.replace(key, in: keyspace, with: nil)
+            }
             let names: Set<[UInt8]> = Set(keys.lazy.filter { $0.owner == vote.shard }.map(\.name))
             for record in vote.records where names.contains(record.key) && record.value != nil {
                 shippedBytes[Slot(database: record.database, key: record.key)] = record.byteCount
@@ -176,6 +183,7 @@ final class Gathering {
                 if keyspace.find(key) != nil { execution.replace(key, in: keyspace, with: nil) }
             }
         }
+        for (slot, value) in displaced { slot.key.withView { execution.replaceHidden($0, in: slot.database, with: value) } }
         guard case .executed = outcome else { return undo() }
         for case .collection(let value) in saved.values.map(\.content) { execution.lazyFreeQueue.enqueueForFreeing(value) }
         for (channel, text, isEvent) in messages {

@@ -6,7 +6,7 @@ import Base
 /// A *parked command* takes none, and runs as soon as its tags are free. Waiters are named by ascending sequence numbers.
 final class LockTable {
     private var held: NumberMap<Bool> = NumberMap()
-    private var isWholeShardHeld: Bool = false
+    private(set) var isWholeShardHeld: Bool = false
     private var holderCount: Int = 0
     /// How many of the held tags are KV.ONCE ids. A lock on the whole shard doesn't wait for those, because their
     /// transactions may be waiting for it.

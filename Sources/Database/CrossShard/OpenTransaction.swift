@@ -54,7 +54,7 @@ final class OpenTransaction {
     }
 
     /// Nil if the request is malformed. Throws if it can't run across shards.
-    init?(id: UInt64, request value: ByteView, _ table: CommandTable, _ slots: SlotMap) throws(TransactionPlan.Refusal) {
+    init?(id: UInt64, request value: ByteView, _ table: CommandTable) throws(TransactionPlan.Refusal) {
         encoded = ByteBuffer(capacity: value.count)
         encoded.append(value)
         var reader: ByteReader = ByteReader(encoded.view)
@@ -65,8 +65,9 @@ final class OpenTransaction {
             let request = TransactionRequest(arguments, table), request.onceID.flatMap(Execution.rejectionReason) == nil
         else { return nil }
         (self.id, self.item, self.request) = (id, item, request)
-        plan = try TransactionPlan(request, database: item.database, table, slots)
-        once = request.onceID.map { OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user) }
+        let plan: TransactionPlan = try TransactionPlan(request, database: item.database, table)
+        self.plan = plan
+        once = request.onceID.map { OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user, slot: plan.firstSlot) }
         steps = plan.shards.map { _ in .unasked }
     }
 
@@ -137,6 +138,7 @@ final class OpenTransaction {
         if shard != plan.home { share.scripts = scripts(for: shard, execution) ?? [] }
         for step in plan.steps {
             guard let words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
+            if step.command.placement == .allShards { share.coverage = request.slots.slots(of: shard).coverage }
             let isPart: Bool = if case .split = step.place { true } else { false }
             share.calls.append(Share.Call(database: step.database, isPart: isPart, words: words))
         }
@@ -185,7 +187,7 @@ struct TransactionSystemTable: SystemTable {
         guard key.count == 9, let shard = state.shard, let id = state.sequence(key.slice(0, 8)) else { return false }
         switch key[8] {
         case OpenTransaction.requestField:
-            transactions[id] = try? OpenTransaction(id: id, request: value, state.table, shard.slots)
+            transactions[id] = try? OpenTransaction(id: id, request: value, state.table)
             return transactions[id]?.plan.home == shard.shard
         case OpenTransaction.progressField:
             progress[id] = value.array

@@ -47,6 +47,9 @@ final class Participant {
     /// All shares, in no particular order.
     var shares: [(name: Name, isLocked: Bool)] { records.map { ($0.key, $0.value.isLocked) } }
 
+    /// Whether a share still holds locks that it took at or before a time in µs.
+    func hasLocks(takenBy time: Int64) -> Bool { records.values.contains { $0.isLocked && $0.time <= time } }
+
     /// When this shard locked the keys of a transaction that it coordinates.
     func lockTime(of id: UInt64) -> WallTime? { records[Name(home: shard, id: id)].map { WallTime(microseconds: $0.time) } }
 
@@ -68,7 +71,7 @@ final class Participant {
         if byteCount + encoded.count > CrossShardParameters.storedBytesMax {
             return refuse(name, CrossShardParameters.refusal(ofStoring: "open transactions", in: shard))
         }
-        if hasLostWatch(share) { return vote(.lostWatch, name) }
+        if let refusal = refusal(of: share) { return vote(refusal, name) }
         let record: Record = Record(
             sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false, locks: share.locks(execution),
             encodedShare: encoded)
@@ -86,11 +89,16 @@ final class Participant {
         }
         execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
         let share: Share = record.share
-        if hasLostWatch(share) { vote(.lostWatch, name) } else { lock(record, share, name) }
+        if let refusal = refusal(of: share) { vote(refusal, name) } else { lock(record, share, name) }
         if records[name]?.isLocked != true { remove(name) }
     }
 
-    private func hasLostWatch(_ share: Share) -> Bool { share.watches && !execution.hasIntactWatches(share.client) }
+    private func refusal(of share: Share) -> TransactionMessage.Kind? {
+        if let state = execution.shard, state.mayBounce || share.coverage != 0, !share.isServed(by: state, execution.table) {
+            return .moved
+        }
+        return share.watches && !execution.hasIntactWatches(share.client) ? .lostWatch : nil
+    }
 
     /// Makes the last checks, and takes the locks if they pass.
     private func lock(_ record: Record, _ share: Share, _ name: Name) {
@@ -106,6 +114,8 @@ final class Participant {
             return refuse(name, execution.crossShard.refusal(ofLarge: "values"))
         }
         if let error = mail.refusal(ofBytes: payload.count, to: name.home) { return refuse(name, error) }
+        // The slots must not leave before the command has run.
+        if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped") }
         var locked: Record = record
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
         store(locked, name)

@@ -3,7 +3,8 @@ import RESP
 
 /// What one shard does for a transaction.
 ///
-///     client (20 bytes) | varint user | UInt8 1 if it watches keys here | the gathered keys | the scripts | the commands
+///     client (20 bytes) | varint user | UInt8 1 if it watches keys here | UInt64 coverage | the gathered keys | the scripts |
+///     the commands
 ///
 /// Keys and scripts are a count (varint), then each after its length.
 /// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` (UInt8), and its `StoredArguments`.
@@ -18,6 +19,8 @@ struct Share {
     let client: ClientReference
     let user: UInt64
     var watches: Bool = false
+    /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
+    var coverage: UInt64 = 0
     /// The keys that the home's commands use. The shard sends their values with its vote.
     var gatheredKeys: [[UInt8]] = []
     /// The sources for EVALSHA that only the home may have: EVAL caches a script where it runs, and the origin supplies it to the home.
@@ -29,6 +32,7 @@ struct Share {
             client.append(to: buffer)
             buffer.append(variable: user)
             buffer.append(byte: watches ? 1 : 0)
+            buffer.append(integer: coverage)
             for list in [gatheredKeys, scripts] {
                 buffer.append(variable: UInt64(list.count))
                 for word in list { word.withView { StoredArguments.append($0, to: buffer) } }
@@ -58,6 +62,16 @@ struct Share {
         return locks
     }
 
+    /// Whether the shard has the slots that the origin expected, and may change them.
+    func isServed(by shard: ShardState, _ table: CommandTable) -> Bool {
+        var needs: ItemSlots = ItemSlots()
+        forEachCommand(table) { needs.add($0, $1, table) }
+        if needs.usesAllKeys && (shard.moves.move.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage) {
+            return false
+        }
+        return (needs.slots + gatheredKeys.map { $0.withView(KeySlot.of) }).allSatisfy(shard.moves.serves)
+    }
+
     /// The error if the memory budget does not admit the commands.
     func memoryRefusal(_ execution: Execution) -> String? {
         var (total, error): (Int, String?) = (0, nil)
@@ -70,9 +84,9 @@ extension Share {
     init?(_ bytes: ByteView) {
         var reader: ByteReader = ByteReader(bytes)
         guard let client = ClientReference(&reader), let user = reader.variable(), let watches = reader.integer(UInt8.self),
-            let keys = reader.words(), let scripts = reader.words()
+            let coverage = reader.integer(UInt64.self), let keys = reader.words(), let scripts = reader.words()
         else { return nil }
-        self.init(client: client, user: user, watches: watches == 1, gatheredKeys: keys, scripts: scripts)
+        self.init(client: client, user: user, watches: watches == 1, coverage: coverage, gatheredKeys: keys, scripts: scripts)
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {
             guard let head = reader.bytes(2), head[0] < Execution.databases, StoredArguments.read(&reader, into: arguments) else {

@@ -80,10 +80,10 @@ enum ShippedValues {
     }
 
     /// Nil if the bytes are malformed.
-    static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
+    static func records(in bytes: ByteView, seed: UInt64, databases: Int = Execution.databases) -> [Record]? {
         var (reader, records): (StateReader, [Record]) = (StateReader(bytes), [])
         while !reader.isAtEnd {
-            guard let record = try? record(&reader, seed: seed) else { return nil }
+            guard let record = try? record(&reader, seed: seed), record.database < databases else { return nil }
             records.append(record)
             reader.commit()
         }
@@ -92,7 +92,6 @@ enum ShippedValues {
 
     private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Record {
         let (database, key, code): (Int, [UInt8], UInt8) = (Int(try reader.byte()), try reader.bytes().array, try reader.byte())
-        if database >= Execution.databases { throw .bad("a database number is out of range") }
         let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed)
         return Record(database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start)
     }

@@ -3,23 +3,45 @@ import RESP
 
 // How locks affect the items of the log, and reads.
 extension StateMachine {
-    /// `nextItem` in a shard. It leaves out the items that must wait for a lock, and returns them when they may run.
+    /// `nextItem` in a shard. It leaves out the items that must wait for a lock, and returns them when they may run. It also
+    /// leaves out those that are bounced.
     @inline(never)
     func nextItemInShard() -> Bool {
-        guard let transactions = execution.shard?.transactions else { unreachable("a shard has its state") }
-        resumed = nil
+        guard let shard = execution.shard else { unreachable("a shard has its state") }
+        let transactions: CrossShardTransactions = shard.transactions
         // A hot key goes from one transaction to the next within an entry, and so is always locked at its end.
         if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
         while true {
-            if transactions.hasWork, let item = transactions.nextResumedItem() { return resume(item) }
-            if !nextLoggedItem() { return transactions.nextItemAtEnd().map(resume) ?? false }
-            guard transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments) else { return true }
+            resumed = nil
+            if transactions.hasWork, let item = transactions.nextResumedItem() {
+                resume(item)
+            } else if nextLoggedItem() {
+                if transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments) {
+                    open?.itemIsOpen = false
+                    if current.connection != 0 { feeds?.append(.parked, current.number, 0, to: current.client) { _ in } }
+                    continue
+                }
+            } else if let item = transactions.nextItemAtEnd() {
+                resume(item)
+            } else {
+                if !shard.moves.isIdle { shard.moves.advance() }
+                ShardLayout(self).advance()
+                return false
+            }
+            if !shard.mayBounce || !bounceCurrentItem(shard.bounces) { return true }
             open?.itemIsOpen = false
-            if current.connection != 0 { feeds?.append(.parked, current.number, 0, to: current.client) { _ in } }
         }
     }
 
-    private func resume(_ next: ResumedItem) -> Bool {
+    private func bounceCurrentItem(_ bounces: Bounces) -> Bool {
+        switch resumed?.outcome {
+        case nil, .execute: bounces.bounce(current, resolvedCommand, arguments, error: nil)
+        case .refuse(let error): bounces.bounce(current, nil, arguments, error: error)
+        case .answer: false
+        }
+    }
+
+    private func resume(_ next: ResumedItem) {
         guard let item = Item(next.bytes.view, of: next.sender, number: next.number, into: arguments) else {
             unreachable("a resumed item can be decoded")
         }
@@ -28,7 +50,6 @@ extension StateMachine {
         if case .execute = next.outcome {} else { forgetCommand() }
         isGuestBatch = true
         if item.connection != 0 { execution.deliveries.note(nodeToNotify: item.owner) }
-        return true
     }
 
     /// Whether the current item was applied earlier, and has waited since.
@@ -57,15 +78,22 @@ extension StateMachine {
 
     // MARK: reads
 
-    /// Whether a read must go through the log, because a transaction may have changed its keys in other shards already.
+    /// Whether a read must go through the log, because a transaction may have changed its keys in other shards already, or
+    /// because its slots have moved.
     ///
     /// - Parameter command: nil for a `TransactionItem`.
     package func isLocked(_ command: Command?, _ arguments: Arguments) -> Bool {
+        if let shard, shard.mayBounce, !isOwned(command, arguments, shard.moves) { return true }
         guard let locks = execution.heldLocks else { return false }
         if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], seed: seed)) }
         var wanted: LockSet = LockSet()
         if let command { wanted.add(command, arguments, execution) } else { wanted.add(transaction: arguments, execution) }
         return locks.isHeld(wanted)
+    }
+
+    private func isOwned(_ command: Command?, _ arguments: Arguments, _ moves: SlotMoves) -> Bool {
+        if command?.placement == .firstKey { return moves.owns(KeySlot.of(arguments[1])) }
+        return ItemSlots(arguments, isMulti: command == nil, table).slots.allSatisfy(moves.owns)
     }
 
     /// A value that is the same at two times only if the keys did not change in between. It is not replicated, and only values of
@@ -77,6 +105,7 @@ extension StateMachine {
         var stamp: Digest = Digest()
         stamp.append(UInt64(keyspace.identity))
         stamp.append(keyspace.removals.ofAllKeys)
+        stamp.append(shard?.directoryChanges ?? 0)
         for index in command.routingKeys(in: arguments) {
             let entry: StoredKey? = keyspace.find(arguments[index])
             stamp.append(entry.map { execution.isAlive($0) ? 2 : 1 } ?? 0)

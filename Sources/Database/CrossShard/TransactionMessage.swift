@@ -30,6 +30,8 @@ package struct TransactionMessage {
         case done = 9
         /// The same, but the replies were too large.
         case doneWithoutReplies = 10
+        /// The shard does not serve the slots that the transaction expects.
+        case moved = 11
 
         var isFromHome: Bool { rawValue <= Kind.release.rawValue }
     }

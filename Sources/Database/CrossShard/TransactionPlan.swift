@@ -31,6 +31,8 @@ package struct TransactionPlan {
     private(set) var steps: [Step] = []
     /// The shard that coordinates the transaction and stores its KV.ONCE id: that of its first key.
     package private(set) var home: ShardID = .first
+    /// The slot of its first key.
+    private(set) var firstSlot: Int?
     /// All shards that take part, in the order in which they are locked.
     package private(set) var shards: [ShardID] = []
     /// The keys of the gathered commands, without duplicates.
@@ -38,8 +40,9 @@ package struct TransactionPlan {
     /// The connection's database afterwards.
     private(set) var database: Int
 
-    package init(_ request: TransactionRequest, database: Int, _ table: CommandTable, _ slots: SlotMap) throws(Refusal) {
+    package init(_ request: TransactionRequest, database: Int, _ table: CommandTable) throws(Refusal) {
         self.database = database
+        let slots: SlotMap = request.slots
         let arguments: Arguments = Arguments()
         for range in request.commands {
             arguments.take(request.arguments.views, from: range.lowerBound, count: range.count)
@@ -97,7 +100,6 @@ package struct TransactionPlan {
 
     private mutating func chooseShards(_ request: TransactionRequest, _ slots: SlotMap) {
         var involved: Set<ShardID> = Set(request.watched)
-        var first: ShardID?
         for step in steps {
             let owners: [ShardID] =
                 switch step.place {
@@ -106,10 +108,10 @@ package struct TransactionPlan {
                 default: step.keys.map { slots.owner(of: request.arguments[$0]) }
                 }
             involved.formUnion(owners)
-            first = first ?? owners.first
+            firstSlot = firstSlot ?? step.keys.first.map { KeySlot.of(request.arguments[$0]) }
         }
         // A retry need not watch anything, and must find its id.
-        home = first ?? (request.onceID == nil ? involved.min() : nil) ?? .first
+        home = firstSlot.map(slots.owner(ofSlot:)) ?? (request.onceID == nil ? involved.min() : nil) ?? .first
         shards = involved.union([home]).ordered()
         for position in steps.indices where steps[position].place == nil {
             // Only shard 0 can count the receivers of a message.

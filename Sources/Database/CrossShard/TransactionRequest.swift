@@ -5,22 +5,31 @@ import RESP
 ///
 /// The arguments are the internal command, a header, and those of the original item. The header is:
 ///
-///     UInt8 `CommandBatch.ItemKind` | UInt64 connection | a byte for each shard in which the connection watches keys
+///     UInt8 `CommandBatch.ItemKind` | UInt64 connection | varint count, a byte for each shard with watches | `SlotMap`
+///
+/// The map is the origin's, for the slots that the request uses. So the plan stays the same while slots move.
 package struct TransactionRequest {
     /// The arguments of the original item. They point into the same bytes as those that were read.
     let arguments: Arguments = Arguments()
     let isMulti: Bool
     let connection: UInt64
     let watched: [ShardID]
+    let slots: SlotMap
     let onceID: ByteView?
     /// The arguments of each command, without an outer KV.ONCE.
     let commands: [Range<Int>]
 
     package static func words(
-        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID]
+        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
+        _ table: CommandTable
     ) -> [[UInt8]] {
-        let header: [UInt8] =
-            [kind.rawValue] + withUnsafeBytes(of: connection.littleEndian) { [UInt8]($0) } + watched.map { UInt8($0.rawValue) }
+        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, table)
+        let header: [UInt8] = ByteBuffer.bytes { header in
+            header.append(byte: kind.rawValue)
+            header.append(integer: connection)
+            watched.map { UInt8($0.rawValue) }.withView { StoredArguments.append($0, to: header) }
+            slots.routes(for: needs.usesAllKeys ? nil : needs.slots).append(to: header)
+        }
         return [[InternalCommand.transactionRequested.rawValue], header] + (0..<arguments.count).map { arguments[$0].array }
     }
 
@@ -33,7 +42,9 @@ package struct TransactionRequest {
         arguments.take(all.views, from: 2, count: all.count - 2)
         isMulti = all[1][0] == CommandBatch.ItemKind.transaction.rawValue
         connection = all[1].integer(at: 1, as: UInt64.self)
-        watched = all[1].dropFirst(9).array.map { ShardID(Int($0)) }
+        var header: ByteReader = ByteReader(all[1].dropFirst(9))
+        guard let shards = header.word(), let slots = SlotMap(header.view.dropFirst(header.offset)) else { return nil }
+        (watched, self.slots) = (shards.array.map { ShardID(Int($0)) }, slots)
         if isMulti {
             guard let reader = TransactionItem.Reader(arguments) else { return nil }
             (onceID, commands) = (reader.id, reader.ranges)
@@ -51,6 +62,10 @@ package enum TransactionReply {
     case executed(reply: [UInt8], database: Int)
     /// The transaction is committed, but a shard has not executed its share in time. The integer is -1.
     case overdue
+    /// Nothing was executed, because a slot has moved or is frozen. The integer is -2.
+    case moved
+
+    package static func isMoved(_ bytes: ByteView) -> Bool { bytes.equals(ByteView(":-2\r\n")) }
 
     func write(to writer: ReplyWriter) {
         switch self {
@@ -59,6 +74,7 @@ package enum TransactionReply {
             writer.integer(database)
             reply.withView { writer.replies(shaped: $0) }
         case .overdue: writer.integer(-1)
+        case .moved: writer.integer(-2)
         }
     }
 

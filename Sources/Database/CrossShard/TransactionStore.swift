@@ -26,6 +26,9 @@ final class TransactionStore {
 
     subscript(id: UInt64) -> OpenTransaction? { transactions[id] }
 
+    /// Whether a transaction will store a KV.ONCE reply that belongs to one of the slots.
+    func hasID(in slots: SlotSet) -> Bool { transactions.values.contains { $0.once?.slot.map(slots.contains) == true } }
+
     func add(_ transaction: OpenTransaction) {
         set(transaction.id, OpenTransaction.requestField, transaction.encoded.view)
         index(transaction)
@@ -102,11 +105,10 @@ final class TransactionStore {
     }
 
     func load() {
-        guard let slots = execution.shard?.record.slots else { return }
         execution.forEachSystemKey(.transaction) { key, value, _ in
             if key[8] != OpenTransaction.requestField { return }
             let id: UInt64 = key.integer(at: 0, as: UInt64.self).bigEndian
-            guard let transaction = try? OpenTransaction(id: id, request: value, execution.table, slots),
+            guard let transaction = try? OpenTransaction(id: id, request: value, execution.table),
                 let progress = payload(OpenTransaction.progressField, of: transaction), transaction.restore(progress: progress)
             else { unreachable("a stored transaction can be decoded") }
             transaction.payloadBytes = payloadFields(of: transaction).reduce(0) {

@@ -27,6 +27,11 @@ package struct DatabaseStatistics: Sendable {
     package var lockWaits: UInt64 = 0
     package var lockWaitMicroseconds: UInt64 = 0
     package var lockTimeouts: UInt64 = 0
+    /// Commands and transactions that were sent back to their node, because a slot had moved or was frozen.
+    package var commandsBounced: UInt64 = 0
+    package var slotsMovedOut: UInt64 = 0
+    package var slotsMovedIn: UInt64 = 0
+    package var movesAborted: UInt64 = 0
 
     package init() {}
 }

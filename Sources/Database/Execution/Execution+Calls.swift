@@ -69,6 +69,7 @@ extension Execution {
         if changeTracker.observers.contains(.waiters) { waiters.changed(key, database) }
         if changeTracker.observers.contains(.watches) { breakWatches(key, database) }
         if changeTracker.observers.contains(.caches) { deliveries.changed(key) }
+        if changeTracker.observers.contains(.moves) { shard?.moves.noteChange(key, in: database) }
         if changeTracker.observers.contains(.audit) { changeTracker.audit?.changed(key, database) }
     }
 
@@ -77,6 +78,7 @@ extension Execution {
         if changeTracker.observers.contains(.waiters) { waiters.changedAll(database) }
         if changeTracker.observers.contains(.watches) { breakWatches(ofAll: database) }
         if changeTracker.observers.contains(.caches) { deliveries.changedAll() }
+        if changeTracker.observers.contains(.moves) { shard?.moves.noteChangeOfAllKeys() }
         if changeTracker.observers.contains(.audit) { changeTracker.audit?.changedAll(database) }
     }
 }

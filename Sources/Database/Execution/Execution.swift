@@ -36,7 +36,7 @@ import RESP
 
     // MARK: the state
 
-    @usableFromInline let services: KeyspaceServices
+    @usableFromInline var services: KeyspaceServices
     @usableFromInline var databaseSet: DatabaseSet
     var changeTracker: ChangeTracker = ChangeTracker()
     let indexes: SystemIndexes
@@ -178,9 +178,9 @@ import RESP
     /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
     /// removed.
     package func unexpiredKeyCount() -> Int {
-        var due = keyspace.heap.countDue(by: expiryCutoff)
+        var due = keyspace.heap.countDue(by: expiryCutoff) { !keyspace.hides($0.key) } + keyspace.hiddenCount
         keyspace.forEachHash(dueBy: expiryCutoff) { key in
-            guard let entry = keyspace.find(key) else { return }
+            guard let entry = keyspace.find(key), !keyspace.hides(key) else { return }
             if let expiryTime = entry.expiryTime, expiryTime <= expiryCutoff { return }
             if !isAlive(entry) { due += 1 }
         }
@@ -368,6 +368,7 @@ import RESP
         let stamp = stamp()
         selected._withUnsafeGuaranteedRef { $0.metadataChanged(entry, value, stamp: stamp) }
         if changeTracker.observers.contains(.groups) { deliveries.changed(key) }
+        if changeTracker.observers.contains(.moves) { shard?.moves.noteChange(key, in: database) }
     }
 
     /// As `changed(_:at:)`, after expiry times of hash fields were set or removed.

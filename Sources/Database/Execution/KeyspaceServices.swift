@@ -1,6 +1,6 @@
 /// The objects that all keyspaces of a state machine share.
 @usableFromInline struct KeyspaceServices {
-    @usableFromInline let seed: UInt64
+    @usableFromInline var seed: UInt64
     let lazyFreeQueue: LazyFreeQueue
     let usage: KeyUsage
     /// The small collections that the running command has opened.
@@ -37,6 +37,14 @@
 extension Execution {
     /// The seed of all hashes.
     @inlinable @inline(__always) package var seed: UInt64 { services.seed }
+
+    /// Gives a new shard the seed of its cluster. The in-memory indexes keep theirs, which no command can observe.
+    func setSeed(_ seed: UInt64) {
+        services.seed = seed
+        for keyspace in keyspaces { keyspace.setSeed(seed) }
+        pubSub = PubSubState(seed: seed)
+    }
+
     @inline(__always) package var lazyFreeQueue: LazyFreeQueue { services.lazyFreeQueue }
     @inline(__always) package var usage: KeyUsage { services.usage }
 }

@@ -10,6 +10,8 @@ struct Observers: OptionSet {
     static let caches = Observers(rawValue: 4)
     /// A test checker (`ChangeAudit`).
     static let audit = Observers(rawValue: 8)
+    /// A move of slots (`SlotMoves`).
+    static let moves: Observers = Observers(rawValue: 16)
     /// `caches` also gets changes to consumer groups, for `kvctl export --follow`. Not replicated.
     static let groups = Observers(rawValue: 128)
 }

@@ -113,12 +113,12 @@ final class ExpiryHeap {
     }
 
     /// The number of keys that expire at or before `time`. Visits only those and their children.
-    func countDue(by time: Int64) -> Int {
+    func countDue(by time: Int64, where isCounted: (StoredKey) -> Bool = { _ in true }) -> Int {
         guard let first, first.expiryTime <= time else { return 0 }
         var due = 0
         var open = [0]
         while let index = open.popLast() {
-            due += 1
+            if isCounted(self[index].entry) { due += 1 }
             let children = index * 4 + 1
             for child in children..<max(children, min(children + 4, count)) where self[child].expiryTime <= time {
                 open.append(child)

@@ -6,6 +6,7 @@ extension Keyspace {
     func insert(_ entry: StoredKey, hash: UInt64) {
         place(entry, hash: hash)
         count += 1
+        moving?.note(entry.key, hash: hash, change: 1)
         entryBytes += StoredKey.allocatedBytes(entry.byteCount)
         if entry.hasExpiry { heap.insert(entry, hash: hash) }
     }
@@ -21,6 +22,7 @@ extension Keyspace {
         location.subtable.remove(at: slot)
         removals.noteRemoval(hash: hash)
         count -= 1
+        moving?.note(entry.key, hash: hash, change: -1)
         entryBytes -= StoredKey.allocatedBytes(entry.byteCount)
         if !entry.isString { subtractBytes(of: entry) }
         mergeIfSparse(hash)
@@ -167,6 +169,7 @@ extension Keyspace {
         subtablesOfDepth[0] = 1
         directoryDepth = 0
         count = 0
+        moving?.count = 0
         entryBytes = 0
         heap = ExpiryHeap()
         if let fieldExpiries { lazyFreeQueue.enqueueForFreeing(fieldExpiries) }

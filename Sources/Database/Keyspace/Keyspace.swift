@@ -12,8 +12,8 @@ import Base
 /// The keyspace has no clock: the caller (`Execution`) decides whether a key has expired.
 package final class Keyspace {
     /// The hash's seed; part of the replicated state, the same for all databases of a group.
-    package let seed: UInt64
-    private let hasher: SeededHash
+    package private(set) var seed: UInt64
+    private var hasher: SeededHash
     /// The number of keys, including expired ones that are not yet removed.
     package internal(set) var count = 0
     /// The allocated size of all keys and collections, excluding the hash table.
@@ -45,6 +45,8 @@ package final class Keyspace {
 
     /// For `StateMachine.readStamp`. Not replicated.
     var removals: RemovalCounts = RemovalCounts()
+    /// Set during a move of slots.
+    var moving: MovingKeys?
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40
@@ -69,6 +71,11 @@ package final class Keyspace {
             subtable.pointer.deallocate()
         }
         directory.deallocate()
+    }
+
+    func setSeed(_ seed: UInt64) {
+        check(count == 0, "only an empty keyspace gets another seed")
+        (self.seed, hasher) = (seed, SeededHash(seed: seed))
     }
 
     static func word(_ subtable: Subtable, depth: Int) -> UInt64 {

@@ -75,7 +75,7 @@ import Base
     var hasExpiry: Bool { flags.contains(.hasExpiry) }
 
     @inline(__always)
-    var hasFieldExpiries: Bool { flags.contains(.fieldExpiries) }
+    package var hasFieldExpiries: Bool { flags.contains(.fieldExpiries) }
 
     /// Whether the key or one of its hash fields has a TTL.
     @inlinable @inline(__always)

@@ -30,7 +30,7 @@ extension StateMachine {
                 database: Int(keys[offset]), hash: keys.integer(at: offset + 1, as: UInt64.self),
                 version: keys.integer(at: offset + 9, as: UInt64.self))
             guard let entry = key.find(in: execution), entry.hasExpiry || !execution.memory.policy.isVolatile else { continue }
-            if execution.isLocked(entry.key) { continue }
+            if execution.isLocked(entry.key) || shard?.moves.serves(KeySlot.of(entry.key)) == false { continue }
             execution.evict(entry, in: execution.keyspaces[key.database])
         }
         execution.endCommand()

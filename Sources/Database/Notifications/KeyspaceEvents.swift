@@ -43,6 +43,7 @@ extension Execution {
     /// As `notify(_:_:_:)`, in another database.
     package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView, in keyspace: Keyspace) {
         guard notified.contains(kind), let number = databases.firstIndex(where: { $0 === keyspace }) else { return }
+        if keyspace.moving?.areMuted == true && keyspace.hides(key) { return }
         events.append(event, key, number)
     }
 

@@ -38,7 +38,7 @@ extension Execution {
 
     /// The error if the running script may not make this call in a sharded cluster; otherwise nil.
     package func refusalInShard(ofCall command: Command, _ arguments: Arguments) -> StaticString? {
-        guard let shard else { return nil }
+        guard let shard, shard.record.slots.shardCount > 1 else { return nil }
         switch command.placement {
         case .anyShard, .publish: return nil
         case .firstKey where command.kind == .shardPublish && shard.gathering != nil:
@@ -60,7 +60,9 @@ extension Execution {
 
     /// For SORT: replies with an error if a pattern may name keys that lack the hash tag of the sorted key.
     package func refusesSortPattern(_ pattern: ByteView, of option: StaticString) -> Bool {
-        guard let record = shard?.record, let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return false }
+        guard let record = shard?.record, record.slots.shardCount > 1, let star = pattern.firstIndex(of: UInt8(ascii: "*")) else {
+            return false
+        }
         let prefix: ByteView = pattern.slice(0, star)
         let tag: ByteView = KeySlot.tag(of: prefix)
         if tag.count == prefix.count || !tag.equals(KeySlot.tag(of: arguments[1])) {

@@ -22,6 +22,10 @@ package struct FeedRecord {
         case selected = 7
         /// The command numbered `subject` waits for locks or for other shards. Its `reply` or `blocked` follows out of order.
         case parked = 8
+        /// The command numbered `subject`, of the connection `detail`, was not executed. The bytes are a `Bounce`.
+        case bounced = 9
+        /// The connection `subject` has lost a subscription, because the slot of the shard channel has moved.
+        case channelMoved = 10
     }
 
     static let headerBytes: Int = 21

@@ -19,13 +19,13 @@ package final class Outboxes {
     /// What a message costs besides its own bytes.
     fileprivate static let overheadBytes: Int = 64
 
-    fileprivate var boxes: [Box]
+    fileprivate var boxes: [Box] = []
     /// The messages in all outboxes.
     package fileprivate(set) var messageCount: Int = 0
 
-    init(shardCount: Int) { boxes = Array(repeating: Box(), count: shardCount) }
+    func resize(to shardCount: Int) { boxes = (0..<shardCount).map { self[ShardID($0)] } }
 
-    package subscript(shard: ShardID) -> Box { boxes[shard.rawValue] }
+    package subscript(shard: ShardID) -> Box { shard.rawValue < boxes.count ? boxes[shard.rawValue] : Box() }
 
     /// The reason if a message of this size does not fit into an outbox; otherwise nil.
     func excess(ofBytes bytes: Int, to shard: ShardID) -> String? {
@@ -41,9 +41,10 @@ package final class Outboxes {
 }
 
 extension Execution {
-    /// Adds an internal command to a shard's outbox.
+    /// Adds an internal command to a shard's outbox, unless that shard has been removed.
     func send(_ message: Arguments, to target: ShardID) {
         guard let outboxes = shard?.outboxes else { unreachable("only a shard sends messages") }
+        if target.rawValue >= outboxes.boxes.count { return }
         let item: ByteBuffer = ByteBuffer(capacity: message.byteCount + 32)
         CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: message, to: item)
         outboxes.boxes[target.rawValue].last += 1
@@ -60,6 +61,11 @@ extension Execution {
             unreachable("a message is stored until it is acknowledged")
         }
         return item
+    }
+
+    func removeOutbox(for target: ShardID) {
+        acknowledgeMessages(to: target, through: shard?.outboxes[target].last ?? 0)
+        Outboxes.key(target, 0).withView { _ = removeSystemKey(.outbox, $0) }
     }
 
     /// Removes the messages that a shard has applied.

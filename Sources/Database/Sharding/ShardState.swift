@@ -1,42 +1,5 @@
 import Base
 
-/// A shard's replicated description of itself. An unsharded cluster has none.
-///
-///     UInt8 format | UInt8 shard | UInt8 shard count | UInt64 identity | UInt64 settings version | UInt64 last user id
-package struct ShardRecord: Equatable, Sendable {
-    private static let format: UInt8 = 1
-
-    package let shard: ShardID
-    package let slots: SlotMap
-    /// A random number other than 0. A shard that starts again from empty disks gets another one, and so is recognized.
-    package let identity: UInt64
-    /// How many changes of users, functions, scripts and parameters it has applied. All shards apply them in the same order.
-    package var settingsVersion: UInt64 = 0
-    /// Users are numbered by this counter, so that a user has the same id in all shards.
-    var lastUserID: UInt64 = 0
-
-    init?(shard: UInt64, count: UInt64, identity: UInt64) {
-        guard count >= 2, count <= ShardID.countMax, shard < count, identity != 0 else { return nil }
-        (self.shard, slots, self.identity) = (ShardID(Int(shard)), SlotMap(shardCount: Int(count)), identity)
-    }
-
-    init?(_ value: ByteView) {
-        guard value.count == 27, value[0] == ShardRecord.format else { return nil }
-        self.init(shard: UInt64(value[1]), count: UInt64(value[2]), identity: value.integer(at: 3, as: UInt64.self))
-        settingsVersion = value.integer(at: 11, as: UInt64.self)
-        lastUserID = value.integer(at: 19, as: UInt64.self)
-    }
-
-    var encoded: [UInt8] {
-        let value: ByteBuffer = ByteBuffer(capacity: 32)
-        value.append([ShardRecord.format, UInt8(shard.rawValue), UInt8(slots.shardCount)])
-        for number in [identity, settingsVersion, lastUserID] { value.append(integer: number) }
-        return withExtendedLifetime(value) { value.view.array }
-    }
-
-    func isOther(_ other: ShardID) -> Bool { other != shard && other.rawValue < slots.shardCount }
-}
-
 /// A shard's identity and members, as its leader has reported them. Every other shard stores a copy.
 ///
 ///     UInt8 shard | UInt64 identity | UInt64 index | for each member: UInt32 id | varint length | peer address
@@ -95,15 +58,19 @@ package struct ShardMembers: Equatable, Sendable {
 package final class ShardState {
     package fileprivate(set) var record: ShardRecord
     /// The other shards, by number.
-    private var directory: [ShardMembers?]
-    /// How many other shards are known. The shard serves clients once it knows all.
-    private var knownCount: Int = 0
-    /// Changes with every change of the directory. Not replicated.
+    private var directory: [ShardMembers?] = []
+    /// Whether all other shards are in the directory. The shard serves clients only then.
+    package private(set) var knowsAllShards: Bool = false
+    /// Changes with every change of the directory, the slot map or the status. Not replicated.
     package private(set) var directoryChanges: UInt64 = 0
     /// Counts SCRIPT FLUSH since the state was loaded. Not replicated.
     package internal(set) var scriptFlushes: UInt64 = 0
-    package let outboxes: Outboxes
+    package let outboxes: Outboxes = Outboxes()
     package let transactions: CrossShardTransactions
+    package let moves: SlotMoves
+    let bounces: Bounces
+    /// Whether no node can have another idea of this shard's slots.
+    private var hasInitialSlots: Bool = true
     /// The keys that the running script may use.
     var declaredKeys: DeclaredKeys = DeclaredKeys()
     /// Whether the running command belongs to a transaction across shards, whose replies are replicated.
@@ -114,17 +81,39 @@ package final class ShardState {
     fileprivate init(_ record: ShardRecord, _ execution: Execution) {
         self.record = record
         transactions = CrossShardTransactions(execution, record)
-        directory = Array(repeating: nil, count: record.slots.shardCount)
-        outboxes = Outboxes(shardCount: record.slots.shardCount)
+        moves = SlotMoves(execution)
+        bounces = Bounces(execution, moves)
+        followRecord()
     }
 
-    package var knowsAllShards: Bool { knownCount == directory.count - 1 }
+    /// False if every command that arrives here can be executed here.
+    @inline(__always) var mayBounce: Bool { !hasInitialSlots || !moves.isIdle || !bounces.clients.isEmpty }
 
-    package func members(of shard: ShardID) -> ShardMembers? { directory[shard.rawValue] }
+    /// Whether a move is under way, a client waits to be resumed, or the shard is being removed.
+    package var isChanging: Bool { !moves.isIdle || !bounces.clients.isEmpty || record.status == .leaving }
+
+    package func members(of shard: ShardID) -> ShardMembers? { shard.rawValue < directory.count ? directory[shard.rawValue] : nil }
+
+    fileprivate func set(_ record: ShardRecord) {
+        let hasChanged: Bool = record.slots != self.record.slots || record.status != self.record.status
+        self.record = record
+        if hasChanged { followRecord() }
+    }
+
+    private func followRecord() {
+        directory = record.slots.shards.map(members)
+        outboxes.resize(to: record.slots.shardCount)
+        hasInitialSlots = record.initialCount > 1 && record.slots.epoch == 0
+        noteDirectoryChange()
+    }
 
     fileprivate func store(_ members: ShardMembers) {
-        if directory[members.shard.rawValue] == nil { knownCount += 1 }
         directory[members.shard.rawValue] = members
+        noteDirectoryChange()
+    }
+
+    private func noteDirectoryChange() {
+        knowsAllShards = record.status != .candidate && directory.count { $0 != nil } == directory.count - 1
         directoryChanges += 1
     }
 }
@@ -132,7 +121,7 @@ package final class ShardState {
 extension Execution {
     func setShardRecord(_ record: ShardRecord) {
         record.encoded.withView { setSystemKey(.shard, .empty, $0) }
-        if let shard { shard.record = record } else { shard = ShardState(record, self) }
+        if let shard { shard.set(record) } else { shard = ShardState(record, self) }
     }
 
     /// Stores the report in `value`, unless it is older than the stored one or comes from a shard with another identity.
@@ -149,6 +138,13 @@ extension Execution {
 extension StateMachine {
     /// Whether a session with this id numbers another shard's messages, and not a node's commands.
     package func isSenderOfMessages(_ node: NodeID) -> Bool { shard != nil && node == node.shard.sender }
+
+    /// Starts the numbering of a new shard's messages. Those of an earlier shard with its number are ignored from then on.
+    func beginSession(of sender: NodeID, _ incarnation: Incarnation) {
+        if sessions[sender]?.incarnation ?? Incarnation(0) >= incarnation { return }
+        sessions.begin(sender, incarnation)
+        if let owner = open?.owner { open?.session = sessions.position(of: owner) }
+    }
 
     /// For a restored cluster: gives every other shard the members from 1 to `nodeCount`, without addresses.
     ///
@@ -176,7 +172,7 @@ struct ShardSystemTable: SystemTable {
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         if key.isEmpty {
             record = ShardRecord(value)
-            return record.map { $0.lastUserID <= state.changes && $0.settingsVersion <= state.changes } ?? false
+            return record.map { max($0.lastUserID, $0.settingsVersion, $0.generation) < StateLoader.counterLimit } ?? false
         }
         guard key.count == 1, let members = ShardMembers(value), key[0] == value[0] else { return false }
         others.append(members.shard)

@@ -5,10 +5,12 @@ import RESP
 extension StateMachine {
     /// `InternalCommand.shardCreated`. Only a new cluster can become a shard.
     func createShard(_ numbers: [UInt64]) {
-        guard isBlank, numbers.count == 4, let record = ShardRecord(shard: numbers[0], count: numbers[1], identity: numbers[2])
+        guard isBlank, numbers.count == 4, numbers[1] != 1,
+            let record = ShardRecord(shard: numbers[0], count: numbers[1], identity: numbers[2])
         else { return }
+        if record.status == .candidate { execution.setSeed(numbers[3]) }
         raiseVersion(to: UInt64(ClusterVersion.fifth.rawValue))
-        execution.access.parameters.isProtected = numbers[3] == 1
+        execution.access.parameters.isProtected = record.status == .candidate || numbers[3] == 1
         execution.setShardRecord(record)
         startFeeds()
     }

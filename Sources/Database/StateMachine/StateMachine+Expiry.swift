@@ -11,6 +11,7 @@ extension StateMachine {
             next = min(next ?? .max, passive)
         }
         if let timeout = execution.shard?.transactions.nextTimeout { next = min(next ?? .max, timeout) }
+        if let timeout = execution.shard?.moves.nextTimeout { next = min(next ?? .max, timeout) }
         guard let next else { return nil }
         let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)

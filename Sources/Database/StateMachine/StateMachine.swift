@@ -52,7 +52,7 @@ import RESP
     package static let freedPerEntry = 2048
 
     /// The seed of all hashes: part of the replicated state.
-    package let seed: UInt64
+    package var seed: UInt64 { execution.seed }
     /// The context in which commands execute.
     @usableFromInline package let execution: Execution
     /// The last entry applied.
@@ -102,7 +102,6 @@ import RESP
     ///   - seed: the hash seed; secret, and the same on all nodes of the cluster.
     ///   - version: the initial cluster version. Use `first` for a state that will apply a log from its start.
     package init(seed: UInt64, table: CommandTable, version: ClusterVersion = .newest) {
-        self.seed = seed
         self.table = table
         execution = Execution(seed: seed, table: table)
         setVersion(version)
@@ -295,6 +294,7 @@ import RESP
         }
         check(!entry.itemIsOpen && entry.reader.remaining == 0, "an entry ends when all its items are done")
         removeExpiredAndSettle()
+        if execution.isSharded { execution.shard?.moves.changed.save() }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         feeds?.endEntry(entry.index, self)

@@ -12,6 +12,10 @@ package final class Deliveries {
         /// The answer to `InternalCommand.claimDelivery`: true if the pending delivery is still the connection's, false if it was
         /// undone.
         case claimed(connection: UInt64, Bool)
+        /// The item with this number was not executed. The range of `bytes` is a `Bounce`.
+        case bounced(number: UInt64, Range<Int>)
+        /// A shard channel's slot has moved. The range of `bytes` is the message that ends the subscription, in RESP2.
+        case channelMoved(connection: UInt64, Range<Int>)
         /// A `redis.log` message for the node's log, as a range of `bytes`.
         case log(level: Int, Range<Int>)
         /// A local client's script called a command. The range of `bytes` is the MONITOR line, empty if there are no monitors.
@@ -120,6 +124,25 @@ package final class Deliveries {
             bytes.append(output.view)
             list.append(.reply(connection: client.connection, start..<bytes.count, pendingDelivery: pendingDelivery))
         }
+    }
+
+    /// Queues a `Bounce`, which `body` appends.
+    func bounce(_ item: StateMachine.Item, _ body: (ByteBuffer) -> Void) {
+        note(nodeToNotify: item.owner)
+        feeds?.append(.bounced, item.number, item.connection, to: item.client, body)
+        if !isLocal(item.client) { return }
+        let start: Int = bytes.count
+        body(bytes)
+        list.append(.bounced(number: item.number, start..<bytes.count))
+    }
+
+    func channelMoved(for client: ClientReference, _ body: (ReplyWriter) -> Void) {
+        note(nodeToNotify: client.owner)
+        feeds?.append(.channelMoved, client.connection, 0, to: client) { _ in }
+        if !isLocal(client) { return }
+        let start: Int = bytes.count
+        body(ReplyWriter(bytes, version: .two))
+        list.append(.channelMoved(connection: client.connection, start..<bytes.count))
     }
 
     /// Queues a line for the node's log if a local client or a guest runs the script. `owner` is nil for a read.

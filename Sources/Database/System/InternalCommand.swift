@@ -18,7 +18,8 @@ package enum InternalCommand: UInt8, Sendable {
     case nodeReturned = 19
     /// The sender is shutting down, and all its connections are closed.
     case incarnationEnds = 20
-    /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64).
+    /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64). In a shard, a second
+    /// argument makes its next transaction abort instead.
     case unwatched = 32
     /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
     case keysMissed = 48
@@ -66,7 +67,7 @@ package enum InternalCommand: UInt8, Sendable {
     /// Reports the sender's digest. Arguments: the index of the entry that requested it, and the digest's high and low halves.
     case digestComputed = 169
     /// Makes a new cluster a shard, at cluster version 5. Arguments: the shard's number, the number of shards, its identity, and 1
-    /// if it starts in protected mode. The following cases exist only in a shard.
+    /// if it starts in protected mode. A candidate has 0 shards, and the hash seed in the last place. The following cases exist only in a shard.
     case shardCreated = 192
     /// Stores another shard's identity and members. Argument: its `ShardMembers`.
     case shardMembers = 193
@@ -82,6 +83,14 @@ package enum InternalCommand: UInt8, Sendable {
     case transactionRequested = 198
     /// A step of such a transaction (`TransactionMessage`).
     case transactionMessage = 199
+    /// KV.SHARD (`ShardRequest`). A client waits for its reply.
+    case shardRequest = 200
+    /// A message about slots or shards (`ShardMessage`).
+    case shardMessage = 201
+    /// Continues a move. Arguments: its id, and the visits and bytes of a `MoveBudget`.
+    case moveStep = 202
+    /// The sender has all bounced commands of a connection back. Argument: its id.
+    case clientResumed = 203
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
     var listedName: String {
@@ -123,6 +132,8 @@ extension StateMachine {
             return shard?.transactions.coordinator.begin(arguments)?.write(to: reply) ?? ()
         }
         if internalCommand == .transactionMessage { return shard?.transactions.receive(arguments, from: item.owner) ?? () }
+        if internalCommand == .shardRequest { return executeShardRequest(reply) }
+        if internalCommand == .shardMessage { return receiveShardMessage() }
         if internalCommand == .shardMembers && arguments.count == 2 { return execution.storeShardMembers(arguments[1]) }
         var numbers: [UInt64] = []
         for index in 1..<arguments.count {
@@ -141,7 +152,15 @@ extension StateMachine {
         case .subscribersCaughtUp where numbers.count == 1:
             execution.indexes.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
         case .deliveriesConfirmed: for number in numbers { execution.confirmDelivery(number, by: item.owner, item.incarnation) }
+        // It has passed the connection's bounced commands, of which a transaction may rely on the watches.
+        case .unwatched where !numbers.isEmpty && shard.map { numbers.count == 2 || $0.bounces.clients.contains(client(numbers[0])) } == true:
+            execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
+        case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]))
+        case .moveStep where numbers.count == 3:
+            var budget: MoveBudget = MoveBudget()
+            (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
+            shard?.moves.step(of: numbers[0], budget)
         case .claimDelivery where numbers.count == 2:
             execution.deliveries.claimed(by: client(numbers[1]), execution.isPendingDelivery(numbers[0], to: client(numbers[1])))
         case .nodeAbsent where numbers.count == 4:
@@ -175,7 +194,7 @@ extension StateMachine {
             .contactLost,
             .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict,
             .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed, .transactionRequested,
-            .transactionMessage:
+            .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed:
             return
         }
     }

@@ -46,6 +46,12 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case transaction = 25
     /// A key whose blocked clients were skipped because of a lock.
     case skippedKey = 26
+    /// The shard's current or last move of slots.
+    case slotMove = 27
+    /// A key that a move must send again.
+    case changedKey = 28
+    /// A connection whose commands are sent back to its node.
+    case bouncedClient = 29
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

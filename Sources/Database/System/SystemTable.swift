@@ -73,6 +73,9 @@ enum SystemTables {
         ShareSystemTable.self,
         TransactionSystemTable.self,
         SkippedKeySystemTable.self,
+        SlotMoveSystemTable.self,
+        ChangedKeySystemTable.self,
+        BouncedClientSystemTable.self,
     ]
 
     /// The table of a kind.
@@ -176,6 +179,7 @@ extension StateMachine {
     /// Removes the state of all connections of a node's earlier incarnations.
     func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
         execution.shard?.transactions.forgetClients(of: owner, before: incarnation)
+        for client in BouncedClientSystemTable.clients(of: owner, before: incarnation, execution) { shard?.bounces.resume(client) }
         clientsClosing(of: owner, before: incarnation)
     }
 

@@ -8,6 +8,8 @@ import RESP
 /// Those stored before cluster version 4 are named by the id alone (`OnceSystemTable`) and are still found. Both have this value:
 ///
 ///     Digest of the command | UInt64 sequence | UInt8 form | the reply, or its length
+///
+/// A shard adds `OnceReplyStore.slotFlag` to the form, and appends the slot of the first key as a UInt16, or 65535.
 extension Execution {
     static let onceIDBytesMax = 128
     /// The maximum size of a stored reply. A longer reply is sent once but not stored.
@@ -25,6 +27,8 @@ extension Execution {
         case tooLong = 4
         /// The transaction was aborted because a watched key changed.
         case lostWatch = 5
+
+        init?(stored: UInt8) { self.init(rawValue: stored & ~OnceReplyStore.slotFlag) }
     }
 
     /// Executes KV.ONCE; `arguments` holds the id and the command.
@@ -64,7 +68,7 @@ extension Execution {
         digest.append(UInt64(database))
         appendUser(to: &digest)
         for index in command.words..<arguments.count { digest.append(Digest(arguments[index], seed: seed)) }
-        return OnceID(id: id.array, digest: digest, user: item.user)
+        return OnceID(id: id.array, digest: digest, user: item.user, slot: firstSlot(of: arguments, isMulti: false))
     }
 
     /// The id of a `TransactionItem`.
@@ -75,7 +79,11 @@ extension Execution {
         for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
         // Exclude the flags, because a retry need not watch anything.
         digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
-        return OnceID(id: id.array, digest: digest, user: item.user)
+        return OnceID(id: id.array, digest: digest, user: item.user, slot: firstSlot(of: arguments, isMulti: true))
+    }
+
+    func firstSlot(of arguments: Arguments, isMulti: Bool) -> Int? {
+        isSharded ? ItemSlots(arguments, isMulti: isMulti, table).slots.first : nil
     }
 
     /// The error for an invalid id; nil if it is valid.
@@ -148,7 +156,7 @@ extension Execution {
         }
         var reader = ByteReader(known)
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), reader.integer(UInt64.self) != nil,
-            let form = reader.integer(UInt8.self).flatMap(OnceForm.init)
+            let form = reader.integer(UInt8.self).flatMap(OnceForm.init(stored:))
         else {
             unreachable("a stored KV.ONCE reply has a complete header")
         }
@@ -167,7 +175,7 @@ extension Execution {
     /// Whether an id may be reused: its transaction was aborted by WATCH, and the retry has new watches or different commands.
     func mayReuseID(_ once: OnceID, watches: Bool) -> Bool {
         guard let known = indexes.onceReplies.find(once, self), known.count >= Execution.onceHeadBytes,
-            known[Execution.onceHeadBytes - 1] == OnceForm.lostWatch.rawValue
+            OnceForm(stored: known[Execution.onceHeadBytes - 1]) == .lostWatch
         else { return false }
         return watches || Execution.commandDigest(in: known) != once.digest
     }

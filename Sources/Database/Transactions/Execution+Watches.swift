@@ -20,6 +20,10 @@ extension Execution {
         let watcher = indexes.watches.watcher(client)
         // The transaction will abort anyway.
         if watcher?.isBroken ?? false { return reply.ok() }
+        if let shard, shard.mayBounce, !(1..<arguments.count).allSatisfy({ shard.moves.serves(KeySlot.of(arguments[$0])) }) {
+            breakWatch(of: client)
+            return reply.ok()
+        }
         var bytes = 0
         for index in 1..<arguments.count { bytes += arguments[index].count }
         if let rejectionReason = rejectionReason(toWatching: arguments.count - 1, bytes: bytes, watcher) {
@@ -80,6 +84,17 @@ extension Execution {
         indexes.watches.remove(watcher)
         if indexes.watches.isEmpty { changeTracker.set(.watches, isActive: false) }
         return isIntact
+    }
+
+    /// Makes a client's next transaction abort, whether or not it watches keys here.
+    func breakWatch(of client: ClientReference) {
+        if let watcher = indexes.watches.watcher(client) {
+            if !watcher.isBroken { indexes.watches.break(watcher) }
+            return
+        }
+        indexes.watches.add(nil, of: client)
+        setSystemKey(.watch, systemKeys.client(client), ByteView("!"))
+        changeTracker.set(.watches, isActive: true)
     }
 
     /// Whether a client watches keys, and none of them has changed.

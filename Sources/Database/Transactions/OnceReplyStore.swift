@@ -2,6 +2,8 @@ import Base
 
 /// The stored replies of KV.ONCE: their system keys, and the windows that bound them. `Execution+Once` describes the format.
 final class OnceReplyStore {
+    static let slotFlag: UInt8 = 0x80
+
     var limits: OnceLimits = OnceLimits()
     /// The replies stored before cluster version 4, when all users shared their ids.
     private(set) var sharedWindow: OnceWindow = OnceWindow()
@@ -19,7 +21,7 @@ final class OnceReplyStore {
         if execution.clusterVersion >= .fourth,
             let entry = userKey(once, execution).withView({ execution.systemEntry(.userOnceReply, $0) }), execution.isAlive(entry)
         {
-            return entry.bytes
+            return OnceReplyStore.withoutSlot(entry.bytes)
         }
         return findShared(once, execution)
     }
@@ -36,7 +38,7 @@ final class OnceReplyStore {
         let isOwn =
             execution.clusterVersion < .fourth || execution.access.users.count == 1
             || Execution.commandDigest(in: entry.bytes) == once.digest
-        return isOwn ? entry.bytes : nil
+        return isOwn ? OnceReplyStore.withoutSlot(entry.bytes) : nil
     }
 
     /// Stores a reply, and removes the oldest ones beyond the limits.
@@ -51,21 +53,23 @@ final class OnceReplyStore {
         value.append(integer: once.digest.high)
         value.append(integer: once.digest.low)
         value.append(integer: sequence)
-        value.append(byte: form.rawValue)
+        value.append(byte: form.rawValue | (execution.isSharded ? OnceReplyStore.slotFlag : 0))
         if isKept { value.append(reply) } else { value.append(integer: UInt64(reply.count)) }
+        if execution.isSharded { value.append(integer: once.slot.map(UInt16.init) ?? .max) }
         let expiryTime = execution.nowMilliseconds + Int64(limits.seconds) * 1000
-        guard let key else {
-            once.id.withView { id in
-                execution.setSystemKey(.onceReply, id, value.view, expiryTime: expiryTime)
-                sharedWindow.add(sequence, id, bytes: id.count + value.count)
-            }
+        (key ?? once.id).withView { store(key == nil ? .onceReply : .userOnceReply, $0, value, until: expiryTime, execution) }
+    }
+
+    /// - Parameter value: its sequence number is that of the next change.
+    private func store(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, _ execution: Execution) {
+        execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
+        if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) { moves.noteStoredReply(entry) }
+        if kind == .onceReply {
+            sharedWindow.add(execution.changes, key, bytes: key.count + value.count)
             return removeOldest(execution)
         }
-        key.withView { key in
-            execution.setSystemKey(.userOnceReply, key, value.view, expiryTime: expiryTime)
-            userWindows.add(key, sequence: sequence, valueBytes: value.count)
-            while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { removeReply($0, execution) } }
-        }
+        userWindows.add(key, sequence: execution.changes, valueBytes: value.count)
+        while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { removeReply($0, execution) } }
     }
 
     private func removeReply(_ key: ByteView, _ execution: Execution) {
@@ -93,6 +97,36 @@ final class OnceReplyStore {
         guard let entry = execution.systemEntry(.onceReply, id) else { return }
         sharedWindow.removed(bytes: id.count + entry.bytes.count)
         execution.removeSystemKey(.onceReply, id)
+    }
+
+    // MARK: moving slots
+
+    static func hasSlot(_ value: ByteView) -> Bool { value[Execution.onceHeadBytes - 1] & slotFlag != 0 }
+
+    static func withoutSlot(_ value: ByteView) -> ByteView { hasSlot(value) ? value.slice(0, value.count - 2) : value }
+
+    /// Whether a system key is a reply that the new owner of the slots needs. One from before sharding may belong to any slot.
+    static func travels(_ entry: StoredKey, with slots: SlotSet) -> Bool {
+        guard entry.key[0] == SystemKeyKind.userOnceReply.rawValue || entry.key[0] == SystemKeyKind.onceReply.rawValue else {
+            return false
+        }
+        return !hasSlot(entry.bytes) || slots.contains(Int(entry.bytes.integer(at: entry.bytes.count - 2, as: UInt16.self)))
+    }
+
+    /// Stores a reply from another shard, given the whole name of its system key. A reply is never removed for being removed there.
+    func adopt(_ name: ByteView, _ shipped: DetachedValue?, _ execution: Execution) {
+        guard !name.isEmpty, let kind = SystemKeyKind(rawValue: name[0]), kind == .onceReply || kind == .userOnceReply,
+            case .string(let bytes, _) = shipped?.content, let expiryTime = shipped?.expiryTime
+        else { return }
+        let (key, value): (ByteView, ByteBuffer) = (name.dropFirst(1), ByteBuffer(capacity: bytes.count))
+        value.append(bytes)
+        var table: any SystemTable = SystemTables.of(kind).init()
+        guard table.accepts(key, value.view, SystemTables.LoadedState(changes: .max, table: execution.table)),
+            execution.systemEntry(kind, key)?.expiryTime ?? .min <= expiryTime - (OnceReplyStore.hasSlot(value.view) ? 0 : 1)
+        else { return }
+        if kind == .onceReply { removeShared(key, execution) } else { removeReply(key, execution) }
+        value.overwrite(at: 16, integer: execution.changes + 1)
+        store(kind, key, value, until: expiryTime, execution)
     }
 
     // MARK: expiry and loading

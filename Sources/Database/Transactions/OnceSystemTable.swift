@@ -9,9 +9,10 @@ struct OnceSystemTable: SystemTable {
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         guard 1...Execution.onceIDBytesMax ~= key.count, value.count >= Execution.onceHeadBytes,
             value.integer(at: 16, as: UInt64.self) <= state.changes,
-            let form = Execution.OnceForm(rawValue: value[Execution.onceHeadBytes - 1])
+            let form = Execution.OnceForm(stored: value[Execution.onceHeadBytes - 1]),
+            !OnceReplyStore.hasSlot(value) || value.count >= Execution.onceHeadBytes + 2
         else { return false }
-        let reply = value.dropFirst(Execution.onceHeadBytes)
+        let reply = OnceReplyStore.withoutSlot(value).dropFirst(Execution.onceHeadBytes)
         if form == .tooLong { return reply.count == 8 }
         var scanner = ReplyScanner()
         var offset = 0

@@ -6,6 +6,8 @@ struct OnceID: Equatable {
     var digest: Digest
     /// `User.id` of the sender.
     var user: UInt64
+    /// In a shard: the slot of the command's first key, with which the reply moves.
+    var slot: Int?
 }
 
 /// How many KV.ONCE replies are stored per user, and for how long. At a limit the oldest reply is evicted.

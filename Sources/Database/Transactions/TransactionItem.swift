@@ -27,7 +27,7 @@ package enum TransactionItem {
         let flags: UInt8
         package let commands: Int
         /// The KV.ONCE id.
-        let id: ByteView?
+        package let id: ByteView?
         private var table: ByteReader
 
         /// Nil if the table does not match the arguments. Then no command executes.
@@ -49,7 +49,7 @@ package enum TransactionItem {
         }
 
         /// The arguments of each command. Only for a reader that is at its start.
-        var ranges: [Range<Int>] {
+        package var ranges: [Range<Int>] {
             var (reader, end): (Reader, Int) = (self, 0)
             return (0..<commands).map { _ in
                 let start: Int = end

@@ -24,7 +24,7 @@ final class UserDirectory: NodeComponent {
     /// A new shard also waits for the other shards, which recognize it if it has lost its data.
     var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet || awaitsOtherShards }
 
-    var awaitsOtherShards: Bool { context.options.slots != nil && replica.machine.shard?.knowsAllShards != true }
+    var awaitsOtherShards: Bool { context.topology.isSharded && replica.machine.shard?.knowsAllShards != true }
 
     /// Whether the state machine holds the cluster's users, possibly stale. False on a new node, and on one that lost its data.
     var hasClusterUsers: Bool { !replica.raft.isResyncing && !replica.machine.isBlank && !awaitsFirstUsers }
@@ -76,7 +76,7 @@ final class UserDirectory: NodeComponent {
         let version: ClusterVersion = replica.machine.clusterVersion
         guard awaitsFirstUsers, proposedAt != version, version >= .third, replica.leader != nil, let first else { return }
         proposedAt = version
-        let isSharded: Bool = context.options.slots != nil
+        let isSharded: Bool = context.topology.isSharded
         if isSharded && context.id.shard != .first { return }
         let head: [UInt8] = (isSharded ? [InternalCommand.changeSetting.rawValue] : []) + [InternalCommand.firstUsers.rawValue]
         let bytes = ByteBuffer()

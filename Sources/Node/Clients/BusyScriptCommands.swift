@@ -12,11 +12,12 @@ final class BusyScriptCommands {
     private let recorder: CommandRecorder
     private let transactions: Transactions
     private let reads: ReadServer
-    private let router: ShardRouter?
+    private let shardRouter: ShardRouter
+    private var router: ShardRouter? { context.topology.isSharded ? shardRouter : nil }
 
     init(
         _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer, _ router: ShardRouter?
+        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer, _ router: ShardRouter
     ) {
         self.context = context
         self.replica = replica
@@ -25,7 +26,7 @@ final class BusyScriptCommands {
         self.recorder = recorder
         self.transactions = transactions
         self.reads = reads
-        self.router = router
+        shardRouter = router
     }
 
     /// Nil if the command takes its usual path.

@@ -20,8 +20,8 @@ final class ClientDescriber {
     /// The error for a client id that another node assigned; nil for any other id. Nodes can't act on each other's connections.
     func errorForRemoteClient(_ id: UInt64) -> String? {
         let client = ConnectionID(id)
-        if let slots = context.options.slots, client.shardNumber != context.id.shard.rawValue {
-            guard client.shardNumber < slots.shardCount else { return nil }
+        if context.topology.isSharded, client.shardNumber != context.id.shard.rawValue {
+            guard client.shardNumber < context.topology.slots.shardCount else { return nil }
             return "ERR client \(id) is a connection of a node in shard \(client.shardNumber), and this is node \(context.id); "
                 + "send the command to that node"
         }

@@ -25,7 +25,7 @@ final class ClientReplies: ReplySink {
     private let deliveries: DeliveryRouter
     private let reads: ReadServer
     private let transaction: RunningTransaction
-    private let requests: ShardRequests?
+    private let requests: ShardRequests
     private var suspended: SuspendedCommand?
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
@@ -33,7 +33,7 @@ final class ClientReplies: ReplySink {
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
         _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
         _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction,
-        _ requests: ShardRequests?
+        _ requests: ShardRequests
     ) {
         self.context = context
         self.replica = replica
@@ -58,7 +58,7 @@ final class ClientReplies: ReplySink {
                 proposer.noteContact(taken)
             }
             // This is an internal command, a part of a command for several shards, or the client has disconnected. Execute it anyway.
-            machine.execute(reply: requests?.writer(for: item, on: machine) ?? discardingWriter)
+            machine.execute(reply: requests.writer(for: item, on: machine) ?? discardingWriter)
             return false
         }
         connection._withUnsafeGuaranteedRef { execute(item, for: $0, machine) }
@@ -126,7 +126,7 @@ final class ClientReplies: ReplySink {
     /// When an item was dispatched, which also renews the delivery lease. The proposal queue has forgotten a parked item.
     @inline(__always)
     private func takenAt(_ item: StateMachine.Item, _ connection: ClientConnection, _ machine: StateMachine) -> Instant? {
-        if requests != nil && machine.isResumed { return connection.lastCommandAt }
+        if machine.execution.isSharded && machine.isResumed { return connection.lastCommandAt }
         let taken: Instant? = proposer.takenAt(item.number)
         if let taken, case .command = item.kind { proposer.noteContact(taken) }
         return taken
@@ -225,10 +225,21 @@ final class ClientReplies: ReplySink {
         let machine: StateMachine = replica.machine
         // This comes first, because a RESP2 client would take an invalidation for a missing reply.
         closeClientsWithUnknownReplies(machine, parked: old.shard?.transactions.parkedClients ?? [])
+        if machine.shard != nil { closeSubscribersOfMovedChannels(old, machine) }
         // This node does not know which keys differ between the old state and the new one.
         tracker.invalidateAll()
         authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.changes)
+    }
+
+    /// The state file has skipped the entry that would have told them.
+    private func closeSubscribersOfMovedChannels(_ old: StateMachine, _ machine: StateMachine) {
+        for connection in clients.ordered where connection.maySubscribe && !connection.isClosing {
+            let client: ClientReference = context.reference(to: connection)
+            if machine.subscriptionCounts(of: client).shards < old.subscriptionCounts(of: client).shards {
+                clients.close(connection, .afterOutput)
+            }
+        }
     }
 
     /// Closes the connections whose commands were executed before the installed state file was taken. The file does not contain
@@ -243,6 +254,8 @@ final class ClientReplies: ReplySink {
         let waited: [UInt64] = parked.filter { $0.owner == context.id && $0.incarnation == context.incarnation }.map(\.connection)
         var closed: Int = 0
         for number in Set(proposer.queue.connections(through: last.number) + served + waited).ordered() {
+            // A bounce may be among the replies.
+            if machine.shard != nil && number != 0 { proposer.propose(.clientResumed, number) }
             guard let connection = clients.open(number) else { continue }
             if blocked.isBlockedInState(connection) {
                 if !connection.isBlocked { blocked.block(connection) }

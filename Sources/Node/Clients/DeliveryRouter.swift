@@ -14,11 +14,12 @@ final class DeliveryRouter {
     private let tracker: KeyTracker
     private let denials: DenialRecorder
     private let authenticator: Authenticator
+    private let bounced: BouncedCommands
 
     init(
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker, _ denials: DenialRecorder,
-        _ authenticator: Authenticator
+        _ authenticator: Authenticator, _ bounced: BouncedCommands
     ) {
         self.context = context
         self.replica = replica
@@ -29,6 +30,7 @@ final class DeliveryRouter {
         self.tracker = tracker
         self.denials = denials
         self.authenticator = authenticator
+        self.bounced = bounced
     }
 
     /// Invalidations come last, so that a client gets a value before it is told that the value is stale.
@@ -45,6 +47,8 @@ final class DeliveryRouter {
             switch delivery {
             case .reply(let number, let range, let delivery): blocked.answer(number, bytes(range), delivery: delivery)
             case .claimed(let number, let isGranted): blocked.claimAnswered(number, isGranted: isGranted)
+            case .bounced(let number, let range): bounced.takeOwn(bytes(range), number: number)
+            case .channelMoved(let number, let range): bounced.channelMoved(number, bytes(range))
             case .changedKey, .changedAll: hasChanges = true
             case .accessChanged:
                 authenticator.applyUserChanges()

@@ -36,7 +36,8 @@ final class Dispatcher {
     private let reads: ReadServer
     private let local: LocalCommands
     private let shortPath: ShortPath
-    private let router: ShardRouter?
+    private let shardRouter: ShardRouter
+    private var router: ShardRouter? { context.topology.isSharded ? shardRouter : nil }
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
 
@@ -46,7 +47,7 @@ final class Dispatcher {
         _ describer: ClientDescriber, _ authenticator: Authenticator, _ admission: CommandAdmission,
         _ busyScript: BusyScriptCommands,
         _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
-        _ local: LocalCommands, _ shortPath: ShortPath, _ router: ShardRouter?
+        _ local: LocalCommands, _ shortPath: ShortPath, _ router: ShardRouter
     ) {
         self.context = context
         self.replica = replica
@@ -67,7 +68,7 @@ final class Dispatcher {
         self.reads = reads
         self.local = local
         self.shortPath = shortPath
-        self.router = router
+        shardRouter = router
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {

@@ -36,7 +36,6 @@ final class ReadServer: NodeComponent {
     private let writes: WriteSubmitter
     private let local: LocalCommands
     private let misses: MissedKeys
-    private let isSharded: Bool
     private(set) var suspended: SuspendedRead?
     /// Connections whose postponed reads are retried in the next turn that has no suspended script.
     private var awaitingScript: Set<ConnectionID> = []
@@ -67,7 +66,6 @@ final class ReadServer: NodeComponent {
         self.writes = writes
         self.local = local
         self.misses = misses
-        isSharded = context.options.slots != nil
     }
 
     // MARK: taking
@@ -180,7 +178,7 @@ final class ReadServer: NodeComponent {
     ) {
         check(replica.resync == nil, "a state that is being replaced is not read")
         let database: Int = read.database
-        if isSharded && waitsForLock(read, connection, machine) { return }
+        if machine.execution.isSharded && waitsForLock(read, connection, machine) { return }
         guard let command = read.command else {
             return executeTransaction(for: connection, database: database, of: batch, machine)
         }
@@ -192,18 +190,23 @@ final class ReadServer: NodeComponent {
         }
     }
 
-    /// Sends the read in `arguments` through the log if a transaction across shards has locked one of its keys.
+    /// Sends the read in `arguments` through the log if a transaction across shards has locked one of its keys, or one
+    /// has moved.
     @inline(never)
     private func waitsForLock(_ read: ReadQueue.Read, _ connection: ClientConnection, _ machine: StateMachine) -> Bool {
-        guard machine.isLocked(read.command?.takeUnretainedValue(), arguments) else { return false }
+        if let routing = connection.routing, routing.readsForLog > 0 {
+            routing.readsForLog -= 1
+        } else if !machine.isLocked(read.command?.takeUnretainedValue(), arguments) {
+            return false
+        }
         connection.hasOfferedScript = false
         if replica.isRefusingCommands {
             refuseNext(connection, replica.refusal)
         } else if arguments.byteCount > ReadServer.loggedBytesMax {
             refuseNext(
                 connection,
-                "CLUSTERDOWN a command across shards has locked a key, and a read of more than \(ReadServer.loggedBytesMax) bytes "
-                    + "can't wait for it; try again")
+                "CLUSTERDOWN a command across shards has locked a key, or its slot is moving, and a read of more than "
+                    + "\(ReadServer.loggedBytesMax) bytes can't wait for it; try again")
         } else if let command = read.command?.takeUnretainedValue(), command.runsScript {
             proposeScript(command, connection, database: read.database)
         } else {
@@ -411,6 +414,7 @@ final class ReadServer: NodeComponent {
         case .readAfterCaching where mayOffer:
             let internalCommand = Arguments()
             internalCommand.replace(with: machine.scriptCacheUpdate(command, arguments))
+            connection.routing?.session = nil
             writes.propose(.internalCommand, internalCommand, for: connection, database: 0)
             connection.hasOfferedScript = true
             if batch === connection.postponed {
@@ -436,6 +440,7 @@ final class ReadServer: NodeComponent {
     }
 
     private func propose(_ kind: CommandBatch.ItemKind, for connection: ClientConnection, database: Int) {
+        connection.routing?.session = nil
         writes.propose(kind, arguments, for: connection, database: database)
         connection.readsInFlight -= 1
         holdReads(of: connection)

@@ -25,7 +25,6 @@ final class ShortPath {
     private let pause: ClientPause
     private let writes: WriteSubmitter
     private let reads: ReadServer
-    private let ownSlots: Range<Int>
 
     init(
         _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor, _ space: DiskSpace,
@@ -41,7 +40,6 @@ final class ShortPath {
         self.pause = pause
         self.writes = writes
         self.reads = reads
-        ownSlots = context.options.slots?.slots(of: context.id.shard) ?? 0..<KeySlot.count
     }
 
     /// Decides for the connection's next commands. The decision holds until one of them takes the general path.
@@ -80,6 +78,6 @@ final class ShortPath {
 
     /// Whether this shard owns the key, and has the connection's last command.
     private func staysHere(_ key: ByteView, _ connection: ClientConnection) -> Bool {
-        connection.routing?.session == nil && ownSlots.contains(KeySlot.of(key))
+        connection.routing?.session == nil && context.topology.slots.owner(of: key) == context.id.shard
     }
 }

@@ -124,6 +124,12 @@ final class WriteSubmitter: NodeComponent {
         if connection.skipsReply { connection.skippedProposal = proposer.lastNumber }
     }
 
+    /// Proposes a bounced item, which still counts as in flight. No large command may be under way if it is large itself.
+    func proposeAgain(_ item: CommandBatch.Item, _ arguments: Arguments) {
+        proposer.announceReadTime()
+        item.append(arguments, limits: context.options.limits, to: { proposer.queue.openBuffer }, didAppend: proposer.itemAdded)
+    }
+
     /// Applies CLIENT REPLY SKIP to the item that was just proposed.
     func skipLastReply(_ connection: ClientConnection) {
         connection.skipsNextReply = false

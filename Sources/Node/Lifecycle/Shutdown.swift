@@ -20,7 +20,8 @@ final class Shutdown: NodeComponent {
     private let subscribers: Subscribers
     private let writes: WriteSubmitter
     private let view: NodeView
-    private let sharding: ShardComponents?
+    private let shardComponents: ShardComponents
+    private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
     /// When the node stops waiting for commands in flight and exits.
     private(set) var activeDeadline: Instant = .never
     private var hasSealedLog: Bool = false
@@ -28,7 +29,7 @@ final class Shutdown: NodeComponent {
     init(
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
         _ reads: ReadIndexQueue, _ store: StateFileStore, _ clients: ClientTable, _ gate: ReplyGate, _ subscribers: Subscribers,
-        _ writes: WriteSubmitter, _ view: NodeView, _ sharding: ShardComponents?
+        _ writes: WriteSubmitter, _ view: NodeView, _ sharding: ShardComponents
     ) {
         self.context = context
         self.disk = disk
@@ -42,7 +43,7 @@ final class Shutdown: NodeComponent {
         self.subscribers = subscribers
         self.writes = writes
         self.view = view
-        self.sharding = sharding
+        shardComponents = sharding
     }
 
     func begin(waits: Bool = true) {

@@ -20,24 +20,30 @@ final class CommandTraits {
     private let locals: [LocalCommand?]
     private let secretHolders: [Bool]
     private let admitted: [Bool]
-    private let routes: [Route]
+    private var routes: [Route]
 
     init(_ table: CommandTable, hasClusterPort: Bool = false, isSharded: Bool = false) {
         self.table = table
         locals = LocalCommand.map(table)
         var holders = [Bool](repeating: false, count: table.indexCount)
         var admitted: [Bool] = holders
-        var routes: [Route] = Array(repeating: .general, count: table.indexCount)
         for command in table.commands.flatMap({ [$0] + $0.subcommands }) {
             holders[command.index] =
                 command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
                 || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
             admitted[command.index] = holders[command.index] || hasClusterPort && ClusterPort.handles(command)
-            if !admitted[command.index] { routes[command.index] = CommandTraits.route(of: command, isSharded: isSharded) }
         }
         secretHolders = holders
         self.admitted = admitted
-        self.routes = routes
+        routes = Array(repeating: .general, count: table.indexCount)
+        setSharded(isSharded)
+    }
+
+    /// Call when the cluster has become sharded, or has turned out not to be yet.
+    func setSharded(_ isSharded: Bool) {
+        for command in table.commands.flatMap({ [$0] + $0.subcommands }) where !admitted[command.index] {
+            routes[command.index] = CommandTraits.route(of: command, isSharded: isSharded)
+        }
     }
 
     private static func route(of command: Command, isSharded: Bool) -> Route {

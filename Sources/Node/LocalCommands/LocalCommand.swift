@@ -106,6 +106,14 @@ enum LocalCommand: String, CaseIterable {
     case memberRemove = "kv.member|remove"
     case kvConsistency = "kv.consistency"
     case kvShards = "kv.shards"
+    case shardAbort = "kv.shard|abort"
+    case shardAdd = "kv.shard|add"
+    case shardEnable = "kv.shard|enable"
+    case shardHelp = "kv.shard|help"
+    case shardMove = "kv.shard|move"
+    case shardRemove = "kv.shard|remove"
+    case shardSizes = "kv.shard|sizes"
+    case shardStatus = "kv.shard|status"
     case kvStatus = "kv.status"
     case kvTransferLeader = "kv.transfer-leader"
     case snapshotTake = "kv.snapshot|take"
@@ -121,6 +129,7 @@ enum LocalCommand: String, CaseIterable {
     var repliesLater: Bool {
         switch self {
         case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .snapshotLog, .aclLoad, .aclSave: true
+        case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardRemove: true
         default: false
         }
     }

@@ -29,7 +29,8 @@ final class LocalCommands: ScriptNode {
     private let replicaWaits: ReplicaWaits
     private let shutdown: Shutdown
     private let rdbDownloads: RDBDownloads
-    private let clusterWide: ClusterWideCommands?
+    private let settings: ClusterWideCommands
+    private var clusterWide: ClusterWideCommands? { view.context.topology.isSharded ? settings : nil }
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
     private var scriptListener: ClientListener = .ordinary
@@ -43,7 +44,7 @@ final class LocalCommands: ScriptNode {
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands?
+        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands
     ) {
         self.view = view
         self.archive = archive
@@ -70,7 +71,7 @@ final class LocalCommands: ScriptNode {
         self.replicaWaits = replicaWaits
         self.shutdown = shutdown
         self.rdbDownloads = rdbDownloads
-        self.clusterWide = clusterWide
+        settings = clusterWide
     }
 
     func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection, inTransaction: Bool = false) {
@@ -103,6 +104,8 @@ final class LocalCommands: ScriptNode {
             ConfigurationCommands(call: call, recorder: recorder, writes: writes, clusterWide: clusterWide).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
         case .kvShards: ShardCommands(call: call).run()
+        case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:
+            ReshardingCommands(call: call, writes: writes).run(local)
         case .info: InfoCommand(call: call, recorder: recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break

@@ -80,10 +80,10 @@ struct MemberCommands: LocalCommandFamily {
             return replyError(
                 "ERR node \(member) serves clients at this address; give the new node's peer address (its --peer-listen)")
         }
-        if let slots = context.options.slots {
+        if context.topology.isSharded {
             let newest: NodeID = raft.configuration.members.reduce(raft.configuration.newestID, max)
             let next: NodeID = NodeID(newest.rawValue &+ 1)
-            if !slots.admits(next) || next.shard != node.ownShard {
+            if !context.topology.slots.admits(next) || next.shard != node.ownShard {
                 return replyError("ERR shard \(node.ownShard) has used all its node ids, up to \(newest); no node can be added")
             }
         }

@@ -10,15 +10,17 @@ struct ShardCommands {
         let (shards, writer): ([ShardSummary], ReplyWriter) = (call.node.shards, call.connection.writer)
         writer.array(shards.count)
         for shard in shards {
-            writer.map(6)
+            writer.map(7)
             for (name, number) in [
-                ("shard", shard.shard.rawValue), ("first-slot", shard.slots.lowerBound),
-                ("last-slot", shard.slots.upperBound - 1),
+                ("shard", shard.shard.rawValue), ("first-slot", shard.slots.ranges.first?.lowerBound ?? -1),
+                ("last-slot", (shard.slots.ranges.first?.upperBound ?? 0) - 1),
                 ("leader", Int(shard.leader?.rawValue ?? 0)), ("available", shard.isAvailable ? 1 : 0),
             ] {
                 writer.bulk(text: name)
                 writer.integer(number)
             }
+            writer.bulk("slots")
+            writer.bulk(text: "\(shard.slots)")
             writer.bulk("nodes")
             writer.array(shard.members.count)
             for member in shard.members { write(member, call.node.addresses(in: shard.shard), to: writer) }

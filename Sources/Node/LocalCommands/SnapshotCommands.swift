@@ -33,7 +33,7 @@ struct SnapshotCommands: LocalCommandFamily {
     /// WHOLE, a snapshot that would be partial is aborted. The default timeout is 10 s plus twice the time needed to write and
     /// read back the state while serving clients.
     private func snapshotTake() {
-        if context.options.slots != nil && context.id.shard != .first {
+        if context.topology.isSharded && context.id.shard != .first {
             return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")
         }
         guard var request = snapshots.requestForAllNodes else {

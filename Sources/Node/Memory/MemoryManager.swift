@@ -14,7 +14,8 @@ final class MemoryManager: NodeComponent {
     private let clients: ClientTable
     private let pause: ClientPause
     private let transactions: Transactions
-    private let sharding: ShardComponents?
+    private let shardComponents: ShardComponents
+    private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
     private var gauge: MemoryGauge = MemoryGauge()
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
@@ -30,7 +31,7 @@ final class MemoryManager: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ pause: ClientPause, _ transactions: Transactions, _ sharding: ShardComponents?
+        _ pause: ClientPause, _ transactions: Transactions, _ sharding: ShardComponents
     ) {
         self.context = context
         self.transport = transport
@@ -39,7 +40,7 @@ final class MemoryManager: NodeComponent {
         self.clients = clients
         self.pause = pause
         self.transactions = transactions
-        self.sharding = sharding
+        shardComponents = sharding
     }
 
     var report: MemoryReport { gauge.report }

@@ -29,7 +29,7 @@ struct DashboardData {
     }
 
     private var shardFields: [(String, Value)] {
-        if node.options.slots == nil { return [] }
+        if node.shardLinks == nil { return [] }
         let shards: [String] = node.shards.map {
             DashboardData.object([
                 ("id", .number(Int64($0.shard.rawValue))), ("leader", .number(Int64($0.leader?.rawValue ?? 0))),

@@ -37,6 +37,8 @@ struct NodeStatistics {
     var crossShardTransactions: UInt64 = 0
     var crossShardReads: UInt64 = 0
     var crossShardReadFallbacks: UInt64 = 0
+    /// Commands that a shard had bounced, and that this node has sent again.
+    package var commandsResent: UInt64 = 0
     var proposalsForwarded: UInt64 = 0
     var peerFramesIn: UInt64 = 0
     var peerFramesOut: UInt64 = 0

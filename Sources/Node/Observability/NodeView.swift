@@ -37,8 +37,9 @@ final class NodeView {
     let users: ReadOnly<UserDirectory>
     let recorder: ReadOnly<CommandRecorder>
     /// These two are nil in an unsharded cluster.
-    let shardLinks: ReadOnly<ShardLinks>?
-    let forwarder: ReadOnly<Forwarder>?
+    var shardLinks: ReadOnly<ShardLinks>? { context.topology.isSharded ? ReadOnly(sharding.links) : nil }
+    var forwarder: ReadOnly<Forwarder>? { context.topology.isSharded ? ReadOnly(sharding.forwarder) : nil }
+    private let sharding: ShardComponents
     private let clientTable: ClientTable
 
     init(
@@ -46,7 +47,7 @@ final class NodeView {
         _ digests: DigestCheck, _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace, _ archive: SnapshotArchive,
         _ time: ClusterTime, _ rejoin: RejoinGuard, _ membership: Membership, _ memory: MemoryManager, _ clients: ClientTable,
         _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
-        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder, _ sharding: ShardComponents?
+        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder, _ sharding: ShardComponents
     ) {
         self.context = context
         self.disk = ReadOnly(disk)
@@ -70,8 +71,7 @@ final class NodeView {
         self.describer = describer
         self.users = ReadOnly(users)
         self.recorder = ReadOnly(recorder)
-        shardLinks = sharding.map { ReadOnly($0.links) }
-        forwarder = sharding.map { ReadOnly($0.forwarder) }
+        self.sharding = sharding
         clientTable = clients
     }
 

@@ -49,6 +49,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case scriptKill = 23
     /// Its answer (`KillOutcome`).
     case scriptKillOutcome = 24
+    /// The sender's `SlotMap`, once a slot has moved.
+    case slotMap = 25
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -59,7 +61,7 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
-            .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .challenge, .proof:
+            .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .challenge, .proof:
             false
         }
     }

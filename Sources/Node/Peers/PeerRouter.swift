@@ -25,14 +25,15 @@ final class PeerRouter: PeerTransportDelegate {
     private let replicaWaits: ReplicaWaits
     private let memory: MemoryManager
     private let shutdown: Shutdown
-    private let otherShards: ShardFrameRouter?
+    private let shardFrames: ShardFrameRouter
+    private var otherShards: ShardFrameRouter? { context.topology.hasLinks ? shardFrames : nil }
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ busyKeepalive: BusyKeepalive, _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives,
         _ handshake: Handshake, _ sender: StateFileSender, _ fetcher: StateFileFetcher, _ installer: StateInstaller,
         _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown, otherShards: ShardFrameRouter?
+        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown, otherShards: ShardFrameRouter
     ) {
         self.context = context
         self.transport = transport
@@ -54,7 +55,7 @@ final class PeerRouter: PeerTransportDelegate {
         self.replicaWaits = replicaWaits
         self.memory = memory
         self.shutdown = shutdown
-        self.otherShards = otherShards
+        shardFrames = otherShards
     }
 
     func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {

@@ -25,7 +25,8 @@ final class AbsentNodeTracker: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let reads: ReadIndexQueue
-    private let guests: ShardLinks?
+    private let links: ShardLinks
+    private var guests: ShardLinks? { context.topology.isSharded ? links : nil }
     /// Nodes that are no longer members but still have a session in the state machine.
     private(set) var removed: [(id: NodeID, since: Instant)] = []
     private var declaredAt: [NodeID: Instant] = [:]
@@ -34,14 +35,14 @@ final class AbsentNodeTracker: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue,
-        guests: ShardLinks?
+        guests: ShardLinks
     ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.proposer = proposer
         self.reads = reads
-        self.guests = guests
+        links = guests
     }
 
     /// Updates `removed` from the state machine's sessions, because this node may never have seen those nodes in a configuration.

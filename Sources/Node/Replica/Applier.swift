@@ -133,6 +133,7 @@ final class Applier: NodeComponent {
             if mustDeliver || !deliveries.list.isEmpty { sink.deliver(after: item) }
             return true
         }
+        if isApplied && machine.execution.isSharded { replica.followTopology() }
         if isApplied && !deliveries.isEmpty { sink.deliver(after: nil) }
         return isApplied
     }

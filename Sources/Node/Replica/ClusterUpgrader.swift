@@ -11,6 +11,7 @@ final class ClusterUpgrader {
     private var proposed: (version: ClusterVersion, term: Term) = (.first, .zero)
     /// This node led the cluster before anything was written to it.
     private var hasLedBlankCluster: Bool = false
+    private var hasWarned: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer) {
         self.context = context
@@ -22,7 +23,11 @@ final class ClusterUpgrader {
     func raiseVersionIfSupported() {
         let (raft, machine) = (replica.raft, replica.machine)
         guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
-        if let slots = context.options.slots, machine.shard == nil { return createShard(of: slots) }
+        // A new shard needs its cluster's hash seed, so `ShardDirectory` creates it.
+        if let slots = context.options.slots, machine.isBlank { return context.options.isNewShard ? () : createShard(of: slots) }
+        if context.options.slots != nil && machine.shard == nil && !exchange(&hasWarned, with: true) {
+            context.log(.warning, "the cluster is not sharded, and --shards only applies to a new one; use 'kvctl shard add'")
+        }
         if machine.isBlank && machine.appliedTerm == raft.term { hasLedBlankCluster = true }
         var newest: ClusterVersion = context.options.release.newest
         for peer in raft.peerIDs {

@@ -49,6 +49,16 @@ final class Proposer: NodeComponent, DeliveryHost {
     /// Proposes an internal command. It is numbered like a client's command, and no client waits for it.
     func propose(_ internalCommand: InternalCommand, _ numbers: UInt64...) { propose(internalCommand, numbers) }
 
+    /// Proposes an internal command, given all its arguments.
+    func propose(words: [[UInt8]]) {
+        let bytes: ByteBuffer = ByteBuffer()
+        let ends: [Int] = words.map { word in
+            bytes.append(word)
+            return bytes.count
+        }
+        propose(bytes, argumentEnds: ends)
+    }
+
     func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64]) {
         let bytes = ByteBuffer(capacity: 64)
         bytes.append(byte: internalCommand.rawValue)

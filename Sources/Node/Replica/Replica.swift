@@ -131,9 +131,11 @@ final class Replica: NodeComponent {
     }
 
     /// Switches to the state machine's cluster version. Returns false, and makes the node exit, if this release does not support it,
-    /// or if the state has another number of shards than the node was started with.
+    /// or if the state belongs to another shard than the node.
     @discardableResult func followClusterVersion() -> Bool {
-        if machine.shard?.record.slots != context.options.slots && !machine.isBlank { return exitForOtherShardCount() }
+        let own: ShardID = context.options.slots == nil ? .first : context.id.shard
+        if machine.shard?.record.shard ?? .first != own && !machine.isBlank { return exitForOtherShard() }
+        followTopology()
         let version: ClusterVersion = machine.clusterVersion
         if version == followedVersion { return true }
         followedVersion = version
@@ -152,16 +154,16 @@ final class Replica: NodeComponent {
         return false
     }
 
-    /// The state to index by this node's shard numbers. Nil once the node must exit, because the state may have fewer shards and the
-    /// turn still runs to its end.
+    /// Nil once the node must exit, because the state may be another shard's and the turn still runs to its end.
     var shardState: ShardState? { isOutdated ? nil : machine.shard }
 
-    private func exitForOtherShardCount() -> Bool {
-        let (stored, given) = (machine.shard?.record.slots.shardCount ?? 1, context.options.slots?.shardCount ?? 1)
-        context.log(
-            .error,
-            "the cluster was created with --shards \(stored), but this node has --shards \(given): exiting. The number of shards "
-                + "can't be changed yet. No data is lost")
+    /// Call after applying an entry.
+    @inline(__always) func followTopology() { context.topology.follow(machine, generation: generation) }
+
+    private func exitForOtherShard() -> Bool {
+        let advice: String = machine.shard.map { "with --shards \($0.record.slots.shardCount)" } ?? "without --shards"
+        let owner: String = machine.shard.map { "shard \($0.record.shard)" } ?? "an unsharded cluster"
+        context.log(.error, "this node's data belongs to \(owner): exiting; start it \(advice). No data is lost")
         isOutdated = true
         context.effects.exit = 1
         return false

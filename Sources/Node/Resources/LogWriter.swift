@@ -13,7 +13,8 @@ final class LogWriter: NodeComponent {
     private let recorder: CommandRecorder
     /// In a sharded cluster no write counts as durable while a strict snapshot holds replies. Otherwise a node without a part could
     /// acknowledge a write that the cut lacks, and its client could then write to a shard that has not recorded yet.
-    private let snapshotHold: ReplyGate?
+    private var snapshotHold: ReplyGate? { context.topology.isSharded ? gate : nil }
+    private let gate: ReplyGate
     /// The last durable write that Raft has not been told of.
     private var heldSequence: UInt64?
     /// The log write in flight, for the `log-write` latency event.
@@ -30,7 +31,7 @@ final class LogWriter: NodeComponent {
         self.peers = peers
         self.clients = clients
         self.recorder = recorder
-        snapshotHold = context.options.slots == nil ? nil : gate
+        self.gate = gate
     }
 
     var deadline: Instant { heldSequence != nil && snapshotHold?.isHolding == false ? context.now.instant : .never }

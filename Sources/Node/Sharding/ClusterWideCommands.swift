@@ -24,22 +24,23 @@ final class ClusterWideCommands: NodeComponent {
     private let clients: ClientTable
     private let links: ShardLinks
     private let requests: ShardRequests
+    private let bounced: BouncedCommands
     private var changes: [Change] = []
     private let scratch: Arguments = Arguments()
 
     init(
         _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ links: ShardLinks,
-        _ requests: ShardRequests
+        _ requests: ShardRequests, _ bounced: BouncedCommands
     ) {
         (self.context, self.replica, self.space, self.clients) = (context, replica, space, clients)
-        (self.links, self.requests) = (links, requests)
+        (self.links, self.requests, self.bounced) = (links, requests, bounced)
     }
 
     /// Takes a setting, or a read whose placement is `allShards`.
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
         if !connection.isIdle { return .mustWait }
         let isSetting: Bool = command.placement == .setting
-        if let error = refusal(of: command, arguments, in: isSetting ? [.first] : links.slots.shards) {
+        if let error = refusal(of: command, arguments, in: isSetting ? [.first] : links.slots.owners) {
             return clients.refuseInOrder(connection, error)
         }
         requests.begin(command, arguments, from: connection)
@@ -71,17 +72,31 @@ final class ClusterWideCommands: NodeComponent {
 
     // MARK: reads
 
-    private func askAll(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {
-        let id: ConnectionID = connection.id
-        var replies: [[UInt8]] = Array(repeating: [], count: links.slots.shardCount)
-        var (missing, bytes): (Int, Int) = (replies.count, 0)
-        for shard in links.slots.shards {
-            requests.read(command, arguments, in: shard, for: connection) { [unowned self] reply in
-                guard let reply else { return requests.giveUp(on: id) }
+    func refusal(ofRead command: Command, _ arguments: Arguments) -> String? { refusal(of: command, arguments, in: links.slots.owners) }
+
+    /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once.
+    func askAll(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {
+        let (id, database, words, owners): (ConnectionID, Int, [[UInt8]], [ShardID]) = (
+            connection.id, connection.database, arguments.copies, links.slots.owners
+        )
+        var replies: [[UInt8]] = Array(repeating: [], count: owners.count)
+        var (missing, bytes, coverage, hasFailed): (Int, Int, UInt64, Bool) = (replies.count, 0, 0, false)
+        for (position, shard) in owners.enumerated() {
+            requests.read(command, arguments, in: shard, for: connection, options: .covered) { [unowned self] stamped in
+                guard var reply = stamped else { return requests.giveUp(on: id) }
+                if reply.count >= GuestReads.stampBytes && reply[0] == GuestReads.stampMark {
+                    coverage &+= reply.integer(at: 1, as: UInt64.self)
+                    reply = reply.dropFirst(GuestReads.stampBytes)
+                } else if links.slots.owners.contains(shard) {
+                    hasFailed = true
+                }
                 bytes += reply.count
-                replies[shard.rawValue] = bytes <= clients.memoryLimit ? reply.array : requests.replyTooLarge
+                replies[position] = bytes <= clients.memoryLimit ? reply.array : requests.replyTooLarge
                 missing -= 1
                 if missing > 0 { return }
+                if !hasFailed && coverage != SlotSet.all.coverage {
+                    return bounced.retry(.command, words, database: database, watched: [], of: id)
+                }
                 requests.finish(id) {
                     ReplyMerge(command).write(replies, replica.machine.execution, random: context.random.next(), to: $0)
                 }

@@ -8,6 +8,9 @@ final class ConnectionRouting {
     var session: ShardSession?
     /// How many of those are reads outside the log. They count in `ClientConnection.proposalsInFlight` too.
     var readsInFlight: Int = 0
+    /// How many of its reads in this node's shard must go through the log, because they follow a bounced command.
+    var readsForLog: Int = 0
+    var bounces: BounceQueue?
     var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []

@@ -15,14 +15,14 @@ final class CrossShardCommands {
     private let sources: ScriptSources
     private let watches: ShardWatches
     private let reads: CrossShardReads
-    private let slots: SlotMap
+    private let bounced: BouncedCommands
 
     init(
         _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ blocked: BlockedClients,
-        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ slots: SlotMap
+        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ bounced: BouncedCommands
     ) {
         (self.context, self.replica, self.space, self.clients, self.blocked) = (context, replica, space, clients, blocked)
-        (self.forwarder, self.requests, self.sources, self.watches, self.slots) = (forwarder, requests, sources, watches, slots)
+        (self.forwarder, self.requests, self.sources, self.watches, self.bounced) = (forwarder, requests, sources, watches, bounced)
         reads = CrossShardReads(context, replica, clients, requests)
     }
 
@@ -34,11 +34,8 @@ final class CrossShardCommands {
     )
         -> Dispatch
     {
-        if command.flags.contains(.blocking) && blocked.mayBlock(command, arguments) {
-            return clients.refuseInOrder(
-                connection, CrossShardParameters.refusal("a blocking command can't use keys of several shards yet"))
-        }
-        let split: CommandSplit? = CommandSplit(command, arguments, slots)
+        if let error = refusal(ofWaiting: command, arguments) { return clients.refuseInOrder(connection, error) }
+        let split: CommandSplit? = CommandSplit(command, arguments, context.topology.slots)
         let isPlainRead: Bool = command.scope == .read && split != nil && arguments.count <= CrossShardParameters.keysMax + 1
         // Values that travel take disk space, even if the command only reads them.
         let error: String? = refusal(
@@ -48,16 +45,21 @@ final class CrossShardCommands {
         if let error { return clients.refuseInOrder(connection, error) }
         if mustWait(for: shards) { return .noCapacity }
         requests.begin(command, arguments, from: connection)
-        let words: [[UInt8]] = TransactionRequest.words(.command, arguments, connection: connection.id.rawValue, watched: [])
+        let words: [[UInt8]] = arguments.copies
         let start: (ClientConnection) -> Void = { [unowned self] in
-            self.start(words, command, scripts: scripts, watched: [], for: $0)
+            self.start(.command, words, command, scripts: scripts, watched: [], for: $0)
         }
         if isPlainRead, let split {
-            reads.read(command, words[2...], split, for: connection, otherwise: start)
+            reads.read(command, words[...], split, for: connection, otherwise: start)
         } else {
             start(connection)
         }
         return .taken
+    }
+
+    func refusal(ofWaiting command: Command, _ arguments: Arguments) -> String? {
+        guard command.flags.contains(.blocking), blocked.mayBlock(command, arguments) else { return nil }
+        return CrossShardParameters.refusal("a blocking command can't use keys of several shards yet")
     }
 
     /// The error if a transaction can't begin now; otherwise nil.
@@ -83,37 +85,40 @@ final class CrossShardCommands {
         from connection: ClientConnection
     ) {
         requests.begin(exec, arguments, from: connection)
-        let words: [[UInt8]] = TransactionRequest.words(
-            .transaction, transaction.commandArguments, connection: connection.id.rawValue, watched: watched)
         start(
-            words, exec, scripts: transaction.sharding.orderedScripts, watched: watched, for: connection,
-            errorPrefix: TransactionItem.abortPrefix)
+            .transaction, transaction.commandArguments.copies, exec, scripts: transaction.sharding.orderedScripts, watched: watched,
+            for: connection)
     }
 
-    private func start(
-        _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID], for connection: ClientConnection,
-        errorPrefix: String = ""
+    /// Sends the request for a connection that waits for `ShardRequests`.
+    func start(
+        _ kind: CommandBatch.ItemKind, _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID],
+        for connection: ClientConnection
     ) {
-        let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
+        let (id, selected, arguments): (ConnectionID, Int, Arguments) = (connection.id, connection.database, Arguments())
         arguments.replace(with: words)
+        arguments.replace(
+            with: TransactionRequest.words(
+                kind, arguments, connection: id.rawValue, watched: watched, context.topology.slots, replica.table))
         guard let request = TransactionRequest(arguments, replica.table) else {
             unreachable("a node's own request is well-formed")
         }
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
-            plan = try TransactionPlan(request, database: connection.database, replica.table, slots)
+            plan = try TransactionPlan(request, database: selected, replica.table)
         } catch {
             watches.release(watched, of: id)
-            return requests.finish(id) { $0.error(text: errorPrefix + error.text) }
+            return requests.finish(id) { $0.error(text: kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text) }
         }
         context.statistics.crossShardTransactions += 1
         for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
         for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
         requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
+            if bytes.map(TransactionReply.isMoved) == true { return bounced.retry(kind, words, database: selected, watched: watched, of: id) }
             // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
             watches.release(watched, of: id)
             guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }
-            if let database { clients[id]?.database = database }
+            if let database, database != selected { clients[id]?.database = database }
             requests.finish(id) { $0.preformatted(reply) }
         }
     }

@@ -24,16 +24,26 @@ final class Destinations {
     private let replica: Replica
     private let clients: ClientTable
     private let links: ShardLinks
-    private let slots: SlotMap
     private let own: ShardID
     private let inner: Arguments = Arguments()
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ links: ShardLinks) {
         (self.context, self.replica, self.clients, self.links) = (context, replica, clients, links)
-        (slots, own) = (links.slots, context.id.shard)
+        own = context.id.shard
     }
 
-    var allShards: [ShardID] { slots.shards }
+    private var slots: SlotMap { context.topology.slots }
+    /// The shards that have slots.
+    var owners: [ShardID] { slots.owners }
+    var mapChanges: UInt64 { context.topology.changes }
+    var table: CommandTable { replica.table }
+
+    func exists(_ shard: ShardID) -> Bool { shard.rawValue < slots.shardCount }
+
+    /// The hash in an EVALSHA.
+    func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
+        unwrapped(command, arguments).flatMap { $0.command.kind == .evalSHA && $0.arguments[1].count == 40 ? $0.arguments[1].array : nil }
+    }
 
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
         let isClusterPort: Bool = connection.listener == .cluster
@@ -64,7 +74,7 @@ final class Destinations {
         case .setting: return .cluster
         case .allShards where isClusterPort:
             return command.name == "swapdb" ? .refused("ERR SWAPDB is not allowed in cluster mode") : ofOwnKeyspace(connection)
-        case .allShards: return command.scope == .write ? .acrossShards(slots.shards) : .cluster
+        case .allShards: return command.scope == .write ? .acrossShards(owners) : .cluster
         case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
         }
     }
@@ -86,7 +96,7 @@ final class Destinations {
         case .wrapped, .watch, .unwatch, .shardChannels: return .anyShard
         default:
             let destination: Destination = of(command, inner, from: connection)
-            return destination == .anyShard ? .shard(.first) : destination == .cluster ? .acrossShards(slots.shards) : destination
+            return destination == .anyShard ? .shard(.first) : destination == .cluster ? .acrossShards(owners) : destination
         }
     }
 
@@ -109,7 +119,7 @@ final class Destinations {
     /// A Cluster client asks every master. It would miss a shard whose slots this node announces as its own (`ClusterMap`).
     private func ofOwnKeyspace(_ connection: ClientConnection) -> Destination {
         let book: AddressBook = addresses
-        guard let missing = slots.shards.first(where: { $0 != own && links[$0].clusterPorts(book, for: connection).isEmpty })
+        guard let missing = owners.first(where: { $0 != own && links[$0].clusterPorts(book, for: connection).isEmpty })
         else { return .shard(own) }
         return .refused("CLUSTERDOWN this node knows no cluster port of shard \(missing); the command was not executed")
     }

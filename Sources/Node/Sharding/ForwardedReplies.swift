@@ -9,6 +9,7 @@ final class ForwardedReplies {
     private let recorder: CommandRecorder
     private let subscribers: Subscribers
     private let blocked: BlockedClients
+    private let bounced: BouncedCommands
     /// The item of the command that is being answered, if the slow log needs it; otherwise empty.
     private let item: ByteBuffer = ByteBuffer(capacity: 16)
     private let itemArguments: Arguments = Arguments()
@@ -18,8 +19,9 @@ final class ForwardedReplies {
 
     init(
         _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers,
-        _ blocked: BlockedClients
+        _ blocked: BlockedClients, _ bounced: BouncedCommands
     ) {
+        self.bounced = bounced
         (self.context, self.clients, self.recorder, self.subscribers, self.blocked) = (
             context, clients, recorder, subscribers, blocked
         )
@@ -54,7 +56,8 @@ final class ForwardedReplies {
         var reader: ByteReader = ByteReader(records)
         while reader.remaining > 0 {
             guard let record = FeedRecord(&reader) else { return false }
-            if record.kind == .reply || record.kind == .blocked || record.kind == .parked,
+            if record.kind == .bounced && Bounce(record.bytes) == nil { return false }
+            if [.reply, .blocked, .parked, .bounced].contains(record.kind),
                 record.subject == 0 || !session.isSealed(record.subject)
             {
                 return false
@@ -65,7 +68,12 @@ final class ForwardedReplies {
 
     private func take(_ record: FeedRecord, of session: ShardSession) {
         switch record.kind {
-        case .reply, .blocked, .parked:
+        case .bounced where record.bytes[0] == 1:
+            guard isWaiting(record.detail, in: session), clients[record.detail]?.claimed == nil, let bounce = Bounce(record.bytes)
+            else { return }
+            bounced.take(bounce, of: ConnectionID(record.detail), number: record.subject, by: session, in: session.shard, discards: false)
+        case .channelMoved: bounced.channelMoved(record.subject, .empty)
+        case .reply, .blocked, .parked, .bounced:
             if !session.parked.isEmpty, let request = session.parked.removeValue(forKey: record.subject) {
                 return take(record, for: request, of: session)
             }
@@ -102,6 +110,9 @@ final class ForwardedReplies {
         switch record.kind {
         case .reply: answer(request, record.bytes, delivery: record.detail)
         case .blocked: block(request)
+        case .bounced:
+            guard request.completion == nil, let bounce = Bounce(record.bytes) else { return close([request], of: session) }
+            bounced.take(bounce, of: request.connection, number: .max, by: session, in: session.shard, discards: request.discards)
         default: session.parked[request.number] = request
         }
     }
@@ -218,6 +229,8 @@ final class ForwardedReplies {
 
     private func close(_ requests: [ShardSession.Request], of session: ShardSession) {
         var closed: Int = 0
+        // A bounce may be among the missing replies.
+        for id in Set(requests.map(\.connection)).ordered() { session.propose(.clientResumed, [id.rawValue]) }
         for request in requests {
             if let completion = request.completion {
                 completion(nil)

@@ -13,14 +13,12 @@ final class Forwarder: NodeComponent {
     private let blocked: BlockedClients
     private let replies: ForwardedReplies
     /// By shard; nil for this node's own.
-    private let byShard: [ShardSession?]
-    let sessions: [ShardSession]
+    private var byShard: [ShardSession?] = []
+    private(set) var sessions: [ShardSession] = []
     private var unflushed: [ShardSession] = []
     /// `ShardLinks.changes` and `ShardState.directoryChanges`, when the sessions last followed them.
     private var followed: (links: UInt64, directory: UInt64, generation: UInt64) = (0, 0, 0)
     private var timersDue: Instant = Instant(nanoseconds: 0)
-    /// By shard: the start of the outage for which clients were disconnected.
-    private var handledOutages: [Instant?]
     private var hasEndedIncarnation: Bool = false
 
     init(
@@ -29,14 +27,38 @@ final class Forwarder: NodeComponent {
     ) {
         (self.context, self.replica, self.links, self.space) = (context, replica, links, space)
         (self.clients, self.recorder, self.blocked, self.replies) = (clients, recorder, blocked, replies)
-        byShard = links.slots.shards.map { $0 == context.id.shard ? nil : ShardSession(context, links, shard: $0) }
-        sessions = byShard.compactMap { $0 }
-        handledOutages = Array(repeating: nil, count: byShard.count)
-        for session in sessions { session.wantsFlush = { [unowned self, unowned session] in unflushed.append(session) } }
+        followTopology()
     }
 
-    /// Nil for this node's own shard.
-    subscript(shard: ShardID) -> ShardSession? { byShard[shard.rawValue] }
+    /// Nil for this node's own shard, and for one that the cluster doesn't have.
+    subscript(shard: ShardID) -> ShardSession? { shard.rawValue < byShard.count ? byShard[shard.rawValue] : nil }
+
+    /// Gives every other shard a session. Returns whether a shard has been removed.
+    @discardableResult func followTopology() -> Bool {
+        let earlier: [ShardSession] = sessions
+        byShard = links.slots.shards.map { shard in
+            if shard == context.id.shard || !context.topology.isSharded { return nil }
+            let identity: UInt64? = replica.shardState?.members(of: shard)?.identity
+            // A state file may skip a shard's removal and the addition of another with its number.
+            let session: ShardSession = self[shard].flatMap { $0.identity ?? identity == identity ? $0 : nil } ?? makeSession(shard)
+            session.identity = identity
+            return session
+        }
+        sessions = byShard.compactMap { $0 }
+        let removed: [ShardSession] = earlier.filter { self[$0.shard] !== $0 }
+        for session in removed {
+            session.detach()
+            replies.giveUp(on: session)
+            clients.capacityIsFree()
+        }
+        return !removed.isEmpty
+    }
+
+    private func makeSession(_ shard: ShardID) -> ShardSession {
+        let session: ShardSession = ShardSession(context, links, shard: shard)
+        session.wantsFlush = { [unowned self, unowned session] in unflushed.append(session) }
+        return session
+    }
 
     // MARK: taking commands
 
@@ -198,9 +220,10 @@ final class Forwarder: NodeComponent {
         let state: ShardState? = replica.shardState
         if followed != (links.changes, state?.directoryChanges ?? 0, replica.generation) {
             followed = (links.changes, state?.directoryChanges ?? 0, replica.generation)
-            for session in sessions { session.followLeader(identity: state?.members(of: session.shard)?.identity) }
+            for session in sessions { session.followLeader(from: state?.record) }
             timersDue = context.now.instant
         }
+        if state?.record.status == .left && clients.count > 0 { closeClientsOfRemovedShard() }
         if timersDue <= context.now.instant { runTimers() }
         if context.lifecycle.hasEndedIncarnation && !hasEndedIncarnation { endIncarnation() }
         for session in unflushed { session.flush() }
@@ -214,9 +237,9 @@ final class Forwarder: NodeComponent {
         for session in sessions {
             if session.confirmationDue <= context.now.instant { session.confirmFeed() }
             timersDue = min(timersDue, session.confirmationDue)
-            guard let since = session.unavailableSince, handledOutages[session.shard.rawValue] != since else { continue }
+            guard let since = session.unavailableSince, session.handledOutage != since else { continue }
             if session.isRefusingCommands {
-                handledOutages[session.shard.rawValue] = since
+                session.handledOutage = since
                 replies.giveUp(on: session)
             } else {
                 timersDue = min(timersDue, since + context.options.noLeaderGrace)
@@ -225,6 +248,14 @@ final class Forwarder: NodeComponent {
             clients.capacityIsFree()
         }
         if clients.hasResumable && !clients.isDispatchSuspended { context.isTurnWanted = true }
+    }
+
+    /// A removed shard hears of no more changes, so it could check clients only against old users.
+    private func closeClientsOfRemovedShard() {
+        for connection in clients.ordered where !connection.isClosing {
+            context.log(.notice, "closed client \(connection.address): shard \(context.id.shard) was removed; stop this node")
+            clients.closeForUnknownOutcome(connection)
+        }
     }
 
     /// Tells the other shards that this node's connections are closing, so that they pop no more elements for them.

@@ -30,7 +30,7 @@ final class GuestHost: NodeComponent {
     func receiveAttach(_ payload: ByteView, from node: RemoteNode, on link: PeerLink) -> Bool {
         guard let request = GuestAttach(payload) else { return false }
         links.detach(node)
-        if node.status == nil { return true }
+        if node.status == nil || !links.isInCluster(node) { return true }
         // Otherwise the guest learns from the next status that this node does not lead.
         guard directory.role.leads, directory.role.term == request.term else { return true }
         if let known = replica.machine.lastApplied(of: node.id)?.incarnation, known > node.peer.incarnation {

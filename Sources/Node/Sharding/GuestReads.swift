@@ -156,6 +156,10 @@ final class GuestReads: NodeComponent {
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
         if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
         if options.contains(.stampOnly) { return }
+        if options.contains(.covered), let record = machine.shard?.record {
+            replies.append(byte: GuestReads.stampMark)
+            for number in [record.slots.slots(of: record.shard).coverage, 0] { replies.append(integer: number) }
+        }
         let start: Int = replies.count
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)

@@ -5,7 +5,7 @@ import Database
 ///
 /// It reads only applied state, so no shard ever sees a message that a later leader could take back.
 final class OutboxSender: NodeComponent {
-    private struct Progress {
+    struct Progress {
         /// The attachment and this node's term when `sentThrough` was reset.
         var attachID: UInt64 = 0
         var term: Term = .zero
@@ -24,7 +24,6 @@ final class OutboxSender: NodeComponent {
     private let links: ShardLinks
     private let directory: ShardDirectory
     private let forwarder: Forwarder
-    private var progress: [Progress]
     private let items: ByteBuffer = ByteBuffer()
     /// When the messages that have been applied by then are acknowledged.
     private(set) var activeDeadline: Instant = .never
@@ -35,7 +34,6 @@ final class OutboxSender: NodeComponent {
     ) {
         (self.context, self.replica, self.proposer) = (context, replica, proposer)
         (self.links, self.directory, self.forwarder) = (links, directory, forwarder)
-        progress = Array(repeating: Progress(), count: links.slots.shardCount)
     }
 
     /// Nil unless this node has messages to send.
@@ -50,7 +48,7 @@ final class OutboxSender: NodeComponent {
         guard let outboxes else { return }
         for session in forwarder.sessions
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
-            && proposer.queue.appliedThrough >= progress[session.shard.rawValue].proposal
+            && proposer.queue.appliedThrough >= session.messages.proposal
         {
             guard isDue || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
@@ -58,7 +56,7 @@ final class OutboxSender: NodeComponent {
             }
             proposer.propose(
                 .messagesAcknowledged, UInt64(session.shard.rawValue), min(session.appliedMessages, outboxes[session.shard].last))
-            progress[session.shard.rawValue].proposal = proposer.lastNumber
+            session.messages.proposal = proposer.lastNumber
         }
     }
 
@@ -70,8 +68,8 @@ final class OutboxSender: NodeComponent {
 
     private func send(_ box: Outboxes.Box, through session: ShardSession) {
         guard let attachment = session.attachment else { return }
-        var state: Progress = progress[session.shard.rawValue]
-        defer { progress[session.shard.rawValue] = state }
+        var state: Progress = session.messages
+        defer { session.messages = state }
         let applied: UInt64 = max(box.acknowledged, session.appliedMessages)
         if state.attachID != attachment.id || state.term != directory.role.term {
             (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
@@ -86,7 +84,7 @@ final class OutboxSender: NodeComponent {
         links.sendCounted(.proposals, on: attachment.link) { output in
             output.append(integer: attachment.term.rawValue)
             CommandBatch.appendBatchHeader(
-                owner: context.id.shard.sender, incarnation: Incarnation(1), first: applied + 1,
+                owner: context.id.shard.sender, incarnation: Incarnation(replica.machine.shard?.record.generation ?? 1), first: applied + 1,
                 count: Int(state.sentThrough - applied), byteCount: items.count, to: output)
             output.append(items.view)
         }

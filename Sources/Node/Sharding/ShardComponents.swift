@@ -1,8 +1,9 @@
 import Base
 import Database
 
-/// Creates and owns the components that only a sharded node has (docs/internals/sharding.md).
+/// Creates and owns the components for sharding (docs/internals/sharding.md). They do nothing until the cluster is sharded.
 final class ShardComponents {
+    private let topology: Topology
     let links: ShardLinks
     let directory: ShardDirectory
     let forwarder: Forwarder
@@ -14,44 +15,60 @@ final class ShardComponents {
     let killSender: ScriptKillSender
     let killReceiver: ScriptKillReceiver
     let router: ShardRouter
+    let resender: Resender
+    let mover: SlotMover
     let frames: ShardFrameRouter
 
     init(
         _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
         _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
+        _ bounced: BouncedCommands,
         _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor,
         _ raft: RaftDriver, _ snapshots: SnapshotCoordinator
     ) {
-        self.links = links
+        (topology, self.links) = (context.topology, links)
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
-        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked)
+        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked, bounced)
         forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
         reads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
         requests = ShardRequests(context, replica, proposer, space, clients, recorder, writes, forwarder, reads)
-        clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests)
+        clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests, bounced)
         let sources: ScriptSources = ScriptSources(context, replica, proposer, forwarder)
-        let watches: ShardWatches = ShardWatches(replica, proposer, clients, writes, forwarder, requests, links.slots)
+        let watches: ShardWatches = ShardWatches(context, replica, proposer, clients, writes, forwarder, requests)
         let crossShard: CrossShardCommands = CrossShardCommands(
-            context, replica, space, clients, blocked, forwarder, requests, sources, watches, links.slots)
+            context, replica, space, clients, blocked, forwarder, requests, sources, watches, bounced)
         killSender = ScriptKillSender(context, clients, recorder, links, requests)
         killReceiver = ScriptKillReceiver(context, replica, scripts, links)
+        let destinations: Destinations = Destinations(context, replica, clients, links)
+        resender = Resender(
+            context, replica, proposer, space, clients, recorder, subscribers, writes, bounced, destinations, forwarder, requests,
+            clusterWide, crossShard, watches, sources)
+        mover = SlotMover(context, replica, proposer, directory, forwarder)
         router = ShardRouter(
-            context, replica, clients, recorder, subscribers, writes, Destinations(context, replica, clients, links), forwarder,
+            context, replica, clients, recorder, subscribers, writes, destinations, forwarder,
             clusterWide, crossShard, watches, sources, killSender)
         frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots)
         links.transport.delegate = frames
+        topology.didChange = { [unowned self, unowned context] wasSharded in
+            if wasSharded != topology.isSharded { context.traits.setSharded(topology.isSharded) }
+            links.followTopology()
+            router.followTopology(hasBecomeSharded: !wasSharded, hasLostShard: forwarder.followTopology())
+        }
     }
 
     /// The directory decides whether this node leads before the others act on that. Messages follow their session's attachment.
     @inline(__always)
     func forEach(_ visitor: inout some ComponentVisitor) {
+        if !topology.hasLinks { return }
         visitor.visit(directory)
         visitor.visit(links)
         visitor.visit(reads)
         visitor.visit(host)
+        visitor.visit(resender)
+        visitor.visit(mover)
         visitor.visit(forwarder)
         visitor.visit(outbox)
         visitor.visit(killReceiver)

@@ -19,9 +19,9 @@ final class ShardDirectory: NodeComponent {
     private let space: DiskSpace
     private let scripts: ScriptSupervisor
     /// By shard: the nodes that this one was started with.
-    private var givenMembers: [[ShardMembers.Member]]
+    private var givenMembers: [ShardID: [ShardMembers.Member]] = [:]
     /// By shard: the last round of keepalives in which it had a known leader.
-    private var lastRoundWithLeader: [UInt64]
+    private var lastRoundWithLeader: [ShardID: UInt64] = [:]
     /// What the other shards were last told.
     private(set) var role: ShardStatus.Role = ShardStatus.Role()
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
@@ -33,6 +33,8 @@ final class ShardDirectory: NodeComponent {
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
     private var hasUnstoredMembers: Bool = false
+    /// The slot map that this node last sent as a leader, and `Topology.changes` then.
+    private var announced: (slots: SlotMap, changes: UInt64)?
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ membership: Membership,
@@ -40,10 +42,8 @@ final class ShardDirectory: NodeComponent {
     ) {
         (self.context, self.replica, self.proposer, self.links) = (context, replica, proposer, links)
         (self.membership, self.absentNodes, self.space, self.scripts) = (membership, absentNodes, space, scripts)
-        givenMembers = Array(repeating: [], count: links.slots.shardCount)
-        lastRoundWithLeader = Array(repeating: 0, count: links.slots.shardCount)
         for node in context.options.otherShards {
-            givenMembers[node.id.shard.rawValue].append(ShardMembers.Member(id: node.id, address: node.address))
+            givenMembers[node.id.shard, default: []].append(ShardMembers.Member(id: node.id, address: node.address))
         }
     }
 
@@ -57,15 +57,25 @@ final class ShardDirectory: NodeComponent {
             followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
         }
+        if context.options.isNewShard && machine.isBlank { createCandidate() }
         if hasUnstoredMembers && (role.leads || role.serves) && proposer.queue.appliedThrough >= lastProposal {
             storeReportedMembers()
         }
     }
 
+    /// On the leader of a new shard: creates the shard, once a node of the cluster has reported the hash seed.
+    private func createCandidate() {
+        guard replica.raft.role == .leader, replica.canServe, proposer.queue.appliedThrough >= lastProposal,
+            let status = links.all.lazy.compactMap(\.status).first(where: { $0.role.identity != 0 && $0.role.status == .member })
+        else { return }
+        proposer.propose(.shardCreated, UInt64(context.id.shard.rawValue), 0, context.random.next() | 1, status.seed)
+        lastProposal = proposer.lastNumber
+    }
+
     private func followDirectory() {
         var hasChanged: Bool = false
-        for shard in links.slots.shards where shard != context.id.shard {
-            let given: [ShardMembers.Member] = givenMembers[shard.rawValue]
+        for shard in links.shards.indices.map(ShardID.init) where shard != context.id.shard {
+            let given: [ShardMembers.Member] = shard.rawValue < links.slots.shardCount ? givenMembers[shard] ?? [] : []
             let stored: [ShardMembers.Member] = replica.shardState?.members(of: shard)?.members ?? given
             // All stored members may have been replaced during a partition, and their successors may know none of this shard's.
             let candidates: [ShardMembers.Member] =
@@ -91,14 +101,14 @@ final class ShardDirectory: NodeComponent {
     }
 
     private func isLost(_ shard: ShardID) -> Bool {
-        links[shard].leader == nil && keepalives - lastRoundWithLeader[shard.rawValue] >= ShardDirectory.leaderlessRoundsMax
+        links[shard].leader == nil && keepalives - lastRoundWithLeader[shard, default: 0] >= ShardDirectory.leaderlessRoundsMax
     }
 
     /// Call once for each round of keepalives.
     private func findLostShards() {
         for shard in links.slots.shards where shard != context.id.shard {
-            if links[shard].leader != nil { lastRoundWithLeader[shard.rawValue] = keepalives }
-            if keepalives - lastRoundWithLeader[shard.rawValue] == ShardDirectory.leaderlessRoundsMax { links.noteChange() }
+            if links[shard].leader != nil { lastRoundWithLeader[shard] = keepalives }
+            if keepalives - lastRoundWithLeader[shard, default: 0] == ShardDirectory.leaderlessRoundsMax { links.noteChange() }
         }
     }
 
@@ -127,6 +137,7 @@ final class ShardDirectory: NodeComponent {
     func afterProposing() {
         let current: ShardStatus.Role = currentRole
         let isDue: Bool = activeDeadline <= context.now.instant
+        if current.leads && announced?.changes != context.topology.changes { announceSlots() }
         if current == role && !isDue { return }
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
         if current.leads && !role.leads { (hasUnstoredMembers, context.isTurnWanted) = (true, true) }
@@ -140,6 +151,16 @@ final class ShardDirectory: NodeComponent {
         for node in links.all { send(status, to: node) }
     }
 
+    /// It precedes the feeds, so a guest knows the new owner when its command is bounced. Only the two shards of a move announce it.
+    private func announceSlots() {
+        let (slots, earlier): (SlotMap, SlotMap?) = (links.slots, announced?.slots)
+        announced = (slots, context.topology.changes)
+        if slots.epoch == 0 || earlier?.slots(of: context.id.shard) == slots.slots(of: context.id.shard) { return }
+        for link in links.all.compactMap(\.link) { links.transport.send(.slotMap, on: link, slots.append) }
+        for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
+        context.isTurnWanted = true
+    }
+
     /// A follower's client may wait for the change, and the follower would not apply it before the next heartbeat.
     private func announceSettings() {
         for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
@@ -149,6 +170,7 @@ final class ShardDirectory: NodeComponent {
     private var currentRole: ShardStatus.Role {
         let record: ShardRecord? = replica.machine.shard?.record
         var current: ShardStatus.Role = ShardStatus.Role(term: replica.raft.term, identity: record?.identity ?? 0)
+        current.status = record?.status ?? .member
         current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
         guard let record, replica.raft.role == .leader, replica.canServe, !replica.isRefusingCommands,
             replica.machine.appliedIndex >= replica.raft.termStart
@@ -163,7 +185,8 @@ final class ShardDirectory: NodeComponent {
 
     private var status: ShardStatus {
         var status: ShardStatus = ShardStatus()
-        (status.role, status.shardCount, status.appliedIndex) = (role, links.slots.shardCount, replica.machine.appliedIndex)
+        (status.role, status.seed, status.appliedIndex) = (role, replica.machine.seed, replica.machine.appliedIndex)
+        status.shardCount = replica.machine.shard?.record.initialCount ?? 0
         (status.resources, status.stateBytes) = (links.ownResources, replica.machine.usedMemory)
         if !role.leads { return status }
         status.workBytes = replica.machine.execution.budget.workBytes
@@ -183,6 +206,7 @@ final class ShardDirectory: NodeComponent {
         guard let link = node.link else { return }
         links.transport.sendOwnAddresses(on: link, withListeners: true)
         send(status, to: node)
+        if links.slots.epoch > 0 { links.transport.send(.slotMap, on: link, links.slots.append) }
     }
 
     private func send(_ status: ShardStatus, to node: RemoteNode) {

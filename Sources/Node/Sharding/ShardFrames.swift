@@ -12,6 +12,7 @@ package struct ShardStatus: Equatable {
         var serves: Bool = false
         /// `ShardRecord.identity`; 0 while it is unknown.
         var identity: UInt64 = 0
+        var status: ShardRecord.Status = .member
         /// Only a leader reports these five.
         var settingsVersion: UInt64 = 0
         var refusedWrites: RefusedWrites = .nothing
@@ -36,7 +37,10 @@ package struct ShardStatus: Equatable {
     private static let errorBytesMax: Int = 4096
 
     var role: Role = Role()
+    /// `ShardRecord.initialCount`; 0 while it is unknown.
     var shardCount: Int = 0
+    /// The cluster's hash seed, for a new shard. Meaningless while `role.identity` is 0.
+    var seed: UInt64 = 0
     /// The identity that the sender has stored for the receiver's shard; 0 for none.
     var receiverIdentity: UInt64 = 0
     var appliedIndex: LogIndex = .zero
@@ -60,12 +64,13 @@ package struct ShardStatus: Equatable {
             let workBytes = reader.integer(UInt64.self), let error = ShardStatus.field(&reader),
             let members = ShardStatus.field(&reader), let pool = reader.integer(UInt64.self),
             let replyBytes = reader.integer(UInt64.self), let disk = DiskSpaceReport(&reader),
-            let stateBytes = reader.integer(UInt64.self)
+            let stateBytes = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
+            let status = reader.integer(UInt8.self).flatMap(ShardRecord.Status.init)
         else { return nil }
-        self.stateBytes = Int(clamping: stateBytes)
+        (self.stateBytes, self.seed) = (Int(clamping: stateBytes), seed)
         resources = Resources(memoryPool: pool, replyBytes: Int(clamping: replyBytes), disk: disk)
         role = Role(
-            term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity,
+            term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity, status: status,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
@@ -93,6 +98,8 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: resources.replyBytes))
         resources.disk.encode(into: output)
         output.append(integer: UInt64(clamping: stateBytes))
+        output.append(integer: seed)
+        output.append(byte: role.status.rawValue)
     }
 }
 
@@ -168,6 +175,8 @@ struct GuestReadOptions: OptionSet {
     static let stamped: GuestReadOptions = GuestReadOptions(rawValue: 4)
     /// The reply is only the stamp, which needs no read index.
     static let stampOnly: GuestReadOptions = GuestReadOptions(rawValue: 8)
+    /// The reply begins with a stamp that holds the `SlotSet.coverage` of the shard's slots.
+    static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
 }
 
 extension ByteBuffer {

@@ -64,11 +64,11 @@ final class ShardLinks: NodeComponent {
     private static let nodesOfShardMax: Int = 32
 
     let transport: PeerTransport
-    let slots: SlotMap
     private let context: NodeContext
     private let replica: Replica
     private var nodes: NumberMap<RemoteNode> = NumberMap()
-    private(set) var shards: [Shard]
+    /// By shard. There is always one more than the cluster has, for a shard that waits to be added.
+    private(set) var shards: [Shard] = []
     /// The nodes that have no attachment.
     private(set) var detached: [RemoteNode] = []
     /// Counts the changes of nodes, links and roles, so that other components know when to look again.
@@ -77,14 +77,25 @@ final class ShardLinks: NodeComponent {
     /// This node's latest measurements, for its next status.
     var ownResources: ShardStatus.Resources = ShardStatus.Resources()
 
-    init(_ context: NodeContext, _ replica: Replica, slots: SlotMap) {
-        (self.context, self.replica, self.slots) = (context, replica, slots)
+    init(_ context: NodeContext, _ replica: Replica) {
+        (self.context, self.replica) = (context, replica)
         transport = PeerTransport(context)
-        shards = Array(repeating: Shard(), count: slots.shardCount)
+        followTopology()
     }
 
+    var slots: SlotMap { context.topology.slots }
+
+    func followTopology() {
+        while shards.count <= slots.shardCount { shards.append(Shard()) }
+        for node in shards[slots.shardCount...].flatMap(\.nodes) { detach(node) }
+        noteChange()
+    }
+
+    /// Whether the node's shard belongs to the cluster.
+    func isInCluster(_ node: RemoteNode) -> Bool { node.id.shard.rawValue < slots.shardCount }
+
     subscript(id: NodeID) -> RemoteNode? { nodes[UInt64(id.rawValue)] }
-    subscript(shard: ShardID) -> Shard { shards[shard.rawValue] }
+    subscript(shard: ShardID) -> Shard { shard.rawValue < shards.count ? shards[shard.rawValue] : Shard() }
 
     /// In order of id.
     var all: [RemoteNode] { shards.flatMap(\.nodes) }
@@ -97,6 +108,7 @@ final class ShardLinks: NodeComponent {
     // MARK: nodes
 
     @discardableResult func add(_ id: NodeID) -> RemoteNode {
+        while shards.count <= id.shard.rawValue { shards.append(Shard()) }
         let peer: Peer = Peer(
             id: id, address: "", knownState: KnownPeerState(node: id), now: context.now.instant,
             retryDelay: context.options.dialRetryMin)
@@ -206,8 +218,8 @@ final class ShardLinks: NodeComponent {
         if let expected = link.peer, expected != hello.sender {
             return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
         }
-        if !slots.admits(hello.sender) {
-            return "node \(hello.sender) is in none of this cluster's \(slots.shardCount) shards: check --id and --shards"
+        if !(slots.resized(to: slots.shardCount + 1) ?? slots).admits(hello.sender) {
+            return "node \(hello.sender) is neither in one of this cluster's \(slots.shardCount) shards nor in the next: check --id"
         }
         if self[hello.sender] == nil && self[hello.sender.shard].nodes.count >= ShardLinks.nodesOfShardMax {
             return "\(ShardLinks.nodesOfShardMax) nodes of shard \(hello.sender.shard) are known already, which is the limit"
@@ -237,6 +249,7 @@ final class ShardLinks: NodeComponent {
         if node.isIgnored { detach(node) }
         let accepted: ShardStatus? = problem == nil ? status : nil
         let hasChanged: Bool = accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
+            || accepted?.receiverIdentity != node.status?.receiverIdentity
         node.status = accepted
         if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }
         shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
@@ -252,11 +265,11 @@ final class ShardLinks: NodeComponent {
     }
 
     private func problem(with status: ShardStatus, from node: RemoteNode) -> String? {
-        if status.shardCount != slots.shardCount {
-            return
-                "a node of shard \(node.id.shard) has --shards \(status.shardCount), but node \(context.id) has \(slots.shardCount)"
-        }
         guard let own = replica.shardState else { return nil }
+        if status.shardCount != own.record.initialCount && status.shardCount > 0 && own.record.initialCount > 0 {
+            return "shard \(node.id.shard) was created with --shards \(status.shardCount), but shard \(own.record.shard) with "
+                + "\(own.record.initialCount). A shard for a running cluster needs --new-shard and empty data directories"
+        }
         let lost: ShardID
         if let known = own.members(of: node.id.shard), status.role.identity != 0, status.role.identity != known.identity {
             lost = node.id.shard

@@ -41,6 +41,17 @@ final class ShardRouter {
         (self.crossShard, self.watches) = (crossShard, watches)
     }
 
+    /// Brings what the connections have in shards up to date.
+    func followTopology(hasBecomeSharded: Bool, hasLostShard: Bool) {
+        if !context.topology.isSharded || !hasBecomeSharded && !hasLostShard { return }
+        for connection in clients.ordered {
+            if hasBecomeSharded && connection.maySubscribe { connection.shardRouting.shardChannelOwner = own }
+            if connection.routing?.shardChannelOwner.map(destinations.exists) == false { connection.routing?.shardChannelOwner = nil }
+            if !connection.isWatching { continue }
+            connection.shardRouting.watched = hasBecomeSharded ? [own] : watches.replacingRemoved(connection.watchedShards, of: connection)
+        }
+    }
+
     // MARK: single commands
 
     /// Nil if the command is for this shard or this node, and may proceed.
@@ -86,7 +97,7 @@ final class ShardRouter {
     private func noteScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> [UInt8]? {
         guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments) else { return nil }
         if inner.kind == .eval { sources.remember(words) }
-        return inner.kind == .evalSHA && words[1].count == 40 ? words[1].array : nil
+        return destinations.scriptHash(command, arguments)
     }
 
     /// A better error than "unknown subcommand" for the commands with which Redis Cluster's tools move slots; nil for others.
@@ -95,7 +106,7 @@ final class ShardRouter {
         guard case .unknownSubcommand(let container) = resolution, container.name == "cluster",
             names.contains(where: { arguments[1].equalsIgnoringCase($0) })
         else { return nil }
-        return "ERR a sharded cluster does not support moving slots or adding shards yet; nothing was executed"
+        return "ERR slots move and shards are added with 'kvctl shard'; nothing was executed"
     }
 
     /// Whether the command is forwarded, redirected or refused, whatever the state of this shard.
@@ -172,33 +183,16 @@ final class ShardRouter {
     func queue(_ command: Command, _ arguments: Arguments, in transaction: QueuedTransaction, of connection: ClientConnection)
         -> String?
     {
-        switch destinations.of(command, arguments, from: connection) {
-        case .refused(let error): return error
-        case .cluster where command.placement == .allShards: transaction.sharding.add(destinations.allShards)
-        case .cluster: return Destinations.wrappedError
-        case .acrossShards(let shards): transaction.sharding.add(shards)
-        case .shard where command.placement == .publish: transaction.sharding.publishes = true
-        case .shard where command.placement == .unwatch: break
-        case .shard(let shard):
-            transaction.sharding.add([shard])
-            let inner: Command? = destinations.unwrapped(command, arguments)?.command
-            if inner?.placement == .allShards { transaction.sharding.commandForOwnKeyspace = inner?.fullName }
-            // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
-            if command.growthFactor != 0, connection.proposalsInFlight == 0,
-                forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
-            {
-                return MemoryBudget.maxmemoryError
-            }
-        case .anyShard:
-            if command.scope == .local, ![.select, .ping, .echo].contains(command.kind) {
-                transaction.sharding.localCommand = command.fullName
-            }
+        if transaction.commands == 0 { transaction.sharding.mapChanges = context.topology.changes }
+        let destination: Destination = destinations.add(command, arguments, to: &transaction.sharding, from: connection)
+        if let error = transaction.sharding.error { return error }
+        // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
+        if case .shard(let shard) = destination, command.growthFactor != 0, connection.proposalsInFlight == 0,
+            forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
+        {
+            return MemoryBudget.maxmemoryError
         }
-        if command.placement == .shardChannels {
-            return "ERR a sharded cluster does not support SSUBSCRIBE and SUNSUBSCRIBE in a transaction"
-        }
-        if command.changesSubscriptions { transaction.sharding.subscribes = true }
-        if let hash = noteScript(command, arguments, from: connection) { transaction.sharding.scripts.insert(hash) }
+        _ = noteScript(command, arguments, from: connection)
         return nil
     }
 
@@ -206,11 +200,15 @@ final class ShardRouter {
     func mayStayHere(_ transaction: QueuedTransaction) -> Bool { transaction.sharding.shards.allSatisfy { $0 == own } }
 
     func decide(on transaction: QueuedTransaction, of connection: ClientConnection, isOnce: Bool) -> Execution {
-        var needs: QueuedTransaction.Sharding = transaction.sharding
+        if transaction.sharding.mapChanges != context.topology.changes {
+            transaction.sharding = destinations.needs(of: transaction.commandArguments, transaction.commandRanges(), from: connection)
+        }
+        var needs: TransactionNeeds = transaction.sharding
+        if let error = needs.error { return .abort(reason: error) }
         // A retry may come through any node and without the watch, and must find its id.
         if isOnce && needs.shards.isEmpty { needs.add([.first]) }
         needs.add(connection.watchedShards)
-        if needs.shards.count > 1 { return decideAcross(needs, transaction, connection) }
+        if needs.isAcrossShards { return decideAcross(needs, transaction, connection) }
         let shard: ShardID = needs.shards.first ?? (needs.publishes && needs.localCommand == nil ? .first : own)
         let session: ShardSession? = forwarder[shard]
         if connection.routing?.session !== session {
@@ -229,17 +227,13 @@ final class ShardRouter {
     }
 
     private func decideAcross(
-        _ needs: QueuedTransaction.Sharding, _ transaction: QueuedTransaction, _ connection: ClientConnection
+        _ needs: TransactionNeeds, _ transaction: QueuedTransaction, _ connection: ClientConnection
     )
         -> Execution
     {
         if !connection.isIdle { return .wait(.mustWait) }
-        if let name = needs.commandForOwnKeyspace {
-            return .abort(
-                reason: CrossShardParameters.refusal("on the cluster port '\(name)' can't be in a transaction across shards"))
-        }
         let error: String? =
-            needs.localCommandError
+            needs.errorAcrossShards
             ?? crossShard.refusal(
                 by: needs.shards, transaction.commandArguments, bytes: transaction.bytes.count, isWrite: true,
                 mayGrow: transaction.mayGrow || !transaction.hasWrites, isTracked: connection.tracking != nil)
@@ -258,29 +252,5 @@ final class ShardRouter {
     func forward(_ transaction: QueuedTransaction, _ exec: Command, of connection: ClientConnection, to session: ShardSession) {
         if transaction.sharding.subscribes { forwarder.noteSubscriber(connection, in: session) }
         forwarder.write(.transaction, exec, transaction.commandArguments, from: connection, in: session)
-    }
-}
-
-extension QueuedTransaction {
-    /// What decides where a transaction runs in a sharded cluster.
-    struct Sharding {
-        /// The shards that its commands need.
-        private(set) var shards: [ShardID] = []
-        var publishes: Bool = false
-        var subscribes: Bool = false
-        /// A command that only the client's node can answer.
-        var localCommand: String?
-        /// A command that the cluster port confines to this shard, such as FLUSHALL.
-        var commandForOwnKeyspace: String?
-        /// The hashes in its EVALSHA commands.
-        var scripts: Set<[UInt8]> = []
-
-        var orderedScripts: [[UInt8]] { scripts.ordered { $0.lexicographicallyPrecedes($1) } }
-
-        var localCommandError: String? {
-            localCommand.map { "ERR this node answers '\($0)' itself, so it can't be in a transaction on another shard's keys" }
-        }
-
-        mutating func add(_ needed: [ShardID]) { for shard in needed where !shards.contains(shard) { shards.append(shard) } }
     }
 }

@@ -70,6 +70,11 @@ final class ShardSession: DeliveryHost {
     /// For the delivery lease, as in `Proposer`.
     private var unconfirmedThrough: UInt64 = 0
     private var contactAt: Instant = Instant(nanoseconds: 0)
+    /// The shard's identity, once it is known.
+    var identity: UInt64?
+    /// The start of the outage for which clients were disconnected.
+    var handledOutage: Instant?
+    var messages: OutboxSender.Progress = OutboxSender.Progress()
     /// Called when there is something to send.
     var wantsFlush: () -> Void = {}
     private var isFlushWanted: Bool = false
@@ -121,26 +126,13 @@ final class ShardSession: DeliveryHost {
     }
 
     @inline(__always)
-    private func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ request: Request) {
+    func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ request: Request) {
         var request: Request = request
-        let limits: NodeLimits = context.options.limits
-        if arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
-            header.kind != .internalCommand
-        {
-            var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
-                header.kind, database: header.database, connection: header.connection, version: header.version,
-                user: header.user, arguments: arguments)
-            while !item.isComplete {
-                item.appendFragment(
-                    arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: queue.openBuffer)
-                itemAdded()
-            }
-        } else {
-            request.itemOffset = queue.openBytes
-            CommandBatch.appendItem(
-                header.kind, database: header.database, connection: header.connection, version: header.version,
-                user: header.user, arguments: arguments, to: queue.openBuffer)
-            request.itemBytes = queue.openBytes - request.itemOffset
+        request.itemOffset = queue.openBytes
+        var count: Int = 0
+        header.append(arguments, limits: context.options.limits, to: { queue.openBuffer }) {
+            count += 1
+            (request.itemOffset, request.itemBytes) = count == 1 ? (request.itemOffset, queue.openBytes - request.itemOffset) : (0, 0)
             itemAdded()
         }
         request.number = queue.nextNumber - 1
@@ -187,9 +179,11 @@ final class ShardSession: DeliveryHost {
 
     /// Attaches to the shard's leader if that has changed, and resends everything that is not answered.
     ///
-    /// - Parameter identity: the shard's stored identity. A leader with another one has lost the shard's data.
-    func followLeader(identity: UInt64?) {
-        let leader: RemoteNode? = links[shard].leader.flatMap { $0.status?.role.identity == identity ? $0 : nil }
+    /// - Parameter own: this node's shard. A leader ignores one that it has not added yet, or has removed.
+    func followLeader(from own: ShardRecord?) {
+        // A leader with another identity has lost the shard's data.
+        var leader: RemoteNode? = links[shard].leader.flatMap { $0.status?.role.identity == identity ? $0 : nil }
+        if let own, own.initialCount == 0 || own.status != .member, leader?.status?.receiverIdentity != own.identity { leader = nil }
         let term: Term? = leader?.status?.role.term
         if attachment?.link === leader?.link && attachment?.term == term { return }
         detach()
@@ -300,5 +294,25 @@ final class ShardSession: DeliveryHost {
     var holdsDeliveryLease: Bool {
         queue.appliedThrough > unconfirmedThrough
             && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
+    }
+}
+
+extension CommandBatch.Item {
+    /// Appends the item to a queue, in fragments if it is large. `didAppend` follows each of them, and may seal the batch.
+    @inline(__always)
+    func append(_ arguments: Arguments, limits: NodeLimits, to buffer: () -> ByteBuffer, didAppend: () -> Void) {
+        guard arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
+            kind != .internalCommand
+        else {
+            CommandBatch.appendItem(
+                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer())
+            return didAppend()
+        }
+        var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
+            kind, database: database, connection: connection, version: version, user: user, arguments: arguments)
+        while !item.isComplete {
+            item.appendFragment(arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: buffer())
+            didAppend()
+        }
     }
 }

@@ -12,7 +12,7 @@ struct ShardSummary {
     }
 
     let shard: ShardID
-    let slots: Range<Int>
+    let slots: SlotSet
     let leader: NodeID?
     /// Whether this node takes commands for the shard's keys.
     let isAvailable: Bool
@@ -21,11 +21,11 @@ struct ShardSummary {
 }
 
 extension NodeView {
-    var ownShard: ShardID { options.slots == nil ? .first : id.shard }
+    var ownShard: ShardID { context.topology.isSharded ? id.shard : .first }
 
     /// All shards, in order.
     var shards: [ShardSummary] {
-        let map: SlotMap = options.slots ?? SlotMap(shardCount: 1)
+        let map: SlotMap = context.topology.slots
         return map.shards.map { shard in
             guard shard != ownShard, let known = shardLinks?.shards[shard.rawValue] else { return ownSummary(map) }
             let session: ShardSession? = forwarder?.sessions.first { $0.shard == shard }

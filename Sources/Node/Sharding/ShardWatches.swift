@@ -10,14 +10,14 @@ final class ShardWatches {
     private let writes: WriteSubmitter
     private let forwarder: Forwarder
     private let requests: ShardRequests
-    private let slots: SlotMap
+    private let context: NodeContext
 
     init(
-        _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ writes: WriteSubmitter, _ forwarder: Forwarder,
-        _ requests: ShardRequests, _ slots: SlotMap
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ writes: WriteSubmitter, _ forwarder: Forwarder,
+        _ requests: ShardRequests
     ) {
         (self.replica, self.proposer, self.clients, self.writes) = (replica, proposer, clients, writes)
-        (self.forwarder, self.requests, self.slots) = (forwarder, requests, slots)
+        (self.forwarder, self.requests, self.context) = (forwarder, requests, context)
     }
 
     /// Call before a WATCH is sent to a shard.
@@ -37,7 +37,7 @@ final class ShardWatches {
         requests.begin(command, arguments, from: connection)
         var parts: [ShardID: [[UInt8]]] = [:]
         for index in 1..<arguments.count {
-            parts[slots.owner(of: arguments[index]), default: [arguments[0].array]].append(arguments[index].array)
+            parts[context.topology.slots.owner(of: arguments[index]), default: [arguments[0].array]].append(arguments[index].array)
         }
         let (id, part, sessions): (ConnectionID, Arguments, [ShardSession]) = (
             connection.id, Arguments(), shards.compactMap { forwarder[$0] }
@@ -74,11 +74,24 @@ final class ShardWatches {
 
     /// Removes a connection's watches. Its later commands follow these proposals in each shard.
     func release(_ shards: [ShardID], of connection: ConnectionID) {
-        for shard in shards {
-            let host: any DeliveryHost = forwarder[shard] ?? proposer
-            host.propose(.unwatched, [connection.rawValue])
-        }
+        for shard in shards where exists(shard) { host(shard).propose(.unwatched, [connection.rawValue]) }
     }
+
+    /// Makes the connection's next transaction abort, if it checks the watches in that shard.
+    func breakWatch(in shard: ShardID, of connection: ClientConnection) {
+        if let session = forwarder[shard] { connection.shardRouting.noteState(in: session) } else { connection.hasReplicatedState = true }
+        host(shard).propose(.unwatched, [connection.id.rawValue, 1])
+    }
+
+    /// The watches in a removed shard are lost, so a broken one in this node's shard takes their place.
+    func replacingRemoved(_ watched: [ShardID], of connection: ClientConnection) -> [ShardID] {
+        if watched.allSatisfy(exists) { return watched }
+        breakWatch(in: context.id.shard, of: connection)
+        return watched.filter { exists($0) && $0 != context.id.shard } + [context.id.shard]
+    }
+
+    private func exists(_ shard: ShardID) -> Bool { shard.rawValue < context.topology.slots.shardCount }
+    private func host(_ shard: ShardID) -> any DeliveryHost { forwarder[shard] ?? proposer }
 }
 
 extension ClientConnection {

@@ -10,7 +10,8 @@ import Storage
 final class SnapshotCoordinator: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
-    private let otherShards: ShardLinks?
+    private let links: ShardLinks
+    private var otherShards: ShardLinks? { context.topology.isSharded ? links : nil }
     private let replica: Replica
     private let proposer: Proposer
     private let gate: ReplyGate
@@ -23,11 +24,11 @@ final class SnapshotCoordinator: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
-        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter, otherShards: ShardLinks?
+        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter, otherShards: ShardLinks
     ) {
         self.context = context
         self.transport = transport
-        self.otherShards = otherShards
+        links = otherShards
         self.replica = replica
         self.proposer = proposer
         self.gate = gate
@@ -74,7 +75,7 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     private func transport(to peer: NodeID) -> PeerTransport {
-        if let otherShards, peer.shard != context.id.shard { otherShards.transport } else { transport }
+        if context.topology.hasLinks, peer.shard != context.id.shard { links.transport } else { transport }
     }
 
     // MARK: snapshots
@@ -85,9 +86,9 @@ final class SnapshotCoordinator: NodeComponent {
     /// shards would then not be recorded at one point in time.
     var requestForAllNodes: SnapshotRequest? {
         let own: [NodeID] = replica.raft.configuration.members
-        guard let otherShards else { return SnapshotRequest(participants: own) }
+        guard let otherShards, context.topology.slots.shardCount > 1 else { return SnapshotRequest(participants: own) }
         guard let state = replica.shardState, state.knowsAllShards else { return nil }
-        let shards: [[NodeID]] = otherShards.slots.shards.map { state.members(of: $0)?.members.map(\.id) ?? own }
+        let shards: [[NodeID]] = state.record.slots.shards.map { state.members(of: $0)?.members.map(\.id) ?? own }
         // A node of a shard that has lost its data has a link, but no accepted status.
         let reachable: [NodeID] = shards.joined().filter {
             $0 == context.id || transport.openLink(to: $0) != nil || otherShards[$0]?.status != nil

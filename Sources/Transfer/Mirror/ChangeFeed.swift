@@ -33,7 +33,12 @@ final class ChangeFeed {
     func catchUp() throws(MirrorError) -> ServerInfo {
         // The read is linearizable, and the invalidations of its turn are sent before the next command arrives.
         try link.ask("DBSIZE")
-        return try link.info("keyspace")
+        let reply: Reply = try link.ask("INFO", "keyspace", "sharding")
+        // The feed would miss the changes in other shards.
+        if reply.text?.split(whereSeparator: \.isNewline).contains(where: { $0.hasPrefix("shard_id:") }) == true {
+            throw .fatal("the cluster has become sharded, so the copy is no longer kept up to date; use 'kvctl export FILE'")
+        }
+        return ServerInfo(reply.text ?? "")
     }
 
     /// Reads the waiting invalidations, so that they don't reach the node's output limit.

@@ -10,6 +10,8 @@ final class ThreeShards {
     let shards: [ShardDriver] = (0..<3).map { ShardDriver($0) }
     /// Whether a shard saves and loads its state after each entry.
     private let reloads: Bool
+    /// The map by which commands are routed.
+    var slots: SlotMap = SlotMap(shardCount: 3)
     private var replies: [String] = []
     private var nextConnection: UInt64 = 100
 
@@ -17,7 +19,7 @@ final class ThreeShards {
 
     subscript(shard: Int) -> ShardDriver { shards[shard] }
 
-    private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { SlotMap(shardCount: 3).owner(of: $0) }.rawValue] }
+    private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { slots.owner(of: $0) }.rawValue] }
 
     /// The replies since the last call. That of a transaction begins with the selected database, such as `:0|`.
     func takeReplies() -> [String] { exchange(&replies, with: []) }
@@ -49,12 +51,13 @@ final class ThreeShards {
         var (request, home): ([[UInt8]], ShardID) = ([], .first)
         withArguments(words) {
             request = TransactionRequest.words(
-                kind, $0, connection: connection ?? nextConnection, watched: watched.map(ShardID.init))
+                kind, $0, connection: connection ?? nextConnection, watched: watched.map(ShardID.init), slots,
+                shards[0].execution.table)
         }
         withArguments(request) { arguments in
             let table = shards[0].execution.table
             home =
-                (try? TransactionPlan(TransactionRequest(arguments, table)!, database: 0, table, SlotMap(shardCount: 3)))?.home
+                (try? TransactionPlan(TransactionRequest(arguments, table)!, database: 0, table))?.home
                 ?? .first
         }
         let shard = shards[home.rawValue]

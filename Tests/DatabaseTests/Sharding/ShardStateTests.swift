@@ -26,13 +26,24 @@ import Testing
         #expect(used.machine.shard == nil)
     }
 
+    /// A restored cluster's seed does not follow from its id.
+    @Test func candidateTakesTheSeedOfItsCluster() throws {
+        let shard: ShardDriver = ShardDriver(1, isCreated: false)
+        shard.tell(.shardCreated, 1, 0, 9, 77)
+        try shard.reload()
+        #expect(shard.machine.seed == 77 && shard.state.record.status == .candidate)
+        #expect(shard.state.record.slots.slots(of: shard.id).isEmpty && !shard.state.knowsAllShards)
+    }
+
     @Test func recordAndDirectorySurviveAReload() throws {
         let shard: ShardDriver = ShardDriver(0)
         shard.changeSetting("acl setuser one")
         shard.changeSetting("script flush")
         shard.report(ShardDriver.members(1, 10_001, 10_003))
         let record: ShardRecord = shard.state.record
-        #expect(shard.execution.systemValue(.shard, .empty)?.array == Wire().byte(1, 0, 3).u64(100, 2, 1).bytes)
+        let stored: Wire = Wire().byte(2, 0, 3).u64(100, 2, 1, 1).byte(0, 0).byte(3, 3, 0, 0, 0, 0, 0x56, 0x15, 1, 0, 0xAB, 0x2A, 2, 0)
+        #expect(shard.execution.systemValue(.shard, .empty)?.array == stored.bytes)
+        #expect(Wire().byte(1, 0, 3).u64(100, 2, 1).bytes.withView(ShardRecord.init) == record)
         try shard.reload()
         #expect(shard.state.record == record)
         #expect(shard.state.members(of: ShardID(1))?.members.map(\.address) == ["host:10001", "host:10003"])

@@ -49,5 +49,5 @@ extension MiniCluster {
 }
 
 extension MiniCluster.Machine {
-    var sharding: ShardComponents { node!.components.sharding! }
+    var sharding: ShardComponents { node!.components.sharding }
 }

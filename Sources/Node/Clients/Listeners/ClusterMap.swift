@@ -40,19 +40,22 @@ struct ClusterMap {
         }
         if own.isEmpty { return }
         var ownSlots: [Range<Int>] = []
+        var announcesOthers: Bool = false
         for shard in shards {
             if let group = ClusterMap.group(of: shard, node, for: connection) {
                 groups.append(group)
                 continue
             }
-            ownSlots.append(shard.slots)
+            if shard.shard != node.ownShard && shard.slots.isEmpty { continue }
+            ownSlots += shard.slots.ranges
+            announcesOthers = announcesOthers || shard.shard != node.ownShard
             // A node that has just started is about to learn the address. A client would keep the incomplete map for long.
             if shard.shard != node.ownShard && shard.isAvailable && !shard.members.contains(where: \.isLinked) {
                 refusal = "CLUSTERDOWN this node has no link to shard \(shard.shard) yet: ask another one"
             }
         }
         // Only this node knows that it announces another shard's slots, so it lists itself as the master.
-        if ownSlots.count > 1 { own = own.filter { $0.id == node.id } + own.filter { $0.id != node.id } }
+        if announcesOthers { own = own.filter { $0.id == node.id } + own.filter { $0.id != node.id } }
         groups.append(
             Group(
                 shard: node.ownShard, slots: ownSlots, nodes: own, epoch: node.epoch(of: node.ownShard),
@@ -70,7 +73,7 @@ struct ClusterMap {
             NodeView.ServingNode(id: $0.node.id, address: $0.address, offset: $0.node.status?.appliedIndex)
         }
         return Group(
-            shard: shard.shard, slots: [shard.slots], nodes: nodes, epoch: node.epoch(of: shard.shard), hasFailed: hasFailed,
+            shard: shard.shard, slots: shard.slots.ranges, nodes: nodes, epoch: node.epoch(of: shard.shard), hasFailed: hasFailed,
             isAvailable: shard.isAvailable)
     }
 }
@@ -91,12 +94,12 @@ extension NodeView {
     /// The listener to which a Cluster client is sent. An ordinary port answers for all shards, so a client that adds up the replies
     /// of all masters would count each key several times there.
     fileprivate func clusterListener(for connection: ClientConnection) -> ClientListener {
-        options.slots == nil ? connection.listener.dataListener : .cluster
+        context.topology.slots.shardCount == 1 ? connection.listener.dataListener : .cluster
     }
 
     /// A shard's configuration epoch. As in Redis Cluster, it grows with every failover and no two masters have the same.
     func epoch(of shard: ShardID) -> UInt64 {
         let term: Term = shard == ownShard ? replica.raft.term : shardLinks?.shards[shard.rawValue].term ?? .zero
-        return term.rawValue &* UInt64(options.slots?.shardCount ?? 1) &+ UInt64(shard.rawValue)
+        return term.rawValue &* UInt64(shardLinks == nil ? 1 : ShardID.countMax) &+ UInt64(shard.rawValue)
     }
 }

@@ -22,7 +22,7 @@ struct ClusterPort {
     let pause: ClientPause
     let subscribers: Subscribers
     let authenticator: Authenticator
-    let forwarder: Forwarder?
+    let forwarder: Forwarder
 
     /// Whether the command must be routed through this type (`CommandTraits.needsAdmission`).
     static func handles(_ command: Command) -> Bool {
@@ -56,7 +56,7 @@ struct ClusterPort {
         // The dispatcher refuses or holds these.
         if connection.version == .two && subscribers.isSubscribed(connection) || pause.holds(command, arguments) { return nil }
         // A library may not wait for the reply to SUBSCRIBE before it counts subscribers on another connection.
-        let session: ShardSession? = query.kind == .shard ? nil : forwarder?[.first]
+        let session: ShardSession? = query.kind == .shard ? nil : forwarder[.first]
         let isRefusing: Bool = session?.isRefusingCommands ?? replica.isRefusingCommands
         let awaited: UInt64 = connection.awaitedProposal ?? (session?.queue.nextNumber ?? proposer.queue.nextNumber) - 1
         if session?.queue.appliedThrough ?? proposer.queue.appliedThrough < awaited && !isRefusing {
@@ -66,7 +66,7 @@ struct ClusterPort {
         connection.awaitedProposal = nil
         if isRefusing { return clients.refuseInOrder(connection, session?.refusal ?? replica.refusal) }
         recorder.noteDispatched(command, arguments, from: connection)
-        if let forwarder, let session {
+        if let session {
             forwarder.read(command, arguments, from: connection, in: session, options: .ownSubscribers)
             return .taken
         }

@@ -150,7 +150,8 @@ final class KeyTracker: NodeComponent {
             case .changedKey(let range, let waiter):
                 keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? writer)
             case .changedAll: invalidateAll()
-            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit:
+            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit, .bounced,
+                .channelMoved:
                 break
             }
         }

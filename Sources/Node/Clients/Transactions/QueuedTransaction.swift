@@ -28,7 +28,7 @@ final class QueuedTransaction {
     var hasLocalCommand = false
     /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
     private(set) var expectedBytes: Int?
-    var sharding: Sharding = Sharding()
+    var sharding: TransactionNeeds = TransactionNeeds()
 
     /// Adds a command.
     ///
@@ -45,6 +45,17 @@ final class QueuedTransaction {
         if mayWrite && !changesNoData && !command.categories.contains(.transaction) { hasWrites = true }
         if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) { onlyReads = false }
         if command.scope == .local { changesConnection = true }
+    }
+
+    /// The range of each command in `commandArguments`, which can be read until the next command is added.
+    func commandRanges() -> [Range<Int>] {
+        commandArguments.rebase(bytes.view)
+        var (reader, end): (ByteReader, Int) = (ByteReader(counts.view), 0)
+        return (0..<commands).map { _ in
+            let start: Int = end
+            end += Int(reader.variable() ?? 0)
+            return start..<end
+        }
     }
 
     /// Notes that a command replies with stored data.

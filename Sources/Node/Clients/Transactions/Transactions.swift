@@ -15,7 +15,8 @@ final class Transactions: NodeComponent {
     private let pause: ClientPause
     private let subscribers: Subscribers
     private let writes: WriteSubmitter
-    private let router: ShardRouter?
+    private let shardRouter: ShardRouter
+    private var router: ShardRouter? { context.topology.isSharded ? shardRouter : nil }
     /// Bytes of all queued commands.
     private(set) var queuedBytes: Int = 0
 
@@ -23,7 +24,7 @@ final class Transactions: NodeComponent {
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue, _ space: DiskSpace,
         _ clients: ClientTable,
         _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ writes: WriteSubmitter,
-        _ router: ShardRouter?
+        _ router: ShardRouter
     ) {
         self.context = context
         self.replica = replica
@@ -35,7 +36,7 @@ final class Transactions: NodeComponent {
         self.pause = pause
         self.subscribers = subscribers
         self.writes = writes
-        self.router = router
+        shardRouter = router
     }
 
     /// MULTI outside of a transaction.
@@ -125,7 +126,7 @@ final class Transactions: NodeComponent {
 
     /// Refuses EXEC, which ends the transaction.
     func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, because reason: String) -> Dispatch {
-        abort(command, arguments, connection, error: TransactionItem.abortPrefix + reason)
+        abort(command, arguments, connection, error: TransactionNeeds.abortError(reason))
     }
 
     private func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, error: String) -> Dispatch {

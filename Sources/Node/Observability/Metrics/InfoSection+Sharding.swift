@@ -9,7 +9,7 @@ extension InfoSection {
             .gauge("shard_id", "Number of this node's shard. Only a sharded node has this section.") {
                 $0.node.ownShard.rawValue
             },
-            .gauge("shards", "Number of shards in the cluster.") { $0.node.options.slots?.shardCount ?? 1 },
+            .gauge("shards", "Number of shards in the cluster.") { $0.node.context.topology.slots.shardCount },
             .gauge("shards_available", "Shards for whose keys this node accepts commands.") {
                 $0.node.shards.count(where: \.isAvailable)
             },
@@ -65,6 +65,23 @@ extension InfoSection {
             .counter("shard_lock_timeouts", "Commands and transactions that were refused after cross-shard-timeout-ms.") {
                 $0.machine.execution.statistics.lockTimeouts
             },
+            .gauge("shard_slots", "Slots that this shard owns.") {
+                $0.machine.shard.map { $0.record.slots.slots(of: $0.record.shard).count } ?? 0
+            },
+            .gauge("shard_moving_slots", "Slots in the move that this shard is in; 0 if it is in none.") {
+                $0.machine.shard.map { $0.moves.isIdle ? 0 : $0.moves.move.slots.count } ?? 0
+            },
+            .counter("shard_slots_moved_out", "Slots that this shard has given to another.") {
+                $0.machine.execution.statistics.slotsMovedOut
+            },
+            .counter("shard_slots_moved_in", "Slots that it has taken over.") { $0.machine.execution.statistics.slotsMovedIn },
+            .counter("shard_moves_aborted", "Moves out of this shard that were aborted.") {
+                $0.machine.execution.statistics.movesAborted
+            },
+            .counter("shard_commands_bounced", "Commands that this shard sent back, because a slot was frozen or had moved.") {
+                $0.machine.execution.statistics.commandsBounced
+            },
+            .counter("shard_commands_resent", "Such commands that this node has sent again.") { $0.statistics.commandsResent },
             .rows("shard", "Per shard: 1 if it is available, and the node ID of its leader (0 if none is known).") { source in
                 source.node.shards.map {
                     Metric.Row(
@@ -76,6 +93,6 @@ extension InfoSection {
 
     /// The sections that a node has, in the order of `all`.
     static func all(of node: NodeView) -> [InfoSection] {
-        node.options.slots == nil ? all.filter { $0.name != sharding.name } : all
+        node.shardLinks == nil ? all.filter { $0.name != sharding.name } : all
     }
 }

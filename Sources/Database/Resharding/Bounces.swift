@@ -1,0 +1,146 @@
+import Base
+import RESP
+
+/// Sends commands back to their node if their slots have moved or are frozen.
+///
+/// The connection's later commands must not pass them, so they are bounced too, until the node proposes
+/// `InternalCommand.clientResumed`. Meanwhile the connection has a system key of kind `bouncedClient`.
+final class Bounces {
+    private unowned let execution: Execution
+    private let moves: SlotMoves
+    private(set) var clients: Set<ClientReference> = []
+
+    init(_ execution: Execution, _ moves: SlotMoves) { (self.execution, self.moves) = (execution, moves) }
+
+    /// Bounces the item if it must not be executed here.
+    ///
+    /// - Parameters:
+    ///   - command: nil unless the item is a known command.
+    ///   - error: set if the item has been refused already, and only its place among the replies matters.
+    func bounce(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, error: String?) -> Bool {
+        if item.connection == 0 { return false }
+        if clients.isEmpty || !clients.contains(item.client) {
+            if error != nil || !isMisrouted(item.kind, command, arguments) { return false }
+            clients.insert(item.client)
+            execution.setSystemKey(.bouncedClient, execution.systemKeys.client(item.client), .empty)
+        }
+        send(item, arguments, wasBlocked: false, error: error ?? "")
+        return true
+    }
+
+    private func isMisrouted(_ kind: CommandBatch.ItemKind, _ command: Command?, _ arguments: Arguments) -> Bool {
+        if let command, command.placement == .firstKey { return !moves.serves(KeySlot.of(arguments[1])) }
+        // A node that doesn't know yet that the cluster is sharded would change a setting in this shard alone.
+        let hasOthers: Bool = execution.shard?.record.slots.shardCount ?? 1 > 1
+        if kind == .internalCommand { return hasOthers && arguments[0].array == [InternalCommand.usersLoaded.rawValue] }
+        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution.table)
+        return !needs.slots.allSatisfy(moves.serves) || needs.changesSetting && hasOthers
+            || needs.changesAllKeys && moves.move.isPromised
+    }
+
+    private func send(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String) {
+        execution.statistics.commandsBounced += 1
+        execution.deliveries.bounce(item) { Bounce.append(item, arguments, wasBlocked: wasBlocked, error: error, to: $0) }
+    }
+
+    func resume(_ client: ClientReference) {
+        if clients.remove(client) != nil { execution.removeSystemKey(.bouncedClient, execution.systemKeys.client(client)) }
+    }
+
+    // MARK: clients that wait
+
+    /// Bounces the blocked commands that name a key of the slots.
+    func bounceWaiters(in slots: SlotSet) {
+        let arguments: Arguments = Arguments()
+        for waiter in execution.waiters.inOrder {
+            var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
+            guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments) else {
+                unreachable("a blocked command's system key can be decoded")
+            }
+            if !ItemSlots(arguments, isMulti: false, execution.table).slots.contains(where: slots.contains) { continue }
+            var words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
+            if let once = waiter.once {
+                // Other arguments would make it another command.
+                words = [Array("kv.once".utf8), once.id] + words
+            } else if let expiryTime = waiter.expiryTime {
+                BlockingTimeout.set(in: &words, milliseconds: max(1, expiryTime - execution.nowMilliseconds))
+            }
+            arguments.replace(with: words)
+            execution.removeWaiter(waiter)
+            let item: StateMachine.Item = StateMachine.Item(
+                owner: head.client.owner, incarnation: head.client.incarnation, number: head.item,
+                connection: head.client.connection, database: head.database, version: head.version, user: head.user)
+            send(item, arguments, wasBlocked: true, error: "")
+        }
+        execution.observersChanged()
+    }
+
+    /// Ends the subscriptions to the slots' shard channels.
+    func endSubscriptions(in slots: SlotSet) {
+        let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter { $0.withView(slots.contains(key:)) }
+        for name in names.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
+            name.withView { channel in
+                for client in execution.pubSub.subscriptions.find(.shard, channel).map({ Array($0.subscribers) }) ?? [] {
+                    execution.removeSubscription(.shard, channel, client)
+                    execution.deliveries.channelMoved(for: client) { writer in
+                        writer.push(3)
+                        writer.bulk("sunsubscribe")
+                        writer.bulk(channel)
+                        writer.integer(execution.pubSub.subscriptions.counts(of: client).shards)
+                    }
+                }
+            }
+        }
+    }
+
+    func load() {
+        execution.forEachSystemKey(.bouncedClient) { key, _, _ in
+            var reader: ByteReader = ByteReader(key)
+            if let client = ClientReference(&reader) { clients.insert(client) }
+        }
+    }
+}
+
+/// The timeout among the arguments of a blocking command.
+package enum BlockingTimeout {
+    /// Its index, and whether it is in milliseconds instead of seconds. Nil for XREAD without BLOCK.
+    package static func position(in words: [[UInt8]]) -> (index: Int, isMilliseconds: Bool)? {
+        func matches(_ index: Int, _ text: StaticString) -> Bool { words[index].withView { $0.equalsIgnoringCase(text) } }
+        if matches(0, "blmpop") || matches(0, "bzmpop") { return (1, false) }
+        if !matches(0, "xread") && !matches(0, "xreadgroup") { return (words.count - 1, false) }
+        var (index, found): (Int, Int?) = (1, nil)
+        while index + 1 < words.count && !matches(index, "streams") {
+            if matches(index, "block") { found = index + 1 }
+            index += matches(index, "group") ? 3 : matches(index, "noack") ? 1 : 2
+        }
+        return found.map { ($0, true) }
+    }
+
+    package static func set(in words: inout [[UInt8]], milliseconds: Int64) {
+        guard let (index, isMilliseconds) = position(in: words) else { return }
+        let fraction: Substring = String(1000 + milliseconds % 1000).dropFirst()
+        words[index] = Array((isMilliseconds ? "\(milliseconds)" : "\(milliseconds / 1000).\(fraction)").utf8)
+    }
+}
+
+struct BouncedClientSystemTable: SystemTable {
+    static let kind: SystemKeyKind = .bouncedClient
+
+    func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        state.shard != nil && key.count == ClientReference.byteCount && value.isEmpty
+    }
+
+    static func index(_ execution: Execution) { execution.shard?.bounces.load() }
+
+    static func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
+        execution.shard?.bounces.resume(client)
+    }
+
+    static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
+        !clients(of: owner, before: incarnation, execution).isEmpty
+    }
+
+    static func clients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> [ClientReference] {
+        execution.shard?.bounces.clients.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered() ?? []
+    }
+}

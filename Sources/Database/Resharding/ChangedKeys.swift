@@ -1,0 +1,65 @@
+import Base
+
+/// In the source of a move: the keys that have changed since they were sent. Each has a system key of kind `changedKey`, whose name
+/// is its database (UInt8; 16 for a system key) and the key.
+final class ChangedKeys {
+    private struct Name: Comparable {
+        let bytes: [UInt8]
+
+        static func < (a: Name, b: Name) -> Bool { a.bytes.lexicographicallyPrecedes(b.bytes) }
+    }
+
+    private unowned let execution: Execution
+    private var names: OrderedSet<Name> = OrderedSet()
+    /// A key changes in the middle of a command, which can't write a system key then.
+    private var unsaved: [Name] = []
+    /// What the names take in memory, roughly.
+    private(set) var byteCount: Int = 0
+
+    init(_ execution: Execution) { self.execution = execution }
+
+    var count: Int { names.count }
+    var isEmpty: Bool { names.isEmpty }
+
+    func insert(_ key: ByteView, in database: Int) {
+        let name: Name = Name(bytes: [UInt8(database)] + key.array)
+        if index(name) { unsaved.append(name) }
+    }
+
+    /// Removes and returns the first name after `previous`; nil if there is none.
+    func take(after previous: [UInt8]) -> [UInt8]? {
+        guard let name = names.first(skipping: { $0 <= Name(bytes: previous) }) else { return nil }
+        names.remove(name)
+        byteCount -= ChangedKeys.cost(of: name)
+        name.bytes.withView { _ = execution.removeSystemKey(.changedKey, $0) }
+        return name.bytes
+    }
+
+    /// Call at the end of every entry.
+    func save() {
+        if unsaved.isEmpty { return }
+        for name in exchange(&unsaved, with: []) where names.contains(name) {
+            name.bytes.withView { execution.setSystemKey(.changedKey, $0, .empty) }
+        }
+    }
+
+    func load() { execution.forEachSystemKey(.changedKey) { key, _, _ in _ = index(Name(bytes: key.array)) } }
+
+    private func index(_ name: Name) -> Bool {
+        if !names.insert(name) { return false }
+        byteCount += ChangedKeys.cost(of: name)
+        return true
+    }
+
+    private static func cost(of name: Name) -> Int { 2 * name.bytes.count + 128 }
+}
+
+struct ChangedKeySystemTable: SystemTable {
+    static let kind: SystemKeyKind = .changedKey
+
+    func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        state.shard != nil && !key.isEmpty && key[0] <= Execution.databases && value.isEmpty
+    }
+
+    static func index(_ execution: Execution) { execution.shard?.moves.changed.load() }
+}

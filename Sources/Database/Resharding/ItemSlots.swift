@@ -1,0 +1,40 @@
+import Base
+import RESP
+
+/// What a command or a MULTI block needs from the slot map. WATCH needs nothing: a watch on another shard's key is broken.
+package struct ItemSlots {
+    /// The slots of its keys and shard channels, in order.
+    package private(set) var slots: [Int] = []
+    /// It changes the whole keyspace, or reads it in a transaction.
+    package private(set) var usesAllKeys: Bool = false
+    private(set) var changesAllKeys: Bool = false
+    private(set) var changesSetting: Bool = false
+
+    init() {}
+
+    /// - Parameter isMulti: whether the arguments are a `TransactionItem`.
+    package init(_ arguments: Arguments, isMulti: Bool, _ table: CommandTable) {
+        let inner: Arguments = Arguments()
+        for range in isMulti ? TransactionItem.Reader(arguments)?.ranges ?? [] : [0..<arguments.count] {
+            inner.take(arguments.views, from: range.lowerBound, count: range.count)
+            if let command = table.command(for: inner.views) { add(command.takeUnretainedValue(), inner, table) }
+        }
+    }
+
+    mutating func add(_ command: Command, _ arguments: Arguments, _ table: CommandTable) {
+        switch command.placement {
+        case .shardChannels where command.name != "ssubscribe": return
+        case .firstKey, .keys, .shardChannels: slots += command.routingKeys(in: arguments).map { KeySlot.of(arguments[$0]) }
+        case .allShards: (usesAllKeys, changesAllKeys) = (true, changesAllKeys || command.scope == .write)
+        case .setting: changesSetting = true
+        case .wrapped:
+            let inner: Arguments = Arguments()
+            inner.take(arguments.views, from: 2, count: arguments.count - 2)
+            // KV.ONCE refuses to wrap itself.
+            if let wrapped = table.command(for: inner.views)?.takeUnretainedValue(), wrapped.kind != .once {
+                add(wrapped, inner, table)
+            }
+        default: return
+        }
+    }
+}

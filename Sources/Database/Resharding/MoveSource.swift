@@ -1,0 +1,202 @@
+import Base
+
+/// The source's part of a move. Every replica does the same walk, so a new leader continues it. The keys travel through the outbox.
+final class MoveSource {
+    /// The largest key that can move, as encoded.
+    static let keyBytesMax: Int = 64 << 20
+    /// After this many passes over the changed keys, the source freezes however many are left.
+    static let passesMax: Int = 4
+    /// The limit for `ChangedKeys.byteCount`.
+    private static let changedBytesMax: Int = 512 << 20
+
+    private unowned let execution: Execution
+    private let store: MoveStore
+    private let changed: ChangedKeys
+    /// A database was flushed or swapped in the middle of a command. False between entries.
+    var isVoid: Bool = false
+
+    init(_ execution: Execution, _ store: MoveStore, _ changed: ChangedKeys) {
+        (self.execution, self.store, self.changed) = (execution, store, changed)
+    }
+
+    private var shard: ShardState {
+        guard let shard = execution.shard else { unreachable("only a shard moves slots") }
+        return shard
+    }
+
+    /// Returns the reason if the move can't begin.
+    func begin(_ slots: SlotSet, to target: ShardID, rate: UInt64, pauseLimit: UInt64) -> String? {
+        let record: ShardRecord = shard.record
+        if target == record.shard { return "shard \(target) is both the source and the target" }
+        if !record.isOther(target) { return "there is no shard \(target): the last one is \(record.slots.shardCount - 1)" }
+        if !record.slots.owns(slots, record.shard) { return "shard \(record.shard) does not own all of the slots \(slots)" }
+        if let obstacle = store.obstacle { return obstacle }
+        store.move = SlotMove(
+            phase: .copying, isSource: true, peer: target, id: execution.changes + 1, slots: slots, rate: rate,
+            pauseLimit: pauseLimit)
+        store.send(.begin, ByteBuffer.bytes(slots.append) + record.slots.encoded)
+        store.begin(store.move)
+        return nil
+    }
+
+    /// Call for a key of the moving slots, or a reply of KV.ONCE that belongs to them.
+    func noteChange(_ key: ByteView, in database: Int) {
+        let position: UInt64 = Keyspace.position(execution.keyspaces[database].hashOf(key))
+        // After the seal only expiry changes the keys, and the target has the same expiry times.
+        if store.move.phase != .sealed && position < store.move.cursor.extent(in: database) { changed.insert(key, in: database) }
+    }
+
+    // MARK: sending keys
+
+    /// Sends the next keys.
+    func step(_ budget: MoveBudget) {
+        if isVoid { return }
+        let chunk: Chunk = Chunk(budget, seed: execution.seed)
+        if store.move.phase == .copying { copy(into: chunk) } else { catchUp(into: chunk) }
+        execution.endCommand()
+        if let key = chunk.oversizedKey {
+            return abort("the key '\(key)' is larger than \(MoveSource.keyBytesMax) bytes, which is the limit for a move")
+        }
+        if let excess = shard.outboxes.excess(ofBytes: chunk.values.count, to: store.move.peer) { return abort(excess) }
+        if chunk.keyCount > 0 { store.send(.keys, withExtendedLifetime(chunk) { chunk.values.view.array }) }
+        store.move.keyCount += chunk.keyCount
+        store.move.byteCount += UInt64(chunk.values.count)
+        if store.move.phase == .copying && store.move.cursor == .end { store.move.phase = .catchingUp }
+        if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) { freeze() }
+        store.save()
+    }
+
+    private func copy(into chunk: Chunk) {
+        var cursor: KeyCursor = store.move.cursor
+        let slots: SlotSet = store.move.slots
+        cursor.advance(in: execution) { entry, database in
+            let isUserKey: Bool = database < Execution.databases
+            if isUserKey ? slots.contains(key: entry.key) : OnceReplyStore.travels(entry, with: slots) {
+                execution.keyspaces[database].moving?.count += 1
+                chunk.add(entry.key, entry, in: database)
+            }
+            return chunk.noteVisit()
+        }
+        store.move.cursor = cursor
+    }
+
+    private func catchUp(into chunk: Chunk) {
+        while !changed.isEmpty {
+            guard let name = changed.take(after: store.move.lastChangedKey) else {
+                (store.move.lastChangedKey, store.move.passes) = ([], min(store.move.passes + 1, MoveSource.passesMax))
+                continue
+            }
+            store.move.lastChangedKey = name
+            name.withView { name in
+                let (database, key): (Int, ByteView) = (Int(name[0]), name.dropFirst(1))
+                chunk.add(key, execution.keyspaces[database].find(key), in: database)
+            }
+            if !chunk.noteVisit() { return }
+        }
+    }
+
+    // MARK: switching
+
+    /// From here on commands for the slots are bounced. A transaction must not rely on a watch that can't see the next changes.
+    private func freeze() {
+        let slots: SlotSet = store.move.slots
+        (store.move.phase, store.move.time) = (.frozen, execution.now.microseconds)
+        execution.indexes.watches.changedAny { $0.name.withView(slots.contains(key:)) }
+        shard.bounces.bounceWaiters(in: slots)
+    }
+
+    /// When the move must be aborted, in µs.
+    var deadline: Int64? { store.move.isFrozen ? store.move.time + Int64(store.move.pauseLimit) * 1000 : nil }
+
+    /// Call after an entry's last item.
+    func advance() {
+        if exchange(&isVoid, with: false) { abort("a database was flushed or swapped") }
+        if changed.byteCount > MoveSource.changedBytesMax {
+            abort("the names of the changed keys take more than \(MoveSource.changedBytesMax) bytes; raise the rate")
+        }
+        if let deadline, deadline <= execution.now.microseconds {
+            abort(
+                "writes to the slots were paused for \(store.move.pauseLimit) ms, which is the limit; check that all shards are "
+                    + "available, or allow a longer pause for large keys that keep changing")
+        }
+        guard store.move.phase == .frozen, changed.isEmpty, !shard.transactions.participant.hasLocks(takenBy: store.move.time),
+            !shard.transactions.coordinator.store.hasID(in: store.move.slots)
+        else { return }
+        store.move.phase = .sealed
+        store.send(.seal)
+        store.save()
+    }
+
+    func receive(_ message: ShardMessage, from target: ShardID) {
+        guard store.expects(message, from: target, asSource: true) else { return }
+        if message.kind == .failed {
+            abort(String(decoding: message.payload, as: UTF8.self))
+        } else if store.move.phase == .sealed && !isVoid {
+            giveUpSlots()
+        }
+    }
+
+    /// This is the commit point of the move.
+    private func giveUpSlots() {
+        var record: ShardRecord = shard.record
+        store.move.epoch = record.slots.epoch + 1
+        record.slots = record.slots.assigning(store.move.slots, to: store.move.peer, epoch: store.move.epoch)
+        execution.setShardRecord(record)
+        store.send(
+            .take,
+            ByteBuffer.bytes { payload in
+                payload.append(integer: execution.now.microseconds)
+                payload.append(integer: store.move.epoch)
+            })
+        store.beginCleaning()
+        execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)
+        shard.bounces.endSubscriptions(in: store.move.slots)
+        if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
+        shard.transactions.deferred.retry()
+    }
+
+    /// Does nothing unless a move is under way that the source can still abort.
+    func abort(_ reason: String) {
+        if !store.move.isOutgoing { return }
+        execution.statistics.movesAborted += 1
+        store.send(.abort, Array(reason.utf8))
+        store.beginCleaning(failure: reason)
+        shard.transactions.deferred.retry()
+    }
+}
+
+/// How much one step of a move may do. The leader chooses it.
+package struct MoveBudget: Sendable {
+    /// The keys that it looks at.
+    package var visits: Int = 2048
+    /// It ends after the key with which it has sent this much.
+    package var bytes: Int = 256 << 10
+
+    package init() {}
+}
+
+/// The keys of one message.
+private final class Chunk {
+    let values: ByteBuffer = ByteBuffer()
+    private(set) var keyCount: UInt64 = 0
+    /// The start of the name of a key that can't move.
+    private(set) var oversizedKey: String?
+    private var budget: MoveBudget
+    private let seed: UInt64
+
+    init(_ budget: MoveBudget, seed: UInt64) { (self.budget, self.seed) = (budget, seed) }
+
+    /// - Parameter entry: nil for a removed key.
+    func add(_ key: ByteView, _ entry: StoredKey?, in database: Int) {
+        keyCount += 1
+        let limit: Int = values.count + MoveSource.keyBytesMax
+        if ShippedValues.append(key, entry, database: database, to: values, limit: limit, seed: seed) { return }
+        oversizedKey = String(decoding: key.slice(0, min(key.count, 100)).array.map { (32..<127).contains($0) ? $0 : 63 }, as: UTF8.self)
+    }
+
+    /// Returns false if the step must end.
+    func noteVisit() -> Bool {
+        budget.visits -= 1
+        return budget.visits > 0 && values.count < budget.bytes && oversizedKey == nil
+    }
+}

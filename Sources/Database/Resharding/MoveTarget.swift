@@ -1,0 +1,132 @@
+import Base
+
+/// The target's part of a move. It stores the keys in its databases at once, where they are hidden until it owns their slots.
+final class MoveTarget {
+    private unowned let execution: Execution
+    private let store: MoveStore
+    /// A database was flushed or swapped in the middle of a command. False between entries.
+    var isVoid: Bool = false
+
+    init(_ execution: Execution, _ store: MoveStore) { (self.execution, self.store) = (execution, store) }
+
+    private var shard: ShardState {
+        guard let shard = execution.shard else { unreachable("only a shard moves slots") }
+        return shard
+    }
+
+    func receive(_ message: ShardMessage, from source: ShardID) {
+        failIfVoid()
+        if message.kind == .begin { return message.payload.withView { begin(message.number, from: source, $0) } }
+        guard store.expects(message, from: source, asSource: false) else { return }
+        switch (message.kind, store.move.phase) {
+        case (.keys, .receiving): message.payload.withView(storeKeys)
+        case (.seal, .receiving):
+            store.move.phase = .ready
+            store.send(.ready)
+            store.save()
+        case (.take, .ready): message.payload.withView(take)
+        case (.abort, .receiving), (.abort, .ready):
+            store.beginCleaning(failure: String(decoding: message.payload, as: UTF8.self))
+            shard.transactions.deferred.retry()
+        default: return
+        }
+    }
+
+    private func begin(_ id: UInt64, from source: ShardID, _ payload: ByteView) {
+        var reader: ByteReader = ByteReader(payload)
+        guard id < StateLoader.counterLimit, let slots = SlotSet(&reader), !slots.isEmpty,
+            let map = SlotMap(payload.dropFirst(reader.offset))
+        else { return }
+        execution.learn(map)
+        if let reason = refusal(of: slots) {
+            return execution.send(ShardMessage(kind: .failed, number: id, payload: Array(reason.utf8)), to: source)
+        }
+        store.begin(SlotMove(phase: .receiving, peer: source, id: id, slots: slots))
+    }
+
+    private func refusal(of slots: SlotSet) -> String? {
+        let record: ShardRecord = shard.record
+        if record.status == .leaving || record.status == .left { return "shard \(record.shard) is being removed" }
+        if !record.acceptsSlots { return "shard \(record.shard) is new, and not all other shards have confirmed it yet" }
+        let own: SlotSet = record.slots.slots(of: record.shard)
+        if SlotSet(own.ranges + slots.ranges).count < own.count + slots.count {
+            return "shard \(record.shard) owns some of the slots already"
+        }
+        return store.obstacle
+    }
+
+    private func storeKeys(_ payload: ByteView) {
+        guard let records = ShippedValues.records(in: payload, seed: execution.seed, databases: Execution.databases + 1) else {
+            return fail("shard \(shard.record.shard) can't read the keys")
+        }
+        if execution.budget.isExhausted { return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)") }
+        let slots: SlotSet = store.move.slots
+        for record in records {
+            record.key.withView { key in
+                let keyspace: Keyspace = execution.keyspaces[record.database]
+                let before: Int = keyspace.entryBytes
+                if record.database == Execution.databases {
+                    execution.indexes.onceReplies.adopt(key, record.value, execution)
+                } else if slots.contains(key: key) {
+                    execution.replaceHidden(key, in: record.database, with: record.value)
+                }
+                execution.charge(bytes: keyspace.entryBytes - before)
+            }
+        }
+        store.move.keyCount += UInt64(records.count)
+        store.move.byteCount += UInt64(payload.count)
+        store.save()
+    }
+
+    private func take(_ payload: ByteView) {
+        guard payload.count == 16 else { return }
+        let (time, epoch): (UInt64, UInt64) = (payload.integer(at: 0, as: UInt64.self), payload.integer(at: 8, as: UInt64.self))
+        if max(time, epoch) >= StateLoader.counterLimit { return }
+        (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
+        store.save()
+        advance()
+    }
+
+    /// When it may take the slots, in µs. Before that, a key that the source has found expired could be read here.
+    var deadline: Int64? { store.move.phase == .taking ? store.move.time : nil }
+
+    /// Call after an entry's last item.
+    func advance() {
+        failIfVoid()
+        guard let deadline, deadline <= execution.now.microseconds else { return }
+        var record: ShardRecord = shard.record
+        record.slots = record.slots.assigning(store.move.slots, to: record.shard, epoch: store.move.epoch)
+        execution.setShardRecord(record)
+        store.move.phase = .finished
+        store.save()
+        execution.statistics.slotsMovedIn += UInt64(store.move.slots.count)
+        for other in record.slots.shards where other != record.shard {
+            execution.send(ShardMessage(kind: .slots, payload: record.slots.encoded), to: other)
+        }
+        shard.transactions.deferred.retry()
+    }
+
+    private func failIfVoid() { if exchange(&isVoid, with: false) { fail("a database was flushed or swapped") } }
+
+    /// Does nothing unless the target is still receiving.
+    func fail(_ reason: String) {
+        if store.move.phase != .receiving { return }
+        store.send(.failed, Array(reason.utf8))
+        store.beginCleaning(failure: reason)
+    }
+}
+
+extension Execution {
+    /// Sets or removes a key that no client can see.
+    func replaceHidden(_ key: ByteView, in database: Int, with value: DetachedValue?) {
+        changeTracker.audit?.changed(key, database)
+        replace(key, in: keyspaces[database], with: value)
+    }
+
+    /// Takes what another shard knows about the slots of third shards.
+    func learn(_ map: SlotMap) {
+        guard var record = shard?.record else { return }
+        record.slots = record.slots.merging(map, keeping: record.shard)
+        if record != shard?.record { setShardRecord(record) }
+    }
+}

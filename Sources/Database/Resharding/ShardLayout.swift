@@ -1,0 +1,136 @@
+import Base
+import RESP
+
+/// Adds and removes shards (docs/internals/resharding.md). Shard 0 decides, and counts each change as one of the settings.
+struct ShardLayout {
+    private let machine: StateMachine
+    private var execution: Execution { machine.execution }
+
+    init(_ machine: StateMachine) { self.machine = machine }
+
+    // MARK: requests; each returns the reason if it is refused
+
+    func enable(identity: UInt64) -> String? {
+        if machine.shard != nil { return nil }
+        if machine.clusterVersion < .fifth { return "the cluster has version \(machine.clusterVersion); upgrade all nodes first" }
+        if execution.isImporting { return "a live import is running" }
+        guard var record = ShardRecord(shard: 0, count: 1, identity: identity) else { return "the identity is 0" }
+        record.lastUserID = execution.changes
+        execution.setShardRecord(record)
+        machine.startFeeds()
+        return nil
+    }
+
+    func add(_ members: ShardMembers) -> String? {
+        guard let shard = machine.shard, shard.record.shard == .first else { return "only a node of shard 0 can add a shard" }
+        if shard.members(of: members.shard)?.identity == members.identity { return nil }
+        let (count, generation): (Int, UInt64) = (shard.record.slots.shardCount, shard.record.settingsVersion + 2)
+        if members.shard.rawValue != count || count == ShardID.countMax { return "the next shard must have the number \(count)" }
+        let message: ShardMessage = ShardMessage(kind: .added, number: generation, payload: ByteBuffer.bytes(members.encode))
+        for other in shard.record.slots.shards.dropFirst() { execution.send(message, to: other) }
+        admit(members, generation: generation)
+        SettingsCopy(machine).send(to: members.shard)
+        let payload: [UInt8] = ByteBuffer.bytes { payload in
+            payload.append(integer: shard.record.settingsVersion)
+            payload.append(integer: shard.record.lastUserID)
+            shard.record.slots.append(to: payload)
+        }
+        execution.send(ShardMessage(kind: .joined, number: generation, payload: payload), to: members.shard)
+        return nil
+    }
+
+    func leave() -> String? {
+        guard let shard = machine.shard else { unreachable("only a shard is removed") }
+        var record: ShardRecord = shard.record
+        let (last, slots): (Int, Int) = (record.slots.shardCount - 1, record.slots.slots(of: record.shard).count)
+        if record.shard == .first { return "shard 0 can't be removed" }
+        if record.status == .candidate { return "shard \(record.shard) has not been added" }
+        if record.shard.rawValue != last { return "only the last shard can be removed, which is shard \(last)" }
+        if slots > 0 { return "shard \(record.shard) still owns \(slots) slots" }
+        if !shard.moves.isIdle { return "shard \(record.shard) is in a move" }
+        record.status = .leaving
+        execution.setShardRecord(record)
+        return nil
+    }
+
+    /// Call after an entry's last item. A leaving shard is removed once no other shard or client depends on it.
+    func advance() {
+        guard let shard = machine.shard, shard.record.status == .leaving, shard.outboxes.messageCount == 0,
+            shard.transactions.isIdle, execution.indexes.pendingDeliveries.isEmpty
+        else { return }
+        var record: ShardRecord = shard.record
+        record.status = .left
+        execution.setShardRecord(record)
+        execution.send(ShardMessage(kind: .left, payload: record.slots.encoded), to: .first)
+    }
+
+    // MARK: messages
+
+    func receive(_ message: ShardMessage, from sender: ShardID) {
+        guard let own = machine.shard?.record else { return }
+        message.payload.withView { payload in
+            switch message.kind {
+            case .slots: learn(payload, isGreeting: message.number == 1)
+            case .left where own.shard == .first: remove(sender, payload)
+            case .removed where sender == .first: remove(ShardID(Int(clamping: message.number)), payload)
+            case .added where sender == .first:
+                guard let members = ShardMembers(payload), admit(members, generation: message.number) else { return }
+                execution.send(ShardMessage(kind: .slots, number: 1, payload: own.slots.encoded), to: members.shard)
+            case .setting where sender == .first && own.status == .candidate: SettingsCopy(machine).take(message.number, payload)
+            case .joined where sender == .first && own.status == .candidate: join(generation: message.number, payload)
+            default: return
+            }
+        }
+    }
+
+    private func learn(_ payload: ByteView, isGreeting: Bool) {
+        if let map = SlotMap(payload) { execution.learn(map) }
+        guard isGreeting, var record = machine.shard?.record else { return }
+        record.greetings = min(record.greetings + 1, record.shard.rawValue)
+        execution.setShardRecord(record)
+    }
+
+    @discardableResult private func admit(_ members: ShardMembers, generation: UInt64) -> Bool {
+        guard var record = machine.shard?.record, members.shard.rawValue == record.slots.shardCount,
+            let slots = record.slots.resized(to: record.slots.shardCount + 1)
+        else { return false }
+        // A shard that was leaving is no longer the last one, so shard 0 won't remove it.
+        (record.slots, record.status) = (slots, .member)
+        record.settingsVersion += 1
+        execution.setShardRecord(record)
+        ByteBuffer.bytes(members.encode).withView(execution.storeShardMembers)
+        machine.beginSession(of: members.shard.sender, Incarnation(generation))
+        return true
+    }
+
+    private func join(generation: UInt64, _ payload: ByteView) {
+        guard var record = machine.shard?.record, payload.count > 16, let slots = SlotMap(payload.dropFirst(16)),
+            slots.shardCount == record.slots.shardCount, slots.slots(of: record.shard).isEmpty
+        else { return }
+        record.settingsVersion = min(payload.integer(at: 0, as: UInt64.self), StateLoader.counterLimit / 2)
+        record.lastUserID = max(record.lastUserID, min(payload.integer(at: 8, as: UInt64.self), StateLoader.counterLimit / 2))
+        (record.status, record.generation, record.greetings) = (.member, generation, record.greetings + 1)
+        record.slots = slots.merging(record.slots)
+        execution.setShardRecord(record)
+    }
+
+    /// - Parameter payload: the removed shard's map, which knows a later owner of every slot that it has had.
+    private func remove(_ removed: ShardID, _ payload: ByteView) {
+        guard let shard = machine.shard, let map = SlotMap(payload) else { return }
+        var record: ShardRecord = shard.record
+        guard record.isOther(removed), removed.rawValue == record.slots.shardCount - 1,
+            let slots = record.slots.merging(map, keeping: record.shard).resized(to: removed.rawValue)
+        else { return }
+        if shard.moves.move.peer == removed { shard.moves.source.abort("shard \(removed) was removed") }
+        shard.transactions.coordinator.abortTransactions(with: removed)
+        execution.removeOutbox(for: removed)
+        execution.removeSystemKey(.shard, execution.systemKeys.number(UInt64(removed.rawValue)).dropFirst(7))
+        record.slots = slots
+        record.settingsVersion += 1
+        execution.setShardRecord(record)
+        if record.shard != .first { return }
+        for other in slots.shards.dropFirst() {
+            execution.send(ShardMessage(kind: .removed, number: UInt64(removed.rawValue), payload: payload.array), to: other)
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import Base
+import RESP
+
+/// A message about slots or shards: `InternalCommand.shardMessage`. Its arguments are the kind (one byte), a number (UInt64) and
+/// the payload.
+struct ShardMessage {
+    /// Raw values are part of the log format.
+    enum Kind: UInt8 {
+        // From the source of a move to its target. The number is the move's id.
+
+        /// The payload is the `SlotSet` and the source's `SlotMap`.
+        case begin = 1
+        /// The payload is `ShippedValues`. Database 16 holds the replies of KV.ONCE.
+        case keys = 2
+        /// Everything has been sent.
+        case seal = 3
+        /// The source has given up the slots. The payload is its log time (Int64) and their new epoch (UInt64).
+        case take = 4
+        /// The payload is the reason.
+        case abort = 5
+
+        // From the target to the source.
+
+        case ready = 6
+        /// The payload is the reason.
+        case failed = 7
+
+        // From any shard.
+
+        /// The payload is the sender's `SlotMap`. The number is 1 if the sender greets an added shard.
+        case slots = 8
+        /// An element that was popped for a client must go back into its key. The payload is the end of a pending delivery, from
+        /// its database on.
+        case requeue = 9
+        /// The sender has left, and asks shard 0 to remove it. The payload is its `SlotMap`.
+        case left = 10
+
+        // From shard 0.
+
+        /// The payload is the new shard's `ShardMembers`, and the number is its generation.
+        case added = 11
+        /// The number is the removed shard, and the payload is its `SlotMap`.
+        case removed = 12
+        /// A part of the cluster's settings, for a new shard (`SettingsCopy`).
+        case setting = 13
+        /// The receiver is a member now. The number is its generation. The payload is the settings version and the last user id
+        /// (UInt64 each), and the `SlotMap`.
+        case joined = 14
+    }
+
+    let kind: Kind
+    var number: UInt64 = 0
+    var payload: [UInt8] = []
+}
+
+extension ShardMessage {
+    init?(_ arguments: Arguments) {
+        guard arguments.count == 4, arguments[1].count == 1, let kind = Kind(rawValue: arguments[1][0]), arguments[2].count == 8
+        else { return nil }
+        self.init(kind: kind, number: arguments[2].integer(at: 0, as: UInt64.self), payload: arguments[3].array)
+    }
+}
+
+extension Execution {
+    func send(_ message: ShardMessage, to target: ShardID) {
+        let arguments: Arguments = Arguments()
+        arguments.replace(with: [
+            [InternalCommand.shardMessage.rawValue], [message.kind.rawValue],
+            withUnsafeBytes(of: message.number.littleEndian) { [UInt8]($0) }, message.payload,
+        ])
+        send(arguments, to: target)
+    }
+}

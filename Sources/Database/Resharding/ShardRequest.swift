@@ -1,0 +1,105 @@
+import Base
+import RESP
+
+/// What an operator asks a shard to do: `InternalCommand.shardRequest`. Its arguments are the case's number (one byte) and a payload.
+package enum ShardRequest {
+    /// Makes an unsharded cluster shard 0 of one.
+    case enable(identity: UInt64)
+    /// In shard 0: adds the next shard.
+    case add(ShardMembers)
+    /// Removes this shard.
+    case remove
+    case move(SlotSet, to: ShardID, rate: UInt64, pauseLimit: UInt64)
+    /// Aborts the move with this id, or any if it is 0.
+    case abort(id: UInt64, reason: String)
+
+    package var words: [[UInt8]] {
+        var number: UInt8 = 0
+        let payload: [UInt8] = ByteBuffer.bytes { payload in
+            switch self {
+            case .enable(let identity):
+                number = 1
+                payload.append(integer: identity)
+            case .add(let members):
+                number = 2
+                members.encode(into: payload)
+            case .remove: number = 3
+            case .move(let slots, let target, let rate, let pauseLimit):
+                number = 4
+                for value in [UInt64(target.rawValue), rate, pauseLimit] { payload.append(variable: value) }
+                slots.append(to: payload)
+            case .abort(let id, let reason):
+                number = 5
+                payload.append(integer: id)
+                payload.append(text: reason)
+            }
+        }
+        return [[InternalCommand.shardRequest.rawValue], [number], payload]
+    }
+
+    init?(_ arguments: Arguments) {
+        guard arguments.count == 3, arguments[1].count == 1 else { return nil }
+        var reader: ByteReader = ByteReader(arguments[2])
+        switch arguments[1][0] {
+        case 1:
+            guard let identity = reader.integer(UInt64.self) else { return nil }
+            self = .enable(identity: identity)
+        case 2:
+            guard let members = ShardMembers(arguments[2]) else { return nil }
+            self = .add(members)
+        case 3: self = .remove
+        case 4:
+            guard let target = reader.variable(), target < ShardID.countMax, let rate = reader.variable(),
+                rate < StateLoader.counterLimit, let pauseLimit = reader.variable(), SlotMove.pauseLimits.contains(pauseLimit),
+                let slots = SlotSet(&reader), !slots.isEmpty
+            else { return nil }
+            self = .move(slots, to: ShardID(Int(target)), rate: rate, pauseLimit: pauseLimit)
+        case 5:
+            guard let id = reader.integer(UInt64.self) else { return nil }
+            self = .abort(id: id, reason: arguments[2].dropFirst(8).text)
+        default: return nil
+        }
+    }
+}
+
+extension StateMachine {
+    /// The reply is OK, an error, or the id of the move that has begun.
+    func executeShardRequest(_ reply: ReplyWriter) {
+        guard let request = ShardRequest(arguments) else { return reply.error("ERR the request can't be read") }
+        if let reason = execute(request) { return reply.error(text: "ERR \(reason)") }
+        if case .move = request, let shard { reply.integer(Int64(shard.moves.move.id)) } else { reply.ok() }
+    }
+
+    /// Returns the reason if it is refused.
+    private func execute(_ request: ShardRequest) -> String? {
+        switch (request, shard) {
+        case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
+        case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
+        case (.add(let members), _): return ShardLayout(self).add(members)
+        case (.remove, _): return ShardLayout(self).leave()
+        case (.move(let slots, let target, let rate, let pauseLimit), let shard?):
+            return shard.moves.source.begin(slots, to: target, rate: rate, pauseLimit: pauseLimit)
+        case (.abort(let id, let reason), let shard?):
+            let move: SlotMove = shard.moves.move
+            guard move.isOutgoing || move.phase == .receiving, id == 0 || id == move.id else {
+                return "shard \(shard.record.shard) is in no move that it can abort"
+            }
+            if move.isSource { shard.moves.source.abort(reason) } else { shard.moves.target.fail(reason) }
+            return nil
+        }
+    }
+
+    /// Executes `InternalCommand.shardMessage`.
+    func receiveShardMessage() {
+        let sender: ShardID = current.owner.shard
+        guard let shard, current.owner == sender.sender, shard.record.isOther(sender), let message = ShardMessage(arguments)
+        else { return }
+        switch message.kind {
+        case .begin, .keys, .seal, .take, .abort: shard.moves.target.receive(message, from: sender)
+        case .ready, .failed: shard.moves.source.receive(message, from: sender)
+        case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
+        case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)
+        }
+        execution.endCommand()
+    }
+}

@@ -1,0 +1,188 @@
+import Base
+import Commands
+import RESP
+import Testing
+
+@testable import Database
+
+/// Moves the slots of shard 2, with the keys `a` and `d`, to shard 0. Every shard reloads its state after each entry.
+@Suite struct SlotMoveTests {
+    private let cluster = ThreeShards(reloads: true)
+    private let slots = SlotMap(shardCount: 3).slots(of: ShardID(2))
+
+    private var source: ShardDriver { cluster[2] }
+    private var target: ShardDriver { cluster[0] }
+
+    @discardableResult private func ask(_ request: ShardRequest, _ shard: ShardDriver) -> String {
+        shard.send(.internalCommand, request.words, from: nil, connection: 50)
+    }
+
+    private func begin(pauseLimit: UInt64 = 1_000) {
+        #expect(ask(.move(slots, to: .first, rate: 0, pauseLimit: pauseLimit), source).hasPrefix(":"))
+    }
+
+    private func step(_ shard: ShardDriver, visits: UInt64 = 1_000) {
+        shard.tell(.moveStep, shard.state.moves.move.id, visits, 1 << 20)
+        #expect(throws: Never.self) { try shard.reload() }
+    }
+
+    /// Copies everything, and stops before the freeze.
+    private func copy() {
+        while source.state.moves.move.cursor.database < Execution.databases { step(source, visits: 1) }
+        cluster.settle()
+    }
+
+    private func finish() {
+        for _ in 0..<20 {
+            for shard in cluster.shards { step(shard) }
+            cluster.settle()
+        }
+        #expect(cluster.shards.allSatisfy { $0.state.moves.isIdle })
+    }
+
+    private func owners() -> [Int] { cluster.shards.map { $0.state.record.slots.owner(of: ByteView("a")).rawValue } }
+
+    @Test func changesAfterTheCopyArrive() {
+        for command in ["set a 1", "set d 1", "xadd {a}s 1-1 x 1", "xgroup create {a}s g 0", "kv.once id incr {a}n"] {
+            source.run(command)
+        }
+        begin()
+        copy()
+        #expect(target.run("dbsize") == ":0" && target.run("keys *") == "*0" && target.run("randomkey") == "$-1")
+        for command in ["pexpire a 500", "del d", "set {a}new 1", "xreadgroup group g c streams {a}s >", "kv.once id2 incr {a}n"] {
+            source.run(command)
+        }
+        finish()
+        #expect(owners() == [0, 0, 0] && source.execution.keyspaces[0].count == 0)
+        #expect(["pttl a", "exists d", "get {a}new", "dbsize"].map { target.run($0) } == [":500", ":0", "$1|1", ":4"])
+        #expect(target.run("xpending {a}s g").hasPrefix("*4|:1|"))
+        #expect(["kv.once id incr {a}n", "kv.once id2 incr {a}n", "get {a}n"].map { target.run($0) } == [":1", ":2", "$1|2"])
+    }
+
+    @Test func laterCommandsFollowABounce() {
+        let guest = ShardID(1).node(1)
+        #expect(ask(.move(SlotSet([15_495..<15_496]), to: .first, rate: 0, pauseLimit: 1_000), source).hasPrefix(":"))
+        step(source)
+        source.run("set a 1", from: guest)
+        source.run("set d 1", from: guest)
+        source.run("set d 2", from: guest, connection: 2)
+        source.tell(.clientResumed, from: guest, 1)
+        source.run("get d", from: guest)
+        #expect(source.records(of: guest).map { $0.prefix(9) } == ["bounced 1", "bounced 2", "reply 3 +", "reply 5 $"])
+    }
+
+    @Test func freezeWaitsForLocksAndAbortsAtItsLimit() {
+        cluster.start("mset c 1 a 1")
+        cluster.deliver(from: 1, to: 2)
+        begin(pauseLimit: 50)
+        step(source)
+        #expect(source.state.moves.move.phase == .frozen)
+        cluster.advance(milliseconds: 50, in: [2])
+        #expect(source.state.moves.move.failure.hasPrefix("writes to the slots were paused for 50 ms"))
+        finish()
+        #expect(owners() == [2, 2, 2] && source.run("get a") == "$1|1" && target.execution.keyspaces[0].count == 0)
+    }
+
+    @Test func transactionWithAnOldMapIsNotExecuted() {
+        begin()
+        finish()
+        for command in ["mset c 1 a 1", "flushall", "kv.once id mset a 1 c 1"] { #expect(cluster.call(command) == ":-2") }
+        #expect(cluster.isIdle && cluster[1].run("exists c") == ":0")
+    }
+
+    @Test func targetWaitsForTheTimeOfTheSource() {
+        source.run("set a 1 px 100")
+        begin()
+        step(source)
+        while cluster.deliver(from: 2, to: 0) {}
+        cluster.advance(milliseconds: 200, in: [2])
+        cluster.settle()
+        #expect(target.state.moves.move.phase == .taking && target.machine.nextExpiryTime != nil)
+        cluster.advance(milliseconds: 200, in: [0])
+        #expect(target.state.moves.isIdle && target.run("get a") == "$-1")
+    }
+
+    @Test(arguments: [0, 2]) func flushAbortsTheMove(shard: Int) {
+        source.run("set a 1")
+        begin()
+        copy()
+        cluster[shard].run("flushall")
+        finish()
+        #expect(owners() == [2, 2, 2] && source.state.moves.move.failure == "a database was flushed or swapped")
+        #expect(source.run("exists a") == (shard == 0 ? ":1" : ":0") && target.execution.keyspaces[0].count == 0)
+    }
+
+    @Test func poppedElementFollowsItsKey() {
+        source.run("rpush a x y")
+        #expect(source.run("blpop a 0", connection: 7) == "*2|$1|a|$1|x")
+        begin()
+        finish()
+        source.tell(.clientDisconnected, 7)
+        cluster.settle()
+        #expect(target.run("lrange a 0 -1") == "*2|$1|x|$1|y" && source.execution.keyspaces[0].count == 0)
+    }
+
+    @Test func gatheredCommandKeepsTheHiddenCopy() {
+        source.run("sadd a x")
+        begin()
+        copy()
+        #expect(cluster.call("sunionstore b a") == ":0|:1")
+        finish()
+        #expect(target.run("smembers a") == "*1|$1|x")
+    }
+
+    @Test func hiddenKeysAreNotEvicted() throws {
+        target.run("kv.set-parameter maxmemory 100000000 maxmemory-policy allkeys-random")
+        source.run("set a 1")
+        begin()
+        copy()
+        let entry = try #require(target.machine.entry(of: ByteView("a"), 0))
+        let key = Wire().byte(0).u64(target.execution.keyspaces[0].hashOf(entry.key), entry.version).bytes
+        target.send(.internalCommand, [[InternalCommand.evict.rawValue], Wire().u64(1).bytes, key], from: nil, connection: 0)
+        finish()
+        #expect(target.run("get a") == "$1|1")
+    }
+
+    @Test func impossibleRequestsAreRefused() {
+        #expect(ask(.move(slots, to: .first, rate: 0, pauseLimit: 1), cluster[1]).hasPrefix("-ERR shard 1 does not own all"))
+        #expect(ask(.move(slots, to: ShardID(3), rate: 0, pauseLimit: 1), source).hasPrefix("-ERR there is no shard 3"))
+        #expect(ask(.remove, source) == "-ERR shard 2 still owns 5461 slots")
+        #expect(ask(.remove, cluster[1]).hasPrefix("-ERR only the last shard can be removed"))
+        #expect(ask(.abort(id: 0, reason: "no"), source) == "-ERR shard 2 is in no move that it can abort")
+        begin()
+        #expect(ask(.move(slots, to: .first, rate: 0, pauseLimit: 1), source) == "-ERR shard 2 is in another move")
+    }
+
+    @Test func corruptMessagesAndRecordsAreHarmless() throws {
+        var (random, loads) = (RandomGenerator(seed: 3), 0)
+        for round in 0..<150 {
+            let test = SlotMoveTests()
+            for command in ["set a 1", "rpush d x", "kv.once id incr {a}n"] { test.source.run(command) }
+            test.begin()
+            test.step(test.source)
+            var bytes: [UInt8]
+            let number = UInt64(1 + random.index(below: 3))
+            bytes = round % 2 == 0 ? test.source.execution.message(number, to: .first).array : test.source.state.moves.move.encoded
+            let arguments = Arguments()
+            let original = bytes
+            bytes[random.index(below: bytes.count)] = [0, 1, 2, 7, 0x80, 0xFF][random.index(below: 6)]
+            if round % 2 == 0 {
+                let isItem = bytes.withView { view in
+                    var reader = ByteReader(view)
+                    return CommandBatch.item(&reader, end: view.count, arguments: arguments)?.kind == .internalCommand && reader.remaining == 0
+                }
+                if number > 1 { test.target.receive(1...number - 1, from: test.source) }
+                test.target.apply([isItem ? bytes : original], of: test.source.id.sender, first: number)
+            } else {
+                bytes.withView { test.source.execution.setSystemKey(.slotMove, .empty, $0) }
+                guard try test.source.reloadIfAccepted() else { continue }
+            }
+            loads += 1
+            for _ in 0..<4 {
+                for shard in test.cluster.shards { test.step(shard) }
+                test.cluster.settle()
+            }
+        }
+        #expect(loads > 100)
+    }
+}

@@ -1,0 +1,125 @@
+import Base
+import Commands
+import RESP
+import Testing
+
+@testable import Database
+@testable import Node
+
+/// What clients see while slots move and shards come and go. The key `a` is in slot 15495, and `b` in slot 3300.
+@Suite struct ReshardingTests {
+    /// A connection whose commands and replies are written as for `MiniCluster.call`.
+    private func connect(_ cluster: MiniCluster, _ index: Int, to listener: ClientListener = .ordinary) -> (String...) -> String {
+        let machine = cluster.machines[index]
+        let client = cluster.connect(machine, to: listener)
+        return { (commands: String...) in
+            if !commands.isEmpty { cluster.send(commands.map { $0 + "\r\n" }.joined(), client, machine) }
+            cluster.run(milliseconds: 10)
+            let text = cluster.take(client, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }
+            return (text + (machine.closed.contains(client.rawValue) ? ["closed"] : [])).joined(separator: " ")
+        }
+    }
+
+    /// Leaves the slot of `a` frozen in shard 2, on its way to shard 1, which does not run.
+    private func freeze(_ cluster: MiniCluster) throws {
+        cluster.paused = [1]
+        #expect(cluster.call("KV.SHARD MOVE 15495 1 MAXPAUSE 60000", on: 2).hasPrefix(":"))
+        let state = try #require(cluster.machines[2].node?.machine.shard)
+        // The leader would wait for the target before it goes on.
+        cluster.machines[2].node?.components.proposer.propose(.moveStep, state.moves.move.id, 1 << 20, 1 << 20)
+        cluster.run(milliseconds: 2)
+        try #require(state.moves.move.phase == .sealed)
+    }
+
+    @Test(arguments: [0, 2]) func pipelineKeepsItsOrder(origin: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let client = connect(cluster, origin)
+        #expect(client("SET a 1") == "+OK")
+        try freeze(cluster)
+        let pipeline = "INCR d\r\nINCR a\r\nPING\r\nINCR d\r\nMULTI\r\nINCR a\r\nINCR d\r\nEXEC\r\nGET a\r\nSELECT 1\r\nGET a\r\nDBSIZE"
+        #expect(client(pipeline) == ":1")
+        cluster.paused = []
+        cluster.run(milliseconds: 40)
+        #expect(client() == ":2 +PONG :2 +OK +QUEUED +QUEUED *2 :3 :3 3 +OK $-1 :0")
+        #expect(client("SELECT 0", "MGET a d") == "+OK *2 3 3")
+        #expect(cluster.machines[1].node?.machine.keyCount(0) == 1)
+    }
+
+    @Test func clusterClientIsRedirected() throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let (client, subscriber, plain) = (connect(cluster, 2, to: .cluster), connect(cluster, 2, to: .cluster), connect(cluster, 0))
+        #expect(subscriber("SSUBSCRIBE a") == "*3 ssubscribe a :1" && plain("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        try freeze(cluster)
+        #expect(client("GET a", "SET a 1") == "$-1")
+        cluster.paused = []
+        cluster.run(milliseconds: 40)
+        #expect(client() == "-MOVED 15495 10.0.1.1:7200")
+        #expect(subscriber() == "*3 sunsubscribe a :0" && plain() == "closed")
+        #expect(client("CLUSTER SLOTS").contains(":15495 :15495"))
+    }
+
+    @Test(arguments: [0, 1, 2]) func blockedClientFollowsItsKey(origin: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let (worker, waiter, watcher) = (connect(cluster, origin), connect(cluster, origin), connect(cluster, origin))
+        #expect(worker("BLPOP a 0") == "" && waiter("BLPOP {a}other 1") == "" && watcher("WATCH a") == "+OK")
+        cluster.skip(milliseconds: 600)
+        #expect(cluster.call("KV.SHARD MOVE 15495 1", on: 2).hasPrefix(":"))
+        cluster.run(milliseconds: 10)
+        #expect(watcher("MULTI", "SET a 1", "EXEC") == "+OK +QUEUED *-1")
+        #expect(cluster.call("RPUSH a job") == ":1" && worker() == "*2 a job" && waiter() == "")
+        cluster.skip(milliseconds: 400)
+        #expect(waiter() == "*-1")
+    }
+
+    @Test func commandFailsIfNoShardServesItsSlotInTime() throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        #expect(cluster.call("CONFIG SET cross-shard-timeout-ms 100") == "+OK")
+        try freeze(cluster)
+        let client = connect(cluster, 0)
+        #expect(client("SET a 1", "SET d 1") == "")
+        cluster.run(milliseconds: 150)
+        let reply = client()
+        #expect(reply.hasPrefix("-CLUSTERDOWN a slot is moving") && reply.hasSuffix(" +OK"))
+    }
+
+    @Test func unshardedClusterGrowsAndShrinks() throws {
+        let cluster = try MiniCluster(1, shards: 2) { options in
+            let isNew = options.id.shard != .first
+            (options.isNewShard, options.slots) = (isNew, isNew ? SlotMap(shardCount: 1).resized(to: 2) : nil)
+            if !isNew { options.otherShards = [] }
+        }
+        cluster.skip(milliseconds: 1_500)
+        let (client, worker, open) = (connect(cluster, 0), connect(cluster, 0), connect(cluster, 0))
+        let library = "\"#!lua name=lib\\nredis.register_function('get', function(keys) return redis.call('get', keys[1]) end)\""
+        #expect(
+            client("MSET a 1 b 2", "KV.ONCE id INCR a", "ACL SETUSER app on >secret +@all ~*", "FUNCTION LOAD \(library)")
+                == "+OK :2 +OK lib")
+        #expect(client("CONFIG SET set-max-intset-entries 7", "KV.SHARD ADD 1").hasPrefix("+OK -ERR the cluster is not sharded"))
+        #expect(worker("BLPOP {a}jobs 0") == "" && open("MULTI", "INCR a", "INCR b") == "+OK +QUEUED +QUEUED")
+        #expect(client("KV.SHARD ENABLE") == "+OK")
+        for _ in 0..<100 where client("KV.SHARD ADD 1") != "+OK" { cluster.skip(milliseconds: 100) }
+        cluster.skip(milliseconds: 200)
+        #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
+        let other = connect(cluster, 1)
+        #expect(other("AUTH app secret", "KV.ONCE id INCR a", "FCALL get 1 a", "DBSIZE") == "+OK :2 2 :2")
+        #expect(other("CONFIG GET set-max-intset-entries", "RPUSH {a}jobs x") == "*2 set-max-intset-entries 7 :1")
+        #expect(worker() == "*2 {a}jobs x" && open("EXEC") == "*2 :3 :3")
+        #expect(cluster.machines.map { $0.node?.machine.keyCount(0) } == [1, 1])
+
+        #expect(other("KV.SHARD MOVE 8192-16383 0").hasPrefix(":") && other("KV.SHARD REMOVE") == "+OK")
+        cluster.skip(milliseconds: 500)
+        #expect(cluster.machines[0].node?.shardCount == 1)
+        cluster.crash(1)
+        #expect(client("MGET a b", "EVAL \"return redis.call('get', 'a')\" 0", "FLUSHALL", "DBSIZE") == "*2 3 3 3 +OK :0")
+    }
+
+    @Test(arguments: [
+        ("MOVE 16384 1", "-ERR slots are numbers"), ("MOVE 1 x", "-ERR the target is"), ("MOVE 1 1 RATE", "-ERR syntax error"),
+        ("MOVE 1 1 MAXPAUSE 0", "-ERR MAXPAUSE is"), ("ADD 5", "-ERR the next shard has the number 2"),
+        ("ADD 2", "-TRYAGAIN node 1 has no link"), ("SIZES -1", "-ERR invalid cursor"), ("REMOVE", "-ERR shard 0 can't be removed"),
+        ("SIZES 0", "*3 :0 *3 :3300 :1 :"), ("STATUS", "*36 status member slots 0-8191 move-phase none"),
+    ])
+    func subcommandsAnswer(line: String, start: String) throws {
+        #expect(try MiniCluster.serving(shards: 2).call("SET b 1", "KV.SHARD \(line)").hasPrefix("+OK " + start))
+    }
+}
