@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import DistributedSnapshot
 import Storage
 
@@ -34,9 +35,25 @@ struct DashboardData {
             DashboardData.object([
                 ("id", .number(Int64($0.shard.rawValue))), ("leader", .number(Int64($0.leader?.rawValue ?? 0))),
                 ("available", .number($0.isAvailable ? 1 : 0)),
+                ("slots", .list($0.slots.ranges.map { "[\($0.lowerBound),\($0.upperBound - 1)]" })),
             ])
         }
-        return [("shard", .number(Int64(node.ownShard.rawValue))), ("shards", .list(shards))]
+        return [("shard", .number(Int64(node.ownShard.rawValue))), ("shards", .list(shards)), ("moves", .list(moves))]
+    }
+
+    /// The move that this shard takes part in, if there is one.
+    private var moves: [String] {
+        guard let moves = node.replica.machine.shard?.moves, !moves.isIdle else { return [] }
+        let move: SlotMove = moves.move
+        let (source, target): (ShardID, ShardID) = move.isSource ? (node.ownShard, move.peer) : (move.peer, node.ownShard)
+        return [
+            DashboardData.object([
+                ("from", .number(Int64(source.rawValue))), ("to", .number(Int64(target.rawValue))),
+                ("slots", .text(move.slots.description)), ("phase", .text(move.phase.name)),
+                ("permille", .number(Int64(moves.progress))), ("keys", .number(Int64(clamping: move.keyCount))),
+                ("bytes", .number(Int64(clamping: move.byteCount))), ("failure", .text(move.failure)),
+            ])
+        ]
     }
 
     private enum Value {

@@ -60,6 +60,7 @@ enum DashboardPage {
         .scale { grid-column: 2; display: flex; justify-content: space-between }
         #snapshots { margin-top: 8px; gap: 20px 32px; grid-template-columns: repeat(auto-fill, minmax(min(100%, 280px), 1fr)) }
         figure svg { height: auto; max-width: 360px; margin: 4px 0 } text { fill: var(--quiet); font-size: 13px }
+        #slots svg { height: 28px; margin: 8px 0 } .legend { display: flex; flex-wrap: wrap; gap: 4px 20px }
         .notice { border-color: var(--bad); color: var(--bad) } .old { opacity: .5 }
         a { color: inherit } footer { display: flex; flex-wrap: wrap; gap: 4px 16px }
         </style>
@@ -72,6 +73,7 @@ enum DashboardPage {
               <section class="card"><h3>p99 latency</h3><div id="slow" class="chart"></div></section>
             </div>
             <div id="nodes" class="grid"></div>
+            <section id="layout" class="card" hidden><h3>Slot map</h3><div id="slots"></div></section>
             <section class="card"><h3>Cluster snapshots</h3><div id="snapshots" class="grid"></div></section>
           </div>
           <footer class="quiet"><span id="release"></span><a href="/metrics">metrics</a><a href="/ready">readiness</a></footer>
@@ -204,6 +206,29 @@ enum DashboardPage {
             : [make("p", "quiet", "This node knows of no snapshots. Run kvctl snapshot take to create one.")]);
         }
 
+        // Draws the 16,384 slots as a bar with one colour per shard, and describes this shard's move.
+        function slots(all) {
+          place("layout").hidden = !all.shards;
+          if (!all.shards) return;
+          const bar = shape("svg", { viewBox: "0 0 16384 1", preserveAspectRatio: "none", role: "img", "aria-label": "The slots of each shard" });
+          const legend = make("div", "legend quiet");
+          for (const shard of all.shards) {
+            for (const [first, last] of shard.slots) {
+              bar.append(shape("rect", { x: first, width: last - first + 1, height: 1, fill: colour(shard.id + 1) },
+                shape("title", {}, `Shard ${shard.id}: slots ${first}-${last}`)));
+            }
+            const key = make("span", "key");
+            key.style.background = colour(shard.id + 1);
+            const total = shard.slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
+            legend.append(make("span", shard.available ? "head" : "head bad", key, `Shard ${shard.id}: ${count(total)} slots`));
+          }
+          const moves = all.moves.map((move) => make("p", move.failure ? "address bad" : "address",
+            `Moving slots ${move.slots} from shard ${move.from} to shard ${move.to}: ${move.phase}`
+              + (move.phase === "copying" ? `, ${Math.floor(move.permille / 10)}%` : "")
+              + `, ${count(move.keys)} keys, ${bytes(move.bytes)}.` + (move.failure ? ` Aborted: ${move.failure}` : "")));
+          place("slots").replaceChildren(bar, legend, ...moves);
+        }
+
         function show(all) {
           const down = all.nodes.filter((node) => !node.linked).map((node) => ` Node ${node.id} is unreachable.`).join("");
           const lost = (all.shards ?? []).filter((shard) => !shard.available).map((shard) => ` Shard ${shard.id} is unavailable.`).join("");
@@ -217,6 +242,7 @@ enum DashboardPage {
           chart("commands", "commandsHistory", count, 10, all);
           chart("slow", "slowHistory", time, 1000, all);
           place("nodes").replaceChildren(...all.nodes.map((node) => card(node, all)));
+          slots(all);
           snapshots(all);
           place("release").textContent = `Reported by node ${all.node}, version ${all.release}, term ${count(all.term)}`;
         }
