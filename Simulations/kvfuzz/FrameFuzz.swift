@@ -113,7 +113,7 @@ struct FrameFuzz: FuzzTarget {
             _ = KillOutcome(frame.payload)
             return nil
         case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof, .guestReads, .guestReplies,
-            .scriptKill:
+            .scriptKill, .keyInterests, .keyChanges, .slotMap:
             return nil
         }
     }

@@ -134,7 +134,7 @@ final class NodeComponents {
         let misses = MissedKeys(context: context, replica: replica, proposer: proposer)
         sharding = ShardComponents(
             context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
-            subscribers, blocked, bounced, deliveries, misses, writes, scripts, raft, snapshots)
+            subscribers, blocked, bounced, deliveries, misses, writes, scripts, raft, snapshots, tracker)
         transactions = Transactions(
             context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding.router)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions, sharding)

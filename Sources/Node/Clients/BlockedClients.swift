@@ -15,6 +15,8 @@ final class BlockedClients: NodeComponent {
     private let clients: ClientTable
     private let recorder: CommandRecorder
     private(set) var count: Int = 0
+    /// Returns true for a reply that the client must not get (`CrossShardWaits`).
+    var interceptsReply: (ByteView, ClientConnection) -> Bool = { _, _ in false }
     private let innerArguments: Arguments = Arguments()
 
     init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ recorder: CommandRecorder) {
@@ -89,6 +91,7 @@ final class BlockedClients: NodeComponent {
     func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
         guard let connection = clients.open(number) else { return }
         check(connection.proposalsInFlight > 0, "a command is answered once")
+        if delivery == 0 && interceptsReply(reply, connection) { return }
         if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
         if delivery != 0 && !host(of: connection).holdsDeliveryLease { return claim(delivery, connection, reply) }
         write(reply, to: connection, delivery: delivery)

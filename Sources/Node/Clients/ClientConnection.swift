@@ -23,6 +23,8 @@ final class ClientConnection {
         case replicas
         /// A command for several shards (`ShardRequests`).
         case shards
+        /// A blocking command for several shards has found no data (`CrossShardWaits`).
+        case keys
     }
 
     static let largeReplyBytes: Int = 16 << 10
@@ -124,7 +126,7 @@ final class ClientConnection {
     /// Set while the reply to a node-local command is deferred. No further input is dispatched until then.
     var waiting: Waiting?
     /// Whether it waits in a blocking command or in WAIT, possibly without a time limit.
-    var isInBlockingCommand: Bool { isBlocked || waiting == .replicas }
+    var isInBlockingCommand: Bool { isBlocked || waiting == .replicas || waiting == .keys }
     /// The command whose reply is deferred, kept for the statistics: its index in the command table, its arguments, and when it
     /// was dispatched.
     var deferredCommand: (index: Int, commandArguments: [[UInt8]], taken: Instant)?

@@ -70,7 +70,7 @@ final class ConnectionEvents: NodeComponent {
         halfClosed.append(id)
         guard let connection = clients[id] else { return }
         connection.hasInputEnded = true
-        if connection.isBlocked { blocked.closeHalfClosed(connection) }
+        if connection.isBlocked || connection.waiting == .keys { blocked.closeHalfClosed(connection) }
     }
 
     /// The client has closed in an orderly way. A message that was still in flight counts as not received.

@@ -51,6 +51,10 @@ package enum PeerFrameType: UInt8, Sendable {
     case scriptKillOutcome = 24
     /// The sender's `SlotMap`, once a slot has moved.
     case slotMap = 25
+    /// The keys or prefixes whose changes a guest wants to learn (`KeyNotice`).
+    case keyInterests = 26
+    /// A leader's report of such changes (`KeyNotice`).
+    case keyChanges = 27
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -61,7 +65,7 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
-            .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .challenge, .proof:
+            .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .keyInterests, .keyChanges, .challenge, .proof:
             false
         }
     }

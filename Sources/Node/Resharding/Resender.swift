@@ -213,8 +213,7 @@ final class Resender: NodeComponent {
         _ connection: ClientConnection
     ) -> Route {
         let error: String? = crossShard.refusal(
-            by: shards, arguments, bytes: arguments.byteCount, isWrite: true, mayGrow: command.scope != .write || space.mayGrow(command, arguments),
-            isTracked: connection.tracking != nil && !command.flags.contains(.write))
+            by: shards, arguments, bytes: arguments.byteCount, isWrite: true, mayGrow: command.scope != .write || space.mayGrow(command, arguments))
         if let error { return .refused(error) }
         if crossShard.mustWait(for: shards) { return .later }
         return .deferred { [self] in

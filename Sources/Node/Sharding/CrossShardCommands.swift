@@ -16,11 +16,14 @@ final class CrossShardCommands {
     private let watches: ShardWatches
     private let reads: CrossShardReads
     private let bounced: BouncedCommands
+    private let waits: CrossShardWaits
 
     init(
         _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ blocked: BlockedClients,
-        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ bounced: BouncedCommands
+        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ bounced: BouncedCommands,
+        _ waits: CrossShardWaits
     ) {
+        self.waits = waits
         (self.context, self.replica, self.space, self.clients, self.blocked) = (context, replica, space, clients, blocked)
         (self.forwarder, self.requests, self.sources, self.watches, self.bounced) = (forwarder, requests, sources, watches, bounced)
         reads = CrossShardReads(context, replica, clients, requests)
@@ -40,8 +43,7 @@ final class CrossShardCommands {
         // Values that travel take disk space, even if the command only reads them.
         let error: String? = refusal(
             by: shards, arguments, bytes: arguments.byteCount, isWrite: !isPlainRead,
-            mayGrow: space.mayGrow(command, arguments) || command.scope(of: arguments) == .read,
-            isTracked: connection.tracking != nil && !command.flags.contains(.write))
+            mayGrow: space.mayGrow(command, arguments) || command.scope(of: arguments) == .read)
         if let error { return clients.refuseInOrder(connection, error) }
         if mustWait(for: shards) { return .noCapacity }
         requests.begin(command, arguments, from: connection)
@@ -58,15 +60,13 @@ final class CrossShardCommands {
     }
 
     func refusal(ofWaiting command: Command, _ arguments: Arguments) -> String? {
-        guard command.flags.contains(.blocking), blocked.mayBlock(command, arguments) else { return nil }
-        return CrossShardParameters.refusal("a blocking command can't use keys of several shards yet")
+        // It would store the reply of an attempt that got nothing.
+        guard command.kind == .once, blocked.mayBlock(command, arguments) else { return nil }
+        return CrossShardParameters.refusal("a blocking command in KV.ONCE needs all its keys in one shard")
     }
 
     /// The error if a transaction can't begin now; otherwise nil.
-    func refusal(by shards: [ShardID], _ arguments: Arguments, bytes: Int, isWrite: Bool, mayGrow: Bool, isTracked: Bool)
-        -> String?
-    {
-        if isTracked { return CrossShardParameters.refusal("CLIENT TRACKING can't follow the keys of other shards yet") }
+    func refusal(by shards: [ShardID], _ arguments: Arguments, bytes: Int, isWrite: Bool, mayGrow: Bool) -> String? {
         let limits: CrossShardParameters = replica.machine.execution.crossShard
         if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
         // A request has two arguments of its own, and a MULTI block a third.
@@ -95,6 +95,7 @@ final class CrossShardCommands {
         _ kind: CommandBatch.ItemKind, _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID],
         for connection: ClientConnection
     ) {
+        if kind == .command && waits.begin(command, words, for: connection) { return }
         let (id, selected, arguments): (ConnectionID, Int, Arguments) = (connection.id, connection.database, Arguments())
         arguments.replace(with: words)
         arguments.replace(
@@ -118,6 +119,7 @@ final class CrossShardCommands {
             // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
             watches.release(watched, of: id)
             guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }
+            if let connection = clients.open(id.rawValue), waits.takesReply(reply, for: connection) { return }
             if let database, database != selected { clients[id]?.database = database }
             requests.finish(id) { $0.preformatted(reply) }
         }

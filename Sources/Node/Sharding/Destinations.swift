@@ -139,9 +139,10 @@ final class Destinations {
         case .sync where connection.listener != .cluster:
             return .refused("ERR SYNC copies only one shard, and only on the cluster port; 'kvctl export' copies all shards")
         case .clientTracking where arguments[2].equalsIgnoringCase("on"):
-            if connection.listener != .cluster { return unsupported("CLIENT TRACKING outside the cluster port") }
-            let redirects: Bool = (3..<arguments.count).contains { arguments[$0].equalsIgnoringCase("redirect") }
-            return redirects ? unsupported("CLIENT TRACKING with REDIRECT") : .anyShard
+            let followsGroups: Bool = (3..<arguments.count).contains {
+                arguments[$0].equalsIgnoringCase("groups") && !arguments[$0 - 1].equalsIgnoringCase("prefix")
+            }
+            return followsGroups && connection.listener != .cluster ? unsupported("CLIENT TRACKING with GROUPS") : .anyShard
         case .configSet where connection.transaction != nil && context.configuration.hasClusterParameter(matching: arguments):
             return .cluster
         default: return .anyShard

@@ -145,6 +145,9 @@ final class GuestReads: NodeComponent {
             if case .refused(let error) = outcome { writer.error(text: error) }
             return
         }
+        if GuestReadOptions(rawValue: item.connection).contains(.probe) {
+            return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies)
+        }
         guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
             command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
         else { return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read") }

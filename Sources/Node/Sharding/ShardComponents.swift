@@ -17,6 +17,9 @@ final class ShardComponents {
     let router: ShardRouter
     let resender: Resender
     let mover: SlotMover
+    let guestInterests: GuestInterests
+    let remoteInterests: RemoteInterests
+    let waits: CrossShardWaits
     let frames: ShardFrameRouter
 
     init(
@@ -25,7 +28,7 @@ final class ShardComponents {
         _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
         _ bounced: BouncedCommands,
         _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor,
-        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator
+        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ tracker: KeyTracker
     ) {
         (topology, self.links) = (context.topology, links)
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
@@ -38,8 +41,11 @@ final class ShardComponents {
         clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests, bounced)
         let sources: ScriptSources = ScriptSources(context, replica, proposer, forwarder)
         let watches: ShardWatches = ShardWatches(context, replica, proposer, clients, writes, forwarder, requests)
+        guestInterests = GuestInterests(context, replica, links, tracker)
+        remoteInterests = RemoteInterests(context, replica, clients, tracker, links, forwarder)
+        waits = CrossShardWaits(context, replica, clients, recorder, blocked, requests, bounced, remoteInterests)
         let crossShard: CrossShardCommands = CrossShardCommands(
-            context, replica, space, clients, blocked, forwarder, requests, sources, watches, bounced)
+            context, replica, space, clients, blocked, forwarder, requests, sources, watches, bounced, waits)
         killSender = ScriptKillSender(context, clients, recorder, links, requests)
         killReceiver = ScriptKillReceiver(context, replica, scripts, links)
         let destinations: Destinations = Destinations(context, replica, clients, links)
@@ -49,8 +55,14 @@ final class ShardComponents {
         mover = SlotMover(context, replica, proposer, directory, forwarder)
         router = ShardRouter(
             context, replica, clients, recorder, subscribers, writes, destinations, forwarder,
-            clusterWide, crossShard, watches, sources, killSender)
-        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots)
+            clusterWide, crossShard, watches, sources, killSender, waits, remoteInterests)
+        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots, guestInterests, remoteInterests)
+        remoteInterests.didChange = { [unowned waits] in waits.noteChange(of: $0) }
+        blocked.interceptsReply = { [unowned waits] in waits.takesReply($0, for: $1) }
+        tracker.didChange = { [unowned guestInterests, unowned waits] key in
+            guestInterests.noteChange(of: key)
+            waits.noteChange(of: key)
+        }
         links.transport.delegate = frames
         topology.didChange = { [unowned self, unowned context] wasSharded in
             if wasSharded != topology.isSharded { context.traits.setSharded(topology.isSharded) }
@@ -67,8 +79,11 @@ final class ShardComponents {
         visitor.visit(links)
         visitor.visit(reads)
         visitor.visit(host)
+        visitor.visit(guestInterests)
+        visitor.visit(waits)
         visitor.visit(resender)
         visitor.visit(mover)
+        visitor.visit(remoteInterests)
         visitor.visit(forwarder)
         visitor.visit(outbox)
         visitor.visit(killReceiver)

@@ -11,6 +11,8 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let forwarder: Forwarder
     private let killSender: ScriptKillSender
     private let killReceiver: ScriptKillReceiver
+    private let guestInterests: GuestInterests
+    private let remoteInterests: RemoteInterests
     private let raft: RaftDriver
     /// Nil if the cluster has too many shards for a snapshot. Every restart would be announced on all links for nothing.
     private let snapshots: SnapshotCoordinator?
@@ -18,8 +20,9 @@ final class ShardFrameRouter: PeerTransportDelegate {
     init(
         _ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder,
         _ killSender: ScriptKillSender, _ killReceiver: ScriptKillReceiver, _ raft: RaftDriver,
-        _ snapshots: SnapshotCoordinator
+        _ snapshots: SnapshotCoordinator, _ guestInterests: GuestInterests, _ remoteInterests: RemoteInterests
     ) {
+        (self.guestInterests, self.remoteInterests) = (guestInterests, remoteInterests)
         (self.killSender, self.killReceiver, self.raft) = (killSender, killReceiver, raft)
         self.snapshots = links.slots.shardCount <= SnapshotOptions.participantsMax ? snapshots : nil
         (self.context, self.links, self.directory, self.host, self.forwarder) = (context, links, directory, host, forwarder)
@@ -89,6 +92,8 @@ final class ShardFrameRouter: PeerTransportDelegate {
         case .guestReplies: return forwarder.receiveReplies(frame.payload, from: node.id.shard, on: link)
         case .scriptKill: return killReceiver.receiveRequest(frame.payload, from: node, on: link)
         case .scriptKillOutcome: return killSender.receiveOutcome(frame.payload, on: link)
+        case .keyInterests: return guestInterests.receive(frame.payload, from: node)
+        case .keyChanges: return remoteInterests.receive(frame.payload, from: node.id.shard, on: link)
         case .shardStatus:
             guard let status = ShardStatus(frame.payload) else { return false }
             links.take(status, from: node)

@@ -177,6 +177,8 @@ struct GuestReadOptions: OptionSet {
     static let stampOnly: GuestReadOptions = GuestReadOptions(rawValue: 8)
     /// The reply begins with a stamp that holds the `SlotSet.coverage` of the shard's slots.
     static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
+    /// The reply is a `KeyProbe`.
+    static let probe: GuestReadOptions = GuestReadOptions(rawValue: 32)
 }
 
 extension ByteBuffer {

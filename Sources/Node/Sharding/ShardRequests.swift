@@ -173,7 +173,9 @@ final class ShardRequests: NodeComponent {
         recorder.noteDeferredReply(connection, from: start)
         if connection.routing?.closesAfterReply == true { clients.closeAfterReply(connection) }
         clients.endWait(connection)
-        guard let queue = connection.routing?.bounces, exchange(&queue.isDeferred, with: false) else { return }
+        guard let queue = connection.routing?.bounces, exchange(&queue.isDeferred, with: false) else {
+            return connection.answeredCount &+= 1
+        }
         connection.proposalsInFlight -= 1
         clients.didAnswer(connection)
     }

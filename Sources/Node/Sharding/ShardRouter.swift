@@ -27,14 +27,18 @@ final class ShardRouter {
     private let watches: ShardWatches
     private let sources: ScriptSources
     private let kills: ScriptKillSender
+    private let waits: CrossShardWaits
+    private let interests: RemoteInterests
     private let own: ShardID
 
     init(
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ subscribers: Subscribers,
         _ writes: WriteSubmitter, _ destinations: Destinations, _ forwarder: Forwarder, _ clusterWide: ClusterWideCommands,
-        _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources, _ kills: ScriptKillSender
+        _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources, _ kills: ScriptKillSender,
+        _ waits: CrossShardWaits, _ interests: RemoteInterests
     ) {
+        (self.waits, self.interests) = (waits, interests)
         (self.context, self.replica, self.clients, self.recorder) = (context, replica, clients, recorder)
         (self.subscribers, self.writes, self.destinations, self.forwarder) = (subscribers, writes, destinations, forwarder)
         (self.clusterWide, self.sources, self.kills, own) = (clusterWide, sources, kills, context.id.shard)
@@ -58,6 +62,7 @@ final class ShardRouter {
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
         var shard: ShardID = own
         if command.placement == .unwatch && !prepareUnwatch(connection) { return .mustWait }
+        if command.placement == .blockedClient, let outcome = waits.unblock(command, arguments, from: connection) { return outcome }
         switch destinations.of(command, arguments, from: connection) {
         case .refused(let error): return refuse(command, connection, error)
         case .cluster: return clusterWide.take(command, arguments, from: connection)
@@ -81,7 +86,13 @@ final class ShardRouter {
         if command.placement != .firstKey, let outcome = prepare(command, arguments, from: connection, in: shard) {
             return outcome
         }
-        return session.map { forwarder.take(command, arguments, from: connection, to: $0) }
+        guard let session else { return nil }
+        let outcome: Dispatch = forwarder.take(command, arguments, from: connection, to: session)
+        if connection.tracking != nil && outcome == .taken && !connection.isIdle {
+            let position: UInt64 = connection.answeredCount + UInt64(connection.proposalsInFlight) - 1
+            interests.noteSent(command, arguments, by: connection, at: position, isTransaction: false)
+        }
+        return outcome
     }
 
     private func takeAcross(_ shards: [ShardID], _ command: Command, _ arguments: Arguments, from connection: ClientConnection)
@@ -90,7 +101,12 @@ final class ShardRouter {
         if !connection.isIdle { return .mustWait }
         if command.placement == .watch { return watches.watch(command, arguments, in: shards, from: connection) }
         let scripts: [[UInt8]] = noteScript(command, arguments, from: connection).map { [$0] } ?? []
-        return crossShard.take(command, arguments, in: shards, scripts: scripts, from: connection)
+        let outcome: Dispatch = crossShard.take(command, arguments, in: shards, scripts: scripts, from: connection)
+        if connection.tracking != nil && !connection.isIdle {
+            let isPlainRead: Bool = command.scope == .read && CommandSplit(command, arguments, context.topology.slots) != nil
+            interests.noteSent(command, arguments, by: connection, at: connection.answeredCount, isTransaction: !isPlainRead)
+        }
+        return outcome
     }
 
     /// Remembers the source of an EVAL, and returns the hash of an EVALSHA.
@@ -236,7 +252,7 @@ final class ShardRouter {
             needs.errorAcrossShards
             ?? crossShard.refusal(
                 by: needs.shards, transaction.commandArguments, bytes: transaction.bytes.count, isWrite: true,
-                mayGrow: transaction.mayGrow || !transaction.hasWrites, isTracked: connection.tracking != nil)
+                mayGrow: transaction.mayGrow || !transaction.hasWrites)
         return error.map { .abort(reason: $0) } ?? (crossShard.mustWait(for: needs.shards) ? .wait(.noCapacity) : .acrossShards)
     }
 
@@ -245,12 +261,14 @@ final class ShardRouter {
         _ transaction: QueuedTransaction, _ exec: Command, _ arguments: Arguments, watched: [ShardID],
         of connection: ClientConnection
     ) {
+        interests.noteSent(block: transaction.commandArguments, by: connection, at: connection.answeredCount, isTransaction: true)
         crossShard.execute(transaction, exec, arguments, watched: watched, from: connection)
     }
 
     /// Sends a closed transaction to another shard.
     func forward(_ transaction: QueuedTransaction, _ exec: Command, of connection: ClientConnection, to session: ShardSession) {
         if transaction.sharding.subscribes { forwarder.noteSubscriber(connection, in: session) }
+        interests.noteSent(block: transaction.commandArguments, by: connection, at: connection.nextPosition, isTransaction: false)
         forwarder.write(.transaction, exec, transaction.commandArguments, from: connection, in: session)
     }
 }

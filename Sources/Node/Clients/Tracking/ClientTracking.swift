@@ -35,6 +35,11 @@ final class ClientTracking {
     private var cachingPositions: RingBuffer<UInt64> = RingBuffer()
     /// The BCAST prefixes, sorted.
     var prefixes: [[UInt8]] = []
+    /// `KeyTracker.prefixChanges` when it last got a prefix; 0 if it has none.
+    var prefixesAddedIn: UInt64 = 0
+    var remoteReads: ReadsInFlight = ReadsInFlight()
+    /// It is in `KeyTracker.remoteReaders`.
+    var isRemoteReader: Bool = false
 
     /// The tracking flags in CLIENT LIST.
     var marks: String { "t" + (isBroken ? "R" : "") + (options.contains(.broadcasts) ? "B" : "") }

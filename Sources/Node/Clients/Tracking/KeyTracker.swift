@@ -8,7 +8,26 @@ import RESP
 ///
 /// A key is tracked before the read is executed. A change is reported when its entry is applied, after the reply of the command
 /// that made it. Both follow the state machine's order, so a reply with an old value never comes after its invalidation.
+///
+/// The changes of other shards come from `RemoteInterests`, and are not ordered with replies (`ReadsInFlight`).
 final class KeyTracker: NodeComponent {
+    /// Who needs the changes of this shard's keys, besides the tracking clients.
+    struct Observers: OptionSet {
+        let rawValue: UInt8
+
+        /// `GuestInterests`.
+        static let guests: Observers = Observers(rawValue: 1)
+        /// `CrossShardWaits`.
+        static let waits: Observers = Observers(rawValue: 2)
+    }
+
+    var observers: Observers = [] { didSet { if observers.isEmpty != oldValue.isEmpty { updateReports() } } }
+    /// Gets each changed key while there are observers; nil for all keys.
+    var didChange: (ByteView?) -> Void = { _ in }
+    /// Counts the changes of `prefixes`.
+    private(set) var prefixChanges: UInt64 = 0
+    /// The clients whose `ClientTracking.remoteReads` may not be empty.
+    private var remoteReaders: [ConnectionID] = []
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -46,7 +65,7 @@ final class KeyTracker: NodeComponent {
             connection.tracking = tracking
             if clientCount == 0 { keys = TrackingTable(seed: context.random.next()) }
             clientCount += 1
-            replica.reportChanges(true)
+            updateReports()
         }
         let changesGroups: Bool = tracking.options.contains(.groups) != options.contains(.groups)
         tracking.options = options
@@ -58,6 +77,8 @@ final class KeyTracker: NodeComponent {
         for prefix in wanted.isEmpty ? [[]] : wanted where !prefixes.has(prefix, connection.id.rawValue) {
             tracking.prefixes.append(prefix)
             prefixes.add(prefix, connection.id.rawValue)
+            prefixChanges += 1
+            tracking.prefixesAddedIn = prefixChanges
         }
         tracking.prefixes = tracking.prefixes.ordered { $0.lexicographicallyPrecedes($1) }
     }
@@ -66,13 +87,17 @@ final class KeyTracker: NodeComponent {
     func stop(_ connection: ClientConnection) {
         guard let tracking = connection.tracking else { return }
         prefixes.remove(connection.id.rawValue, tracking.prefixes)
+        if !tracking.prefixes.isEmpty { prefixChanges += 1 }
         connection.tracking = nil
         if tracking.options.contains(.groups) { updateGroupReports() }
         clientCount -= 1
         if clientCount > 0 { return }
         keys.removeAll()
-        replica.reportChanges(false)
+        (displaced, remoteReaders) = ([], [])
+        updateReports()
     }
+
+    private func updateReports() { replica.reportChanges(clientCount > 0 || !observers.isEmpty) }
 
     private func updateGroupReports() {
         replica.reportGroupChanges(clients.all.contains { $0.tracking?.options.contains(.groups) == true })
@@ -80,7 +105,7 @@ final class KeyTracker: NodeComponent {
 
     /// Tells each new leader whether this node has tracking clients. If it has, the leader announces commits to it at once.
     func afterProposing() {
-        let isTracking: Bool = clientCount > 0
+        let isTracking: Bool = clientCount > 0 || observers.contains(.waits)
         if isTracking == (reportedTerm != nil) && (!isTracking || reportedTerm == replica.raft.term) { return }
         guard replica.raft.leader != nil else { return }
         reportedTerm = isTracking ? replica.raft.term : nil
@@ -115,7 +140,7 @@ final class KeyTracker: NodeComponent {
         }
     }
 
-    private static func isRead(_ command: Command) -> Bool {
+    static func isRead(_ command: Command) -> Bool {
         command.flags.contains(.readonly) && !command.flags.contains(.pubsub) && !command.categories.contains(.scripting)
     }
 
@@ -134,6 +159,35 @@ final class KeyTracker: NodeComponent {
         if let forgotten = keys.add(key, client) { displaced.append(forgotten) }
     }
 
+    // MARK: reads in other shards
+
+    /// Notes a key of a command that has been sent, and whose reply will be at `position`.
+    ///
+    /// - Parameter isStale: a change of the key may go unreported, so it is invalidated after the reply.
+    func noteRemoteRead(of key: ByteView, by connection: ClientConnection, at position: UInt64, tracks: Bool, isStale: Bool) {
+        guard let tracking = connection.tracking else { return }
+        if tracks { track(key, connection.id.rawValue) }
+        tracking.remoteReads.add(key.array, at: position, isStale: isStale)
+        if !exchange(&tracking.isRemoteReader, with: true) { remoteReaders.append(connection.id) }
+    }
+
+    /// Repeats the invalidations that may have overtaken a reply.
+    private func finishRemoteReads() {
+        for id in exchange(&remoteReaders, with: []) {
+            guard let connection = clients[id], let tracking = connection.tracking, tracking.isRemoteReader else { continue }
+            let stale: [[UInt8]]? = tracking.remoteReads.takeStaleKeys(answered: connection.answeredCount)
+            if stale?.isEmpty != true {
+                sendInvalidation(connection, tracking) { writer in
+                    guard let stale else { return writer.null() }
+                    writer.array(stale.count)
+                    for key in stale { key.withView { writer.bulk($0) } }
+                }
+            }
+            tracking.isRemoteReader = !tracking.remoteReads.isEmpty
+            if tracking.isRemoteReader { remoteReaders.append(id) }
+        }
+    }
+
     // MARK: invalidations
 
     /// Invalidates the changed keys among `deliveries`. A pending read is noted at its position, because it has seen the changes before it.
@@ -148,9 +202,14 @@ final class KeyTracker: NodeComponent {
             }
             switch delivery {
             case .changedKey(let range, let waiter):
-                keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? writer)
-            case .changedAll: invalidateAll()
-            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit, .bounced,
+                let key: ByteView = deliveries.bytes.view.slice(range.lowerBound, range.count)
+                keyChanged(key, by: waiter ?? writer)
+                if !observers.isEmpty { didChange(key) }
+            case .changedAll:
+                invalidateAll()
+                if !observers.isEmpty { didChange(nil) }
+            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit,
+                .bounced,
                 .channelMoved:
                 break
             }
@@ -159,7 +218,7 @@ final class KeyTracker: NodeComponent {
         pendingReads.removeAll()
     }
 
-    private func keyChanged(_ key: ByteView, by writer: UInt64) {
+    func keyChanged(_ key: ByteView, by writer: UInt64) {
         if !prefixes.all.isEmpty { prefixes.changed(key, by: writer) }
         // A NOLOOP client keeps its copy after its own write, so it stays tracked for the next change.
         let keepsCopy: Bool = writer != 0 && clients[writer]?.tracking?.options.contains(.noLoop) == true
@@ -170,6 +229,7 @@ final class KeyTracker: NodeComponent {
         guard let connection = clients[number], let tracking = connection.tracking, !tracking.options.contains(.broadcasts) else {
             return
         }
+        tracking.remoteReads.noteChange(of: key, answered: connection.answeredCount)
         sendInvalidation(connection, tracking) { writer in
             writer.array(1)
             writer.bulk(key)
@@ -189,6 +249,9 @@ final class KeyTracker: NodeComponent {
                 let changes =
                     tracking.options.contains(.noLoop) ? prefix.changes.filter { $0.changedBy != number } : prefix.changes
                 if changes.isEmpty { continue }
+                for change in changes where tracking.isRemoteReader {
+                    change.key.withView { tracking.remoteReads.noteChange(of: $0, answered: connection.answeredCount) }
+                }
                 sendInvalidation(connection, tracking) { writer in
                     writer.array(changes.count)
                     for change in changes { change.key.withView { writer.bulk($0) } }
@@ -198,12 +261,21 @@ final class KeyTracker: NodeComponent {
     }
 
     /// Invalidates all keys. Used when databases were flushed or swapped, or when the changed keys are unknown.
-    func invalidateAll() {
+    ///
+    /// - Parameter distrustsCommandsInFlight: they may be bounced to a shard that doesn't track their keys.
+    func invalidateAll(distrustsCommandsInFlight: Bool = false) {
         if clientCount == 0 { return }
         keys.removeAll()
-        for connection in clients.ordered {
-            if let tracking = connection.tracking { sendInvalidation(connection, tracking) { $0.null() } }
-        }
+        for connection in clients.ordered { invalidateAll(of: connection, distrustsCommandsInFlight: distrustsCommandsInFlight) }
+    }
+
+    func invalidateAll(of connection: ClientConnection, distrustsCommandsInFlight: Bool = false) {
+        guard let tracking = connection.tracking else { return }
+        sendInvalidation(connection, tracking) { $0.null() }
+        if connection.isIdle || !distrustsCommandsInFlight && !tracking.isRemoteReader { return }
+        let first: UInt64 = connection.answeredCount
+        tracking.remoteReads.noteChangeOfAllKeys(unanswered: first..<max(first + 1, connection.nextPosition))
+        if !exchange(&tracking.isRemoteReader, with: true) { remoteReaders.append(connection.id) }
     }
 
     /// Runs after the turn's replies: a client must not get an invalidation for a value that it has yet to receive.
@@ -219,6 +291,7 @@ final class KeyTracker: NodeComponent {
             guard let oldest = keys.removeOldest() else { unreachable("a tracking table over its limit is not empty") }
             invalidate(oldest)
         }
+        if !remoteReaders.isEmpty { finishRemoteReads() }
     }
 
     /// Without a leader this node receives no changes, so it invalidates all keys after `cachesWithoutLeader`.

@@ -1,0 +1,298 @@
+import Base
+import Database
+import RESP
+
+/// Runs the blocking commands whose keys are in several shards (docs/internals/cross-shard-waits.md).
+///
+/// A wait *probes* its keys with reads. If one has data, it makes an *attempt*: the command for that key alone, with a timeout of 1 ms.
+/// The attempt is an ordinary command of the connection, and its reply goes to the client unless it is empty. If no key has data, the
+/// wait sleeps until one changes. No shard stores anything for it.
+final class CrossShardWaits: NodeComponent {
+    /// Wake-ups may be lost, so the first wait of each line also probes this often.
+    private static let retryInterval: Nanoseconds = .milliseconds(1_000)
+    /// The timers of all waits are checked together, at most this often.
+    private static let timerResolution: Nanoseconds = .milliseconds(10)
+    /// The most waits that one probe wakes when it finds several elements.
+    private static let burstMax: Int = 16
+    /// After this many empty attempts in a row, a wait pauses before it probes again.
+    private static let missesMax: Int = 3
+    private static let emptyReplies: [[UInt8]] = ["*-1\r\n", "$-1\r\n", "_\r\n"].map { Array($0.utf8) }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let blocked: BlockedClients
+    private let requests: ShardRequests
+    private let bounced: BouncedCommands
+    private let interests: RemoteInterests
+    /// By connection.
+    private var waits: NumberMap<CrossShardWait> = NumberMap()
+    private var byteCount: Int = 0
+    private var lines: WaitLines = WaitLines()
+    private var woken: [CrossShardWait] = []
+    private var attempting: [CrossShardWait] = []
+    private var timersDue: Instant = .never
+    /// The waits whose CLIENT UNBLOCK waits for the outcome of an attempt.
+    private var unblocked: [CrossShardWait] = []
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
+        _ blocked: BlockedClients,
+        _ requests: ShardRequests, _ bounced: BouncedCommands, _ interests: RemoteInterests
+    ) {
+        (self.context, self.replica, self.clients, self.recorder, self.blocked) = (context, replica, clients, recorder, blocked)
+        (self.requests, self.bounced, self.interests) = (requests, bounced, interests)
+    }
+
+    // MARK: beginning and ending
+
+    /// Takes a command for which the connection waits in `ShardRequests`. Returns false if it must run as a transaction: it never
+    /// blocks, or it is an attempt.
+    func begin(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection) -> Bool {
+        guard command.flags.contains(.blocking), attempt(of: connection) == nil, let parsed = BlockingCommand(command, words)
+        else { return false }
+        if let earlier = waits[connection.id.rawValue] { end(earlier) }
+        let wait: CrossShardWait = CrossShardWait(parsed, of: connection, now: context.now.instant)
+        takeBack(connection, for: wait)
+        if let error = limitError(for: wait) {
+            requests.finish(connection.id) { $0.error(text: error) }
+            return true
+        }
+        waits[connection.id.rawValue] = wait
+        byteCount += wait.byteCount
+        lines.add(wait)
+        probe(wait, connection)
+        return true
+    }
+
+    private func limitError(for wait: CrossShardWait) -> String? {
+        if wait.command.keys.count > Execution.keysPerWaiterMax {
+            return "ERR a command may wait for \(Execution.keysPerWaiterMax) keys at most, not for \(wait.command.keys.count)"
+        }
+        if byteCount + wait.byteCount <= Execution.waiterBytesMax { return nil }
+        return "ERR the commands that wait for data would have more than \(Execution.waiterBytesMax) bytes, which is the limit"
+    }
+
+    /// Leaves the connection with nothing in flight. No later command is in flight either, because they wait for a blocking one.
+    private func takeBack(_ connection: ClientConnection, for wait: CrossShardWait) {
+        if let queue = connection.routing?.bounces, exchange(&queue.isDeferred, with: false) { connection.proposalsInFlight -= 1 }
+        (connection.waiting, connection.skipsReply) = (wait.isBlocked ? .keys : .shards, wait.discards)
+    }
+
+    private func finish(_ wait: CrossShardWait, _ reply: (ReplyWriter) -> Void) {
+        // The blocked time does not count as latency.
+        if wait.isBlocked { clients[wait.connection]?.deferredCommand?.taken = context.now.instant }
+        end(wait)
+        requests.finish(wait.connection, reply)
+    }
+
+    private func end(_ wait: CrossShardWait) {
+        if exchange(&wait.phase, with: .ended) == .ended { return }
+        _ = waits.removeValue(forKey: wait.connection.rawValue)
+        byteCount -= wait.byteCount
+        lines.remove(wait).forEach(wake)
+    }
+
+    /// Ends the wait if its connection has closed.
+    private func connection(of wait: CrossShardWait) -> ClientConnection? {
+        if let connection = clients.open(wait.connection.rawValue) { return connection }
+        end(wait)
+        return nil
+    }
+
+    /// Nil unless the command is a valid CLIENT UNBLOCK for one of the waits.
+    func unblock(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        let isError: Bool = arguments.count == 4 && arguments[3].equalsIgnoringCase("error")
+        guard isError || arguments.count == 3 || arguments.count == 4 && arguments[3].equalsIgnoringCase("timeout"),
+            let number = parseInteger(arguments[2]), let wait = waits[UInt64(bitPattern: number)],
+            self.connection(of: wait)?.answeredCount == wait.position
+        else { return nil }
+        if !connection.isIdle { return .mustWait }
+        if wait.phase == .attempting {
+            if !unblocked.contains(where: { $0 === wait }) { unblocked.append(wait) }
+            return .noCapacity
+        }
+        finish(wait) { if isError { $0.error("UNBLOCKED client unblocked via CLIENT UNBLOCK") } else { $0.nullArray() } }
+        connection.beginReply()
+        recorder.noteDispatched(command, arguments, from: connection)
+        clients.replyInOrder(connection) { $0.integer(1) }
+        return .taken
+    }
+
+    // MARK: probing
+
+    private func probe(_ wait: CrossShardWait, _ connection: ClientConnection) {
+        let keys: [[UInt8]] = Array(wait.command.keys)
+        let owners: [ShardID] = keys.map { $0.withView { context.topology.slots.owner(of: $0) } }
+        (wait.phase, wait.isOutdated, wait.round) = (.probing, false, wait.round + 1)
+        if wait.isBlocked && context.lifecycle.isStopping { return sleep(wait, connection) }
+        if let error = requests.refusal(by: Set(owners).ordered(), bytes: 0, isWrite: false, mayGrow: false) {
+            return wait.isBlocked && error.hasPrefix("BUSY") ? sleep(wait, connection) : finish(wait) { $0.error(text: error) }
+        }
+        guard let command = replica.table.find(ByteView("type")) else { unreachable("every command table has TYPE") }
+        wait.findings = Array(repeating: .unanswered, count: keys.count)
+        let (arguments, round): (Arguments, Int) = (Arguments(), wait.round)
+        for (position, key) in keys.enumerated() {
+            key.withView(interests.awaitChange)
+            arguments.replace(with: KeyProbe.words(key: key, group: wait.command.group))
+            requests.read(command, arguments, in: owners[position], for: connection, options: .probe) { [unowned self] reply in
+                if wait.round == round && wait.phase == .probing { take(reply ?? .empty, at: position, of: wait) }
+            }
+        }
+    }
+
+    private func take(_ reply: ByteView, at position: Int, of wait: CrossShardWait) {
+        guard let connection = connection(of: wait) else { return }
+        if reply.rawBuffer.starts(with: "-CLUSTERDOWN".utf8) { return finish(wait) { $0.preformatted(reply) } }
+        if let probe = KeyProbe(reply) {
+            let count: Int = wait.command.take(probe, at: position, isBlocked: wait.isBlocked)
+            wait.findings[position] = count > 0 ? .data(clients: count) : .nothing
+        } else {
+            let isSkipped: Bool = wait.attempted.contains(position) || wait.command.isUnresolved(position)
+            wait.findings[position] = isSkipped ? .nothing : .unknown
+        }
+        guard let first = wait.findings.firstIndex(where: { $0 != .nothing }) else {
+            wait.misses = 0
+            return sleep(wait, connection)
+        }
+        if wait.findings[first] == .unanswered { return }
+        if !wait.command.readsAllKeys { return attempt([first], of: wait, connection) }
+        if wait.findings.contains(.unanswered) { return }
+        attempt(wait.findings.indices.filter { wait.findings[$0] != .nothing }, of: wait, connection)
+    }
+
+    // MARK: attempts
+
+    /// `Resender` routes the attempt, and follows a move of its slot.
+    private func attempt(_ positions: [Int], of wait: CrossShardWait, _ connection: ClientConnection) {
+        // Its user has been deleted.
+        if connection.routing?.closesAfterReply == true { return close(wait, connection) }
+        wait.phase = .attempting
+        wait.attempted.formUnion(positions.filter { wait.findings[$0] == .unknown })
+        attempting.append(wait)
+        bounced.retry(.command, wait.command.attempt(at: positions), database: wait.database, watched: [], of: wait.connection)
+        if let queue = connection.routing?.bounces {
+            // It has not been bounced, so it needs no pause.
+            for entry in exchange(&queue.returned, with: []) { queue.waiting.append(entry) }
+            (queue.position, queue.notBefore) = (nil, context.now.instant)
+        }
+        guard case .data(let count) = wait.findings[positions[0]], count > 1 else { return }
+        let key: [UInt8] = wait.command.keys[wait.command.keys.startIndex + positions[0]]
+        for other in lines.first(min(count, CrossShardWaits.burstMax), for: key, like: wait) where other.phase == .sleeping {
+            wake(other)
+        }
+    }
+
+    private func attempt(of connection: ClientConnection) -> CrossShardWait? {
+        waits[connection.id.rawValue].flatMap { $0.phase == .attempting && $0.position == connection.answeredCount ? $0 : nil }
+    }
+
+    /// Returns true if the reply is the empty one of an attempt, and must not be sent.
+    func takesReply(_ reply: ByteView, for connection: ClientConnection) -> Bool {
+        guard reply.count <= 5, let wait = attempt(of: connection), CrossShardWaits.emptyReplies.contains(reply.array) else {
+            return false
+        }
+        if connection.isBlocked {
+            blocked.unblock(connection)
+            (connection.proposalsInFlight, connection.skippedProposal) = (connection.proposalsInFlight - 1, 0)
+        }
+        takeBack(connection, for: wait)
+        attempting.removeAll { $0 === wait }
+        (wait.phase, wait.misses) = (.sleeping, wait.misses + 1)
+        if wait.isBlocked { timersDue = min(timersDue, wait.deadline) }
+        if wait.misses < CrossShardWaits.missesMax { wake(wait) } else { sleep(wait, connection) }
+        return true
+    }
+
+    /// Ends the waits whose attempts have been answered.
+    private func followAttempts() {
+        for wait in exchange(&attempting, with: []) where wait.phase == .attempting {
+            if connection(of: wait)?.answeredCount == wait.position { attempting.append(wait) } else { end(wait) }
+        }
+    }
+
+    private func releaseUnblocks() {
+        if unblocked.allSatisfy({ $0.phase == .attempting }) { return }
+        unblocked.removeAll()
+        clients.capacityIsFree()
+        context.isTurnWanted = true
+    }
+
+    // MARK: sleeping
+
+    private func sleep(_ wait: CrossShardWait, _ connection: ClientConnection) {
+        let now: Instant = context.now.instant
+        if wait.deadline <= now { return finish(wait) { $0.nullArray() } }
+        if connection.hasInputEnded || connection.routing?.closesAfterReply == true { return close(wait, connection) }
+        (wait.phase, wait.isBlocked, wait.attempted, connection.waiting) = (.sleeping, true, [], .keys)
+        clients.regulateReading(connection)
+        // Entries that are added before `$` is resolved are never read.
+        let isUnresolved: Bool = (0..<wait.command.keys.count).contains(where: wait.command.isUnresolved)
+        if isUnresolved || wait.misses > 0 {
+            wait.retryAt = now + .milliseconds(1 << min(max(wait.misses, CrossShardWaits.missesMax), 10))
+        } else {
+            wait.retryAt = lines.isFirst(wait) ? now + CrossShardWaits.retryInterval : .never
+        }
+        timersDue = min(timersDue, wait.retryAt, wait.deadline)
+        if wait.isOutdated { wake(wait) }
+    }
+
+    private func close(_ wait: CrossShardWait, _ connection: ClientConnection) {
+        clients.close(connection, .afterOutput)
+        end(wait)
+    }
+
+    /// Call when a key has changed in any shard; nil if any key may have changed.
+    func noteChange(of key: ByteView?) {
+        if lines.isEmpty { return }
+        (key.map { lines.followers(of: $0.array) } ?? waits.values.filter(lines.isFirst)).forEach(wake)
+    }
+
+    /// It may run while an entry is applied, so the probes wait for the next turn.
+    private func wake(_ wait: CrossShardWait) {
+        wait.isOutdated = true
+        if wait.phase != .sleeping { return }
+        wait.phase = .woken
+        woken.append(wait)
+    }
+
+    // MARK: the end of a turn
+
+    /// Runs before `Resender` sends the attempts.
+    func beforeProposing() {
+        if !attempting.isEmpty { followAttempts() }
+        if timersDue <= context.now.instant { runTimers() }
+        if woken.isEmpty { return }
+        for wait in exchange(&woken, with: []) where wait.phase == .woken {
+            if let connection = connection(of: wait) { probe(wait, connection) }
+        }
+    }
+
+    func afterProposing() {
+        if !attempting.isEmpty { followAttempts() }
+        if !unblocked.isEmpty { releaseUnblocks() }
+    }
+
+    var activeDeadline: Instant { woken.isEmpty ? timersDue : context.now.instant }
+
+    private func runTimers() {
+        let now: Instant = context.now.instant
+        var next: Instant = .never
+        for wait in waits.values where wait.phase != .ended && connection(of: wait) != nil {
+            // The first round of probes, and an attempt, end regardless of the timeout.
+            if !wait.isBlocked || wait.phase == .attempting { continue }
+            if wait.deadline <= now {
+                finish(wait) { $0.nullArray() }
+                continue
+            }
+            if wait.phase == .sleeping && wait.retryAt <= now { wake(wait) }
+            next = min(next, wait.deadline, wait.phase == .sleeping ? wait.retryAt : .never)
+        }
+        timersDue = max(next, now + CrossShardWaits.timerResolution)
+    }
+
+    var leak: String? {
+        waits.values.contains { clients.open($0.connection.rawValue) != nil } ? "a wait for several shards" : nil
+    }
+}
