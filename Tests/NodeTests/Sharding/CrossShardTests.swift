@@ -141,7 +141,7 @@ import Testing
     }
 
     @Test func unsupportedCommandsAreRefused() {
-        #expect(cluster.call("BLPOP a b 1").hasPrefix("-CROSSSLOT a blocking command"))
+        #expect(cluster.call("KV.ONCE id BLPOP a b 1").hasPrefix("-CROSSSLOT a blocking command in KV.ONCE"))
         #expect(cluster.call("MULTI", "BLPOP a b 1", "EXEC").hasSuffix("*1 *-1"))
         #expect(
             cluster.call("MULTI", "INCR a", "SUBSCRIBE x", "EXEC").contains(
@@ -154,6 +154,6 @@ import Testing
         #expect(
             cluster.call("MGET a b", "MSET b 1 a 1", "SWAPDB 0 1", to: .cluster).hasPrefix(
                 "-MOVED 15495 10.0.2.1:7200 +OK -ERR SWAPDB"))
-        #expect(cluster.call("CLIENT TRACKING on", "MGET b a", to: .cluster).contains("CLIENT TRACKING can't follow") && isIdle)
+        #expect(cluster.call("CLIENT TRACKING on BCAST GROUPS").contains("does not support CLIENT TRACKING with GROUPS") && isIdle)
     }
 }
