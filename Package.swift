@@ -180,7 +180,7 @@ let package = Package(
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
-        tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Client", "Transfer", "Administration"]),
+        tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Database", "Commands", "Client", "Transfer", "Administration"]),
         // Tests with real processes and connections. They need the programs in the same build directory.
         tests(
             "ClusterTests",

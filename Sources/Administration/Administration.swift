@@ -1,7 +1,7 @@
 // Administration: the commands of kvctl, the operator's tool.
 //
-// It runs local clusters of `kvd` processes, shows node status, changes membership, sends Redis commands, runs benchmarks,
-// takes, verifies and restores snapshots, imports and exports RDB files, and inspects the log of a stopped node.
+// It runs local clusters of `kvd` processes, shows node status, changes membership, moves slots, sends Redis commands, runs
+// benchmarks, takes, verifies and restores snapshots, imports and exports RDB files, and inspects the log of a stopped node.
 //
 // It never modifies an existing node's files: restore and recovery create a new cluster directory. Help works without a running
 // cluster. Results go to standard output and errors to standard error. The exit code is 0, 1 (failure) or 64 (usage error).
@@ -10,8 +10,8 @@
 // request belongs in `Client` or `Transfer`.
 //
 // Start with `Tool`, which declares all commands, and `CommandScope`, which decides the global options of each. The commands
-// are in Commands/ or in the directory of their topic: Cluster/ (local processes), Members/, Status/, Top/, Bench/, Snapshot/,
-// Log/ and Recovery/.
+// are in Commands/ or in the directory of their topic: Cluster/ (local processes), Members/, Shards/, Status/, Top/, Bench/,
+// Snapshot/, Log/ and Recovery/.
 
 import ArgumentParsing
 import Client

@@ -10,6 +10,7 @@ package enum Tool {
     package enum Action: Sendable {
         case up, status, down, kill, pause, resume, start, addNode, removeNode
         case listMembers, addMember, removeMember, replaceMember
+        case listShards, checkShards, addShard, removeShard, moveSlots, rebalance, abortMoves, addLocalShard, removeLocalShard
         case transferLeader
         case health
         case bench
@@ -45,6 +46,15 @@ package enum Tool {
             case .addMember: try MemberCommands.add(values)
             case .removeMember: try MemberCommands.remove(values)
             case .replaceMember: try MemberCommands.replace(values)
+            case .listShards: try ShardTable.run(values)
+            case .checkShards: try ShardCommands.check(values)
+            case .addShard: try ShardCommands.add(values)
+            case .removeShard: try ShardCommands.remove(values)
+            case .moveSlots: try ShardCommands.move(values)
+            case .rebalance: try ShardCommands.rebalance(values)
+            case .abortMoves: try ShardCommands.abort(values)
+            case .addLocalShard: try ClusterShardResize.add(values)
+            case .removeLocalShard: try ClusterShardResize.remove(values)
             case .transferLeader: try TransferCommand.run(values)
             case .bench: try BenchCommand.run(values)
             case .importFile: try ImportOptions.run(values)
@@ -92,7 +102,7 @@ package enum Tool {
         "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes in each shard.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let shards: Option<Int> = Option(
-        "shards", default: 1, help: "Number of shards. It is fixed when the cluster is created.",
+        "shards", default: 1, help: "Number of shards of a new cluster.",
         problem: between(1, ShardID.countMax))
     static let restoredNodes = Option<Int>(
         "nodes", help: "Number of nodes in each shard. Defaults to the number of voters in the original cluster.",
@@ -214,7 +224,7 @@ package enum Tool {
     static let noFill = Flag("no-fill", help: "Don't populate the keys before a read workload.")
     static let seed = Option<UInt64>("seed", default: 1, help: "Random seed for keys and values.")
 
-    private static func between(_ least: Int, _ most: Int) -> @Sendable (Int) -> String? {
+    static func between(_ least: Int, _ most: Int) -> @Sendable (Int) -> String? {
         { $0 < least || $0 > most ? "a number from \(least) to \(most)" : nil }
     }
 
@@ -284,6 +294,8 @@ package enum Tool {
                         "remove", on: .machine, abstract: "Permanently removes a node from the running cluster.",
                         declares: [node],
                         action: .removeNode),
+                    ShardOptions.addLocal,
+                    ShardOptions.removeLocal,
                 ]),
             ToolCommand(
                 "member", abstract: "Lists and changes the members of a local or remote cluster.",
@@ -311,6 +323,7 @@ package enum Tool {
                             "Use it to replace a failed or retired machine. Start the new node while this command waits (600 s by default; see --wait).",
                         declares: [voterWait, node, memberAddress], action: .replaceMember),
                 ]),
+            ShardOptions.command,
             ToolCommand(
                 "status", on: .server, abstract: "Shows each node's role, term, commit and applied index, lag and log size.",
                 action: .status),

@@ -1,0 +1,141 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+import Glibc
+import RESP
+
+/// Starts moves and watches them. The shards execute a move by themselves, so kvctl keeps no state and may be killed at any time.
+struct MoveRunner {
+    static let attemptsMax: Int = 5
+    /// The reasons that another attempt may not meet. An operator's abort is not among them.
+    private static let passingFailures: [String] = [
+        "flushed or swapped", "SWAPDB is running", "were paused", "in another move", "is new",
+    ]
+    /// After this time without a sign of a started move, another move is taken to have replaced it.
+    private static let appearanceTimeout: Nanoseconds = .milliseconds(5000)
+
+    let service: ShardService
+    let isShown: Bool
+    private let isDryRun: Bool
+    private let options: [String]
+
+    init(_ service: ShardService, _ values: Values) {
+        (self.service, isShown, isDryRun) = (service, !values[Tool.json], values[ShardOptions.dryRun])
+        options = ["RATE", "\(values[ifGiven: ShardOptions.rate]?.bytes ?? 0)", "MAXPAUSE", "\(values[ShardOptions.maxPause])"]
+    }
+
+    /// Waits for the moves under way, and returns the state of all shards, in which each slot has one owner.
+    func settled() throws(Failure) -> [ShardProgress] {
+        try service.wait(orFail: "the shards don't agree on their slots; see 'kvctl shard list'") {
+            () throws(Failure) -> [ShardProgress]? in
+            var all: [ShardProgress] = try service.progress()
+            while let busy = all.first(where: { !$0.isIdle }) {
+                if isShown { Console.output("waiting for the move of \(busy.move.title)…\n") }
+                _ = try waitUntilIdle(busy.shard)
+                all = try service.progress()
+            }
+            let covered: SlotSet = SlotSet(all.flatMap(\.slots.ranges))
+            return covered == .all && all.reduce(0) { $0 + $1.slots.count } == KeySlot.count ? all : nil
+        }
+    }
+
+    /// Prints the plan and, unless this is a dry run, executes it. Returns the JSON fields of the result.
+    func run(_ moves: [PlannedMove], sizes: SlotSizes) throws(Failure) -> [(String, String)] {
+        if isShown && !moves.isEmpty {
+            let rows: [[String]] = moves.map { move in
+                [
+                    "\(move.source)", "\(move.target)", "\(move.slots.count)", "\(sizes.keys(in: move.slots))",
+                    byteSize(Int64(sizes.bytes(in: move.slots))), move.slots.summary,
+                ]
+            }
+            Console.output(TextTable(["FROM", "TO", "SLOTS", "KEYS", "DATA", "RANGES"], rows).text)
+        }
+        for (number, move) in zip(1..., moves) where !isDryRun {
+            let began: Instant = monotonicNow()
+            try execute(move)
+            let seconds: String = fixed(Double((monotonicNow() - began).rawValue) / 1e9, 1)
+            let title: String = "\(counted(move.slots.count, "slot")) from shard \(move.source) to \(move.target)"
+            if isShown { Console.output("moved \(title) in \(seconds) s (\(number) of \(moves.count))\n") }
+        }
+        if isShown && isDryRun { Console.output("this was a dry run; nothing was changed\n") }
+        let list: [String] = moves.map { move in
+            JSON.object([
+                ("source", "\(move.source)"), ("target", "\(move.target)"), ("slots", JSON.string("\(move.slots)")),
+                ("keys", "\(sizes.keys(in: move.slots))"), ("bytes", "\(sizes.bytes(in: move.slots))"),
+            ])
+        }
+        return [("dryRun", "\(isDryRun)"), ("moves", JSON.list(list))]
+    }
+
+    private func execute(_ move: PlannedMove) throws(Failure) {
+        var attempts: Int = 0
+        var failure: String = ""
+        while try !hasArrived(move) {
+            let isPassing: Bool = failure.isEmpty || MoveRunner.passingFailures.contains(where: failure.contains)
+            let reason: String = failure.isEmpty ? "shard \(move.source) did not confirm it" : failure
+            if attempts == MoveRunner.attemptsMax || !isPassing {
+                throw Failure(
+                    "the move from shard \(move.source) to \(move.target) failed after \(counted(attempts, "attempt")): \(reason). "
+                        + "Its slots stay in shard \(move.source); run the command again to continue")
+            }
+            if attempts > 0 {
+                Console.error("the move from shard \(move.source) to \(move.target) is started again, because \(reason)\n")
+                poll(nil, 0, Int32(100 << attempts))
+            }
+            attempts += 1
+            failure = try attempt(move)
+        }
+    }
+
+    /// Waits until neither shard is in a move, and returns whether the target has the slots.
+    private func hasArrived(_ move: PlannedMove) throws(Failure) -> Bool {
+        try service.wait(orFail: "some of the slots \(move.slots.summary) have moved elsewhere; run the command again") {
+            () throws(Failure) -> Bool? in
+            let (source, target): (ShardProgress, ShardProgress) = (
+                try waitUntilIdle(move.source), try waitUntilIdle(move.target)
+            )
+            if move.slots.subtracting(target.slots).isEmpty { return true }
+            return move.slots.subtracting(source.slots).isEmpty ? false : nil
+        }
+    }
+
+    /// Returns why the move failed. That is empty if it succeeded, or if its outcome is unknown.
+    private func attempt(_ move: PlannedMove) throws(Failure) -> String {
+        let words: [String] = ["KV.SHARD", "MOVE", "\(move.slots)", "\(move.target)"] + options
+        let reply: Reply? = try service.send(move.source, words)
+        guard case .integer(let id)? = reply else {
+            let error: String = printable(reply?.text ?? "")
+            // An earlier attempt with an unknown outcome may have moved the slots.
+            if error.hasPrefix("ERR "), !error.contains("does not own") { return String(error.dropFirst(4)) }
+            if error.hasPrefix("NOPERM") { throw ShardService.refusal(error, by: move.source) }
+            return ""
+        }
+        // A new leader may not have applied the start yet.
+        let deadline: Instant = monotonicNow() + MoveRunner.appearanceTimeout
+        while true {
+            let last: ShardProgress.Move = try waitUntilIdle(move.source).move
+            if last.id == id && last.source == move.source.rawValue { return last.failure }
+            if monotonicNow() >= deadline { return "" }
+            poll(nil, 0, 20)
+        }
+    }
+
+    /// It has no time limit, because a move may be large and its rate low. It fails if either shard stays without a leader.
+    private func waitUntilIdle(_ shard: ShardID) throws(Failure) -> ShardProgress {
+        var bar: ProgressBar = ProgressBar("moving", isWanted: isShown)
+        defer { bar.clear() }
+        var nextLookAtPeer: Instant = monotonicNow() + .milliseconds(1000)
+        while true {
+            let progress: ShardProgress = try service.progress(of: shard)
+            if progress.isIdle { return progress }
+            let move: ShardProgress.Move = progress.move
+            bar.show(status: "\(move.title): \(move.state), \(byteSize(Int64(move.bytes))) sent")
+            if monotonicNow() >= nextLookAtPeer && move.phase != "cleaning" {
+                _ = try service.progress(of: ShardID(move.source == shard.rawValue ? move.target : move.source))
+                nextLookAtPeer = monotonicNow() + .milliseconds(1000)
+            }
+            poll(nil, 0, 25)
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import ArgumentParsing
+import Client
+import Database
+import RESP
+
+/// `kvctl shard …`: grows, shrinks and rebalances a local or remote cluster (docs/guides/scaling.md).
+enum ShardCommands {
+    static func check(_ values: Values) throws(Failure) -> Int32 {
+        let service: ShardService = try ShardService(values)
+        let check: ShardCheck = try ShardCheck(service, values)
+        report(check.fields + (try warnOfSharedHosts(service)), check.text, values)
+        return check.findings.isEmpty ? 0 : 1
+    }
+
+    static func add(_ values: Values) throws(Failure) -> Int32 {
+        let (service, shard): (ShardService, ShardID) = (try ShardService(values), ShardID(values[ShardOptions.number]))
+        let resize: ShardResize = ShardResize(service: service, values: values)
+        try resize.prepare(for: shard)
+        try resize.add(shard)
+        let text: String = "shard \(shard) is in the cluster; give it slots with 'kvctl shard rebalance'\n"
+        report([("shard", "\(shard)")] + (try warnOfSharedHosts(service)), text, values)
+        return 0
+    }
+
+    static func remove(_ values: Values) throws(Failure) -> Int32 {
+        let (service, shard): (ShardService, ShardID) = (try ShardService(values), ShardID(values[ShardOptions.number]))
+        if service.isLocal && service.cluster.shards.last == shard { return try ClusterShardResize.remove(values) }
+        let fields: [(String, String)] = try ShardResize(service: service, values: values).remove(shard)
+        let text: String = "shard \(shard) is no longer in the cluster; stop its nodes and delete their data directories\n"
+        report(fields, values[ShardOptions.dryRun] ? "" : text, values)
+        return 0
+    }
+
+    static func move(_ values: Values) throws(Failure) -> Int32 {
+        let runner: MoveRunner = MoveRunner(try ShardService(values), values)
+        let (slots, target): (SlotSet, ShardID) = (values[ShardOptions.slots].slots, ShardID(values[ShardOptions.target]))
+        let all: [ShardProgress] = try runner.settled()
+        if target.rawValue >= all.count { throw .usage("there is no shard \(target): the last one is \(all.count - 1)") }
+        let sources: [ShardProgress] = all.filter { $0.shard != target && !$0.slots.intersection(slots).isEmpty }
+        let moves: [PlannedMove] = sources.map {
+            PlannedMove(source: $0.shard, target: target, slots: $0.slots.intersection(slots))
+        }
+        let sizes: SlotSizes = try SlotSizes(of: sources, runner.service, isShown: runner.isShown)
+        report(try runner.run(moves, sizes: sizes), moves.isEmpty ? "shard \(target) has these slots already\n" : "", values)
+        return 0
+    }
+
+    static func rebalance(_ values: Values) throws(Failure) -> Int32 {
+        let runner: MoveRunner = MoveRunner(try ShardService(values), values)
+        let all: [ShardProgress] = try runner.settled()
+        if let leaving = all.first(where: \.isLeaving) {
+            throw Failure("shard \(leaving.shard) is being removed; finish that with 'kvctl shard remove \(leaving.shard)'")
+        }
+        let sizes: SlotSizes = try SlotSizes(of: all.count > 1 ? all : [], runner.service, isShown: runner.isShown)
+        let moves: [PlannedMove] = RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes).rebalance()
+        let fields: [(String, String)] = try runner.run(moves, sizes: sizes)
+        let leaders: [Int] = try spreadLeaders(runner.service, values)
+        report(
+            fields + [("newLeaders", JSON.list(leaders.map { "\($0)" }))], moves.isEmpty ? "no slots need to move\n" : "", values)
+        return 0
+    }
+
+    static func abort(_ values: Values) throws(Failure) -> Int32 {
+        let service: ShardService = try ShardService(values)
+        let count: Int = try ShardListing.all(at: try Servers.connect(values).address).count
+        let chosen: Int? = values[ifGiven: ShardOptions.abortedShard]
+        if let chosen, chosen >= count { throw .usage("there is no shard \(chosen): the last one is \(count - 1)") }
+        var aborted: [ShardProgress.Move] = []
+        for shard in (chosen.map { [$0] } ?? Array(0..<count)).map({ ShardID($0) }) {
+            let progress: ShardProgress = try service.progress(of: shard)
+            if progress.isIdle || chosen == nil && progress.move.source != shard.rawValue { continue }
+            do throws(Failure) { try service.ask(shard, ["KV.SHARD", "ABORT"]) } catch {
+                if error.message.contains("no move that it can abort") { continue }
+                throw error
+            }
+            aborted.append(progress.move)
+            if !values[Tool.json] { Console.output("aborted the move of \(progress.move.title)\n") }
+        }
+        let list: [String] = aborted.map { JSON.object([("source", "\($0.source)"), ("target", "\($0.target)")]) }
+        report([("aborted", JSON.list(list))], aborted.isEmpty ? "there is no move that can still be aborted\n" : "", values)
+        return 0
+    }
+
+    static func report(_ fields: [(String, String)], _ text: String, _ values: Values) {
+        Console.output(values[Tool.json] ? JSON.object(fields) + "\n" : text)
+    }
+
+    /// Returns the JSON field with the warnings.
+    private static func warnOfSharedHosts(_ service: ShardService) throws(Failure) -> [(String, String)] {
+        let warnings: [String] = service.isLocal ? [] : ShardPlacement(try service.listings()).warnings
+        for warning in warnings { Console.error(Colour.yellow.paint("warning: \(printable(warning))") + "\n") }
+        return [("warnings", JSON.list(warnings.map(JSON.string)))]
+    }
+
+    /// Returns the new leaders. A refusal is no failure, because the slots are in place.
+    private static func spreadLeaders(_ service: ShardService, _ values: Values) throws(Failure) -> [Int] {
+        var leaders: [Int] = []
+        for id in ShardPlacement(try service.listings()).betterLeaders {
+            let (shard, isDryRun): (ShardID, Bool) = (ShardID(ofNode: id), values[ShardOptions.dryRun])
+            if !isDryRun, case let reply = try service.send(shard, ["KV.TRANSFER-LEADER", "\(id)"]), reply?.isError != false {
+                Console.error("warning: shard \(shard) keeps its leader: \(printable(reply?.text ?? "it did not respond"))\n")
+                continue
+            }
+            leaders.append(id)
+            let text: String =
+                "node \(id) \(isDryRun ? "would take" : "takes") over shard \(shard), to spread the leaders over the hosts\n"
+            if !values[Tool.json] { Console.output(text) }
+        }
+        return leaders
+    }
+}

@@ -1,0 +1,139 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+import Glibc
+import RESP
+
+/// Sends commands to the leaders of a cluster's shards, following leader changes and new shards.
+final class ShardService {
+    private(set) var cluster: ClusterFile
+    /// How long a shard may be without a leader, or take to confirm a change.
+    private let patience: Nanoseconds
+    /// Whether the nodes were found through `--data`.
+    let isLocal: Bool
+    private var leaders: [ShardID: (id: Int, connection: Connection)] = [:]
+
+    private static let replyTimeout: Nanoseconds = .milliseconds(5000)
+
+    init(_ values: Values, patience: Nanoseconds? = nil) throws(Failure) {
+        cluster = try ClusterFile.chosen(values)
+        self.patience = patience ?? .milliseconds(UInt64(values[Tool.wait]) * 1000)
+        isLocal = values[ifGiven: Tool.server] == nil
+    }
+
+    func rediscover() { cluster = cluster.rediscovered() }
+
+    func leaderID(of shard: ShardID) -> Int? { leaders[shard]?.id }
+
+    // MARK: commands
+
+    /// Repeats the command until a leader has answered it, so it must be idempotent.
+    ///
+    /// - Throws: if the reply is an error that waiting doesn't fix.
+    @discardableResult func ask(_ shard: ShardID, _ words: [String]) throws(Failure) -> Reply {
+        var problem: String = ""
+        return try wait(orFail: "shard \(shard) did not execute \(words.prefix(2).joined(separator: " ")): \(problem)") {
+            () throws(Failure) -> Reply? in
+            guard let reply = try send(shard, words) else {
+                problem = "it did not respond"
+                return nil
+            }
+            guard reply.isError else { return reply }
+            problem = printable(reply.text ?? "error")
+            if ShardService.isPermanent(problem) { throw ShardService.refusal(problem, by: shard) }
+            return nil
+        }
+    }
+
+    /// Sends the command once. The reply may be an error, and is nil if the outcome is unknown.
+    func send(_ shard: ShardID, _ words: [String]) throws(Failure) -> Reply? {
+        let connection: Connection = try leader(of: shard)
+        let reply: Reply? = try? connection.ask(words, deadline: monotonicNow() + ShardService.replyTimeout)
+        if reply == nil { leaders[shard] = nil }
+        return reply
+    }
+
+    static func isPermanent(_ error: String) -> Bool { ["ERR ", "NOPERM ", "NOAUTH "].contains(where: error.hasPrefix) }
+
+    static func refusal(_ error: String, by shard: ShardID) -> Failure {
+        if error.hasPrefix("ERR unknown command") {
+            return Failure("the cluster's release can't move slots; upgrade all nodes first")
+        }
+        return Failure("shard \(shard): \(error.hasPrefix("ERR ") ? String(error.dropFirst(4)) : error)")
+    }
+
+    func progress(of shard: ShardID) throws(Failure) -> ShardProgress {
+        try ShardProgress(try ask(shard, ["KV.SHARD", "STATUS"]))
+    }
+
+    /// That of every shard, in order.
+    func progress() throws(Failure) -> [ShardProgress] {
+        var all: [ShardProgress] = [try progress(of: .first)]
+        while all.count < all[0].shardCount { all.append(try progress(of: ShardID(all.count))) }
+        return all
+    }
+
+    /// The shards as the leader of shard 0 knows them.
+    func listings() throws(Failure) -> [ShardListing] {
+        try ShardListing.all(in: try ask(.first, ["KV.SHARDS"]))
+    }
+
+    /// Calls `look` until it returns a value, for at most `patience`.
+    func wait<Value>(orFail message: @autoclosure () -> String, _ look: () throws(Failure) -> Value?) throws(Failure) -> Value {
+        let deadline: Instant = monotonicNow() + patience
+        while true {
+            if let value = try look() { return value }
+            if monotonicNow() >= deadline { throw Failure(message()) }
+            poll(nil, 0, 50)
+        }
+    }
+
+    // MARK: leaders
+
+    private func leader(of shard: ShardID) throws(Failure) -> Connection {
+        if let known = leaders[shard], (try? status(of: known.connection))?.isLeader == true { return known.connection }
+        leaders[shard] = nil
+        var problem: String = "no node of it is known"
+        let seconds: UInt64 = patience.rawValue / 1_000_000_000
+        return try wait(orFail: "shard \(shard) had no reachable leader for \(seconds) s (\(problem)); see 'kvctl status'") {
+            () throws(Failure) -> Connection? in
+            for node in cluster.nodes(in: shard) where node.client != NodeStatus.unknownAddress {
+                do throws(Failure) {
+                    let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
+                    let found: NodeStatus = try status(of: connection)
+                    problem = "node \(node.id) is not the leader"
+                    guard found.isLeader, found.number("id") == Int64(node.id) else { continue }
+                    leaders[shard] = (node.id, connection)
+                    return connection
+                } catch {
+                    // A new shard has no users until shard 0 has sent them.
+                    if shard == .first, let advice = NodeStatus.accessAdvice(error.message) {
+                        throw Failure("\(error.message)\n\(advice)")
+                    }
+                    problem = error.message
+                }
+            }
+            rediscover()
+            return nil
+        }
+    }
+
+    /// - Throws: also if another cluster has taken the address.
+    private func status(of connection: Connection) throws(Failure) -> NodeStatus {
+        var status: NodeStatus = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
+        try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(1000)))
+        if status.text("cluster-id") != cluster.clusterID { throw Failure("\(connection.address) belongs to another cluster") }
+        return status
+    }
+
+    /// The state that one node has applied.
+    func progress(ofNode id: Int) throws(Failure) -> ShardProgress {
+        guard let node = cluster.nodes.first(where: { $0.id == id }) else { throw Failure("its client address is unknown") }
+        let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
+        if try status(of: connection).number("id") != Int64(id) { throw Failure("\(node.client) leads to another node") }
+        let reply: Reply = try connection.ask(["KV.SHARD", "STATUS"], deadline: monotonicNow() + ShardService.replyTimeout)
+        if reply.isError { throw ShardService.refusal(printable(reply.text ?? "error"), by: cluster.shard(ofNode: id)) }
+        return try ShardProgress(reply)
+    }
+}
