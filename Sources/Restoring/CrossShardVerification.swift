@@ -73,7 +73,9 @@ package struct CrossShardVerification {
         for summary in summaries {
             let own: SlotSet = summary.record.slots.slots(of: summary.record.shard)
             let all: SlotSet = SlotSet(seen.ranges + own.ranges)
-            if all.count < seen.count + own.count { problems.append("shard \(summary.record.shard) has slots of an earlier shard") }
+            if all.count < seen.count + own.count {
+                problems.append("shard \(summary.record.shard) has slots of an earlier shard")
+            }
             seen = all
         }
         let covered: SlotSet = SlotSet(seen.ranges + summaries.filter(\.move.isPromised).flatMap(\.move.slots.ranges))

@@ -60,7 +60,8 @@ package struct ShardedRecovery {
                 to: limit.flatMap { $0.shard == shard ? .index($0.index) : nil } ?? .endOfLog, allowsMinority: allowsMinority,
                 commands: commands)
         } catch { throw .shard(shard, error) }
-        guard let record = recovery.machine.shard?.record, record.shard == shard, record.slots.shardCount == slots.shardCount else {
+        guard let record = recovery.machine.shard?.record, record.shard == shard, record.slots.shardCount == slots.shardCount
+        else {
             throw .notThisShard(shard, shardCount: slots.shardCount, index: recovery.machine.appliedIndex)
         }
         if !recovery.hasQuorum { minorities.append(shard) }

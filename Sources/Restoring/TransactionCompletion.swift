@@ -34,7 +34,9 @@ package struct TransactionCompletion {
     /// Executes this state's shares of the committed transactions, and removes the keys that another shard owns. Afterwards the
     /// state can be read, but not restored.
     package func complete(_ machine: StateMachine) {
-        defer { if let own = machine.shard?.record.slots { machine.removeKeys(notOwnedIn: slots.map { own.merging($0) } ?? own) } }
+        defer {
+            if let own = machine.shard?.record.slots { machine.removeKeys(notOwnedIn: slots.map { own.merging($0) } ?? own) }
+        }
         guard let summary = TransactionSummary(machine), summary.shares.contains(where: \.isLocked) else { return }
         let sent: [TransactionSummary.Sent] = commits.ordered { $0.key < $1.key }.flatMap(\.value)
         let payload: [UInt8] = machine.payloadCompletingTransactions(sent)

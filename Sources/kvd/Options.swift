@@ -227,7 +227,8 @@ extension Options {
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, newShard, logLevel, logFormat, electionTimeout,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, newShard, logLevel, logFormat,
+            electionTimeout,
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
@@ -265,7 +266,9 @@ extension Options {
         for shard in slots.shards {
             let count: Int = peers.count { $0.shard == shard }
             if count > 9 { return "--peers lists \(count) nodes of shard \(shard); a shard has at most 9" }
-            if count == 0 && shard != id.shard && (!isNew || shard == .first) { return "--peers lists no node of shard \(shard), such as \(shard.node(1))" }
+            if count == 0 && shard != id.shard && (!isNew || shard == .first) {
+                return "--peers lists no node of shard \(shard), such as \(shard.node(1))"
+            }
         }
         return nil
     }

@@ -4,6 +4,7 @@ import Base
 final class ClientConnections: Component {
     private let network: SimulatedNetwork
     private let keyWorkload: KeyWorkload
+    private var hasAllCommands: Bool = false
 
     init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload) {
         self.network = network
@@ -21,6 +22,9 @@ final class ClientConnections: Component {
     }
 
     func connect(_ client: Client, to machine: Int? = nil) {
+        // A cluster that starts unsharded lacks the applications' commands until it has raised its version.
+        hasAllCommands = hasAllCommands || !options.addsShard || machines.contains { $0.node?.machine.clusterVersion == .newest }
+        if !hasAllCommands && phase == .safety { return schedule(client, after: .milliseconds(20)) }
         let machine: Int? = machine ?? client.nextMachine.take()
         var target = machine ?? client.random.index(below: machines.count)
         if machine == nil, options.prefersLeader, client.random.chance(7, in: 8),
@@ -29,7 +33,9 @@ final class ClientConnections: Component {
             target = leader.index
         }
         // Clients learn of a new shard when it has been added.
-        if options.addsShard && machines[target].shard == options.shards.last && machines[target].node?.machine.shard?.knowsAllShards != true {
+        if options.addsShard && machines[target].shard == options.shards.last
+            && machines[target].node?.machine.shard?.knowsAllShards != true
+        {
             target = client.random.choice(of: world.group(.first)).index
         }
         switch client.role {

@@ -78,10 +78,13 @@ final class MachineFactory: Component {
             let founders: Int = options.shardCount - (options.addsShard ? 1 : 0)
             result.isNewShard = machine.shard.rawValue == founders
             result.slots =
-                result.isNewShard ? SlotMap(shardCount: 1).resized(to: founders + 1) : founders > 1 ? SlotMap(shardCount: founders) : nil
+                result.isNewShard
+                ? SlotMap(shardCount: 1).resized(to: founders + 1) : founders > 1 ? SlotMap(shardCount: founders) : nil
             let known: Int = result.isNewShard ? 1 : founders
-            result.otherShards = machines.filter { $0.shard != machine.shard && $0.shard.rawValue < known && !$0.isGone }.map(\.id)
-                .ordered().map(Self.member)
+            result.otherShards = machines.filter { $0.shard != machine.shard && $0.shard.rawValue < known && !$0.isGone }.map(
+                \.id
+            )
+            .ordered().map(Self.member)
             result.server.listeners.cluster = ClientAddress(text: "machine\(machine.id):7400")
         }
         return result

@@ -56,12 +56,16 @@ final class ReshardingApplication: Application {
         let targets: [Int] = (0..<count).filter { $0 != shard && !(isShrinking && $0 == last) }
         if own.isEmpty || targets.isEmpty { return nil }
         let slots: SlotSet = isShrinking && shard == last ? own : draw(from: own, &random)
-        return ["MOVE", "\(slots)", "\(random.choice(of: targets))", "MAXPAUSE", random.choice(of: ["5", "100", "1000", "1000"])]
+        return [
+            "MOVE", "\(slots)", "\(random.choice(of: targets))", "MAXPAUSE", random.choice(of: ["5", "100", "1000", "1000"]),
+        ]
             + (random.chance(1, in: 8) ? ["RATE", "20000"] : [])
     }
 
     /// As `kvctl` does, the operator adds no shard while a node may still send FLUSHALL to shard 0 alone.
-    private var allKnowSharding: Bool { world.group(.first).allSatisfy { $0.node?.machine.isBlank != false || $0.node?.machine.shard != nil } }
+    private var allKnowSharding: Bool {
+        world.group(.first).allSatisfy { $0.node?.machine.isBlank != false || $0.node?.machine.shard != nil }
+    }
 
     /// Mostly a part of the slots, so that no shard collects them all. Sometimes only one that the applications use.
     private func draw(from own: SlotSet, _ random: inout RandomGenerator) -> SlotSet {
@@ -71,7 +75,8 @@ final class ReshardingApplication: Application {
             return SlotSet([slot..<slot + 1])
         }
         if random.chance(1, in: 12) { return own }
-        let first: Int = own.ranges[0].lowerBound + random.index(below: own.ranges[own.ranges.count - 1].upperBound - own.ranges[0].lowerBound)
+        let first: Int =
+            own.ranges[0].lowerBound + random.index(below: own.ranges[own.ranges.count - 1].upperBound - own.ranges[0].lowerBound)
         let window: Range<Int> = first..<first + 1 + random.index(below: KeySlot.count / options.shardCount)
         let part: SlotSet = SlotSet(own.ranges.filter(window.overlaps).map { $0.clamped(to: window) })
         return part.isEmpty ? SlotSet([own.ranges[0]]) : part
@@ -81,7 +86,8 @@ final class ReshardingApplication: Application {
 
     /// Call after a node's turn. When a target is ready, it must have what the source has.
     func observe(_ machine: Machine) throws(Violation) {
-        guard let target = machine.node?.machine, let state = target.shard, !target.isSuspended, machine.node?.isResyncing == false
+        guard let target = machine.node?.machine, let state = target.shard, !target.isSuspended,
+            machine.node?.isResyncing == false
         else { return }
         if state.record.slots.epoch > epoch {
             world.statistics.moves += Int(state.record.slots.epoch - epoch)
@@ -90,7 +96,10 @@ final class ReshardingApplication: Application {
         let move: SlotMove = state.moves.move
         if move.phase != .ready || compared.contains([UInt64(move.peer.rawValue), move.id]) { return }
         let sources: [StateMachine] = world.group(move.peer).compactMap(\.node).filter { !$0.isResyncing }.map(\.machine)
-        guard let source = sources.first(where: { !$0.isSuspended && $0.shard?.moves.move.phase == .sealed && $0.shard?.moves.move.id == move.id }),
+        guard
+            let source = sources.first(where: {
+                !$0.isSuspended && $0.shard?.moves.move.phase == .sealed && $0.shard?.moves.move.id == move.id
+            }),
             !options.faultWeights.contains(where: { $0.kind == .corruptReplica })
         else { return }
         compared.insert([UInt64(move.peer.rawValue), move.id])
@@ -110,7 +119,9 @@ final class ReshardingApplication: Application {
             if copy.map({ other.digest(of: $0, seed: 1) }) != one.digest(of: entry, seed: 1) { different = entry.key.array }
         }
         guard let different else { return }
-        throw Violation(.placement, "at the switch of move \(move.id), the shards differ in \(abbreviated(different)) of database \(database)")
+        throw Violation(
+            .placement, "at the switch of move \(move.id), the shards differ in \(abbreviated(different)) of database \(database)"
+        )
     }
 
     /// Call after the healing. Once the shards agree on which of them are in the cluster, it switches the others off.
@@ -136,7 +147,10 @@ final class ReshardingApplication: Application {
             for database in 0..<Execution.databases {
                 var foreign: [UInt8]?
                 state.forEachEntry(database) { if world.owner(of: $0.key.array, in: [state]) != shard { foreign = $0.key.array } }
-                if let foreign { throw Violation(.placement, "shard \(shard) has kept the key \(abbreviated(foreign)) of another") }
+                // The fault `corruptReplica` adds a key to any shard.
+                if let foreign, foreign != Array("stray".utf8) {
+                    throw Violation(.placement, "shard \(shard) has kept the key \(abbreviated(foreign)) of another")
+                }
             }
         }
     }

@@ -34,7 +34,9 @@ extension World {
     }
 
     /// Reads a key's shard, given the state of each.
-    func reader(of key: String, in states: [StateMachine]) -> StateReader { StateReader(states[owner(of: Array(key.utf8), in: states).rawValue]) }
+    func reader(of key: String, in states: [StateMachine]) -> StateReader {
+        StateReader(states[owner(of: Array(key.utf8), in: states).rawValue])
+    }
 
     var finalStates: [StateMachine] { shards.map(finalState) }
 

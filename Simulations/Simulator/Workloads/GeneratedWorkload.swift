@@ -36,6 +36,9 @@ final class GeneratedWorkload: Component {
             {
                 words = [Array("DBSIZE".utf8)]
             }
+            // These lock every shard until the missing one returns, as `FlushApplication` would.
+            let name: String = String(decoding: words[0], as: UTF8.self).lowercased()
+            if options.availabilityCheck == .outages && ["flushdb", "swapdb"].contains(name) { words = [Array("DBSIZE".utf8)] }
             if options.wrapsGenerated, client.random.chance(1, in: 8) {
                 words = ["EVAL", "return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) } + words
             }

@@ -97,7 +97,6 @@ enum ClusterCommands {
             summary: "Starts a leadership transfer to another node. OK does not mean that it has completed."),
     ]
 
-
     private static func shard(
         _ name: String, _ syntax: String = "", arity: Int, complexity: String = "O(1)", summary: String
     ) -> CommandDefinition {

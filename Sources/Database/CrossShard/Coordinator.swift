@@ -244,7 +244,11 @@ final class Coordinator {
 
     private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply) {
         check(!transaction.isCommitted, "a committed transaction is never aborted")
-        if case .moved = reply { execution.statistics.commandsBounced += 1 } else { execution.statistics.transactionsAborted += 1 }
+        if case .moved = reply {
+            execution.statistics.commandsBounced += 1
+        } else {
+            execution.statistics.transactionsAborted += 1
+        }
         for position in transaction.steps.indices { release(position, of: transaction) }
         end(transaction, reply)
     }

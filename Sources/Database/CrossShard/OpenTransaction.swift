@@ -67,7 +67,9 @@ final class OpenTransaction {
         (self.id, self.item, self.request) = (id, item, request)
         let plan: TransactionPlan = try TransactionPlan(request, database: item.database, table)
         self.plan = plan
-        once = request.onceID.map { OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user, slot: plan.firstSlot) }
+        once = request.onceID.map {
+            OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user, slot: plan.firstSlot)
+        }
         steps = plan.shards.map { _ in .unasked }
     }
 

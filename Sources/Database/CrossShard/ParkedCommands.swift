@@ -80,7 +80,8 @@ final class ParkedCommands {
         if item.connection != 0 { return item.client }
         // These remove what the connection's earlier commands have stored.
         guard item.kind == .internalCommand, arguments.count > 1, arguments[0].count == 1, arguments[1].count == 8,
-            let name = InternalCommand(rawValue: arguments[0][0]), [.clientDisconnected, .unwatched, .clientResumed].contains(name)
+            let name = InternalCommand(rawValue: arguments[0][0]),
+            [.clientDisconnected, .unwatched, .clientResumed].contains(name)
         else { return nil }
         return ClientReference(
             owner: item.owner, incarnation: item.incarnation, connection: arguments[1].integer(at: 0, as: UInt64.self))

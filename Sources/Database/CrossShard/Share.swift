@@ -66,7 +66,9 @@ struct Share {
     func isServed(by shard: ShardState, _ table: CommandTable) -> Bool {
         var needs: ItemSlots = ItemSlots()
         forEachCommand(table) { needs.add($0, $1, table) }
-        if needs.usesAllKeys && (shard.moves.move.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage) {
+        if needs.usesAllKeys
+            && (shard.moves.move.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage)
+        {
             return false
         }
         return (needs.slots + gatheredKeys.map { $0.withView(KeySlot.of) }).allSatisfy(shard.moves.serves)

@@ -81,7 +81,8 @@ extension StateMachine {
                 }
                 // A new incarnation for each, because the messages in between are left out.
                 CommandBatch.appendBatchHeader(
-                    owner: home.sender, incarnation: Incarnation(1 << 61 + UInt64(position)), first: 1, count: 1, byteCount: item.count,
+                    owner: home.sender, incarnation: Incarnation(1 << 61 + UInt64(position)), first: 1, count: 1,
+                    byteCount: item.count,
                     to: payload)
                 payload.append(item)
             }

@@ -24,7 +24,8 @@ package struct Bounce {
         (wasBlocked, self.error) = (flag == 1, error.text)
     }
 
-    static func append(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String, to buffer: ByteBuffer) {
+    static func append(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String, to buffer: ByteBuffer)
+    {
         buffer.append(byte: wasBlocked ? 1 : 0)
         Array(error.utf8).withView { StoredArguments.append($0, to: buffer) }
         item.append(arguments, to: buffer)

@@ -77,7 +77,9 @@ final class Bounces {
 
     /// Ends the subscriptions to the slots' shard channels.
     func endSubscriptions(in slots: SlotSet) {
-        let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter { $0.withView(slots.contains(key:)) }
+        let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter {
+            $0.withView(slots.contains(key:))
+        }
         for name in names.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             name.withView { channel in
                 for client in execution.pubSub.subscriptions.find(.shard, channel).map({ Array($0.subscribers) }) ?? [] {

@@ -122,6 +122,12 @@ final class MoveSource {
         guard store.move.phase == .frozen, changed.isEmpty, !shard.transactions.participant.hasLocks(takenBy: store.move.time),
             !shard.transactions.coordinator.store.hasID(in: store.move.slots)
         else { return }
+        // Messages and keyspace events go through shard 0, and the target's must not overtake this shard's.
+        if store.move.relayedEnd == 0 && store.move.peer != .first {
+            store.move.relayedEnd = shard.outboxes[.first].last + 1
+            store.save()
+        }
+        if shard.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
         store.move.phase = .sealed
         store.send(.seal)
         store.save()
@@ -153,6 +159,14 @@ final class MoveSource {
         shard.bounces.endSubscriptions(in: store.move.slots)
         if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
         shard.transactions.deferred.retry()
+    }
+
+    /// Call with each map that another shard announces. The move is not finished before the target has the slots.
+    func noteSlots(_ map: SlotMap, of sender: ShardID) {
+        let move: SlotMove = store.move
+        guard move.phase == .cleaning, move.isSource, move.peer == sender, map.owns(move.slots, sender) else { return }
+        store.move.epoch = 0
+        store.save()
     }
 
     /// Does nothing unless a move is under way that the source can still abort.
@@ -191,7 +205,8 @@ private final class Chunk {
         keyCount += 1
         let limit: Int = values.count + MoveSource.keyBytesMax
         if ShippedValues.append(key, entry, database: database, to: values, limit: limit, seed: seed) { return }
-        oversizedKey = String(decoding: key.slice(0, min(key.count, 100)).array.map { (32..<127).contains($0) ? $0 : 63 }, as: UTF8.self)
+        oversizedKey = String(
+            decoding: key.slice(0, min(key.count, 100)).array.map { (32..<127).contains($0) ? $0 : 63 }, as: UTF8.self)
     }
 
     /// Returns false if the step must end.

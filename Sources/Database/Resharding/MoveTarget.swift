@@ -59,7 +59,9 @@ final class MoveTarget {
         guard let records = ShippedValues.records(in: payload, seed: execution.seed, databases: Execution.databases + 1) else {
             return fail("shard \(shard.record.shard) can't read the keys")
         }
-        if execution.budget.isExhausted { return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)") }
+        if execution.budget.isExhausted {
+            return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)")
+        }
         let slots: SlotSet = store.move.slots
         for record in records {
             record.key.withView { key in

@@ -30,7 +30,9 @@ struct SettingsCopy {
         }
         var values: ClusterParameter.Values = execution.parameters
         for parameter in ClusterParameter.all {
-            send(.parameter, ByteView(parameter.name), ByteBuffer.bytes { $0.append(integer: Int64(parameter.path(&values, nil))) })
+            send(
+                .parameter, ByteView(parameter.name), ByteBuffer.bytes { $0.append(integer: Int64(parameter.path(&values, nil))) }
+            )
         }
         // Every state that has users has the default user, whose id is 0 and comes first.
         let users: [(key: [UInt8], value: [UInt8])] = stored(.user).ordered {

@@ -44,6 +44,7 @@ struct ShardLayout {
         var record: ShardRecord = shard.record
         let (last, slots): (Int, Int) = (record.slots.shardCount - 1, record.slots.slots(of: record.shard).count)
         if record.shard == .first { return "shard 0 can't be removed" }
+        if record.status == .left { return nil }
         if record.status == .candidate { return "shard \(record.shard) has not been added" }
         if record.shard.rawValue != last { return "only the last shard can be removed, which is shard \(last)" }
         if slots > 0 { return "shard \(record.shard) still owns \(slots) slots" }
@@ -70,7 +71,7 @@ struct ShardLayout {
         guard let own = machine.shard?.record else { return }
         message.payload.withView { payload in
             switch message.kind {
-            case .slots: learn(payload, isGreeting: message.number == 1)
+            case .slots: learn(payload, from: sender, isGreeting: message.number == 1)
             case .left where own.shard == .first: remove(sender, payload)
             case .removed where sender == .first: remove(ShardID(Int(clamping: message.number)), payload)
             case .added where sender == .first:
@@ -83,8 +84,10 @@ struct ShardLayout {
         }
     }
 
-    private func learn(_ payload: ByteView, isGreeting: Bool) {
-        if let map = SlotMap(payload) { execution.learn(map) }
+    private func learn(_ payload: ByteView, from sender: ShardID, isGreeting: Bool) {
+        guard let map = SlotMap(payload) else { return }
+        execution.learn(map)
+        machine.shard?.moves.source.noteSlots(map, of: sender)
         guard isGreeting, var record = machine.shard?.record else { return }
         record.greetings = min(record.greetings + 1, record.shard.rawValue)
         execution.setShardRecord(record)

@@ -3,7 +3,7 @@ import Base
 /// The move of slots that a shard takes part in, or its last one (docs/internals/resharding.md). It is the system key of kind `slotMove`:
 ///
 ///     UInt8 `Phase` | UInt8 1 in the source | UInt8 the other shard | UInt8 database | UInt8 passes | a UInt64 each: id, position,
-///     time, epoch, last message, rate, pause limit, keys, bytes | `SlotSet` | varint length, last changed key | the failure
+///     time, epoch, last message, rate, pause limit, keys, bytes, relayed | `SlotSet` | varint length, last changed key | the failure
 package struct SlotMove: Equatable, Sendable {
     /// Raw values are part of the state file format.
     package enum Phase: UInt8, Sendable {
@@ -48,7 +48,7 @@ package struct SlotMove: Equatable, Sendable {
     var lastChangedKey: [UInt8] = []
     /// In µs: when the source froze or, in the target, when it gave up the slots.
     var time: Int64 = 0
-    /// The slots' epoch after the move.
+    /// The slots' epoch after the move. The source resets it when the target has taken them.
     var epoch: UInt64 = 0
     /// The number of the source's last message in its outbox.
     package var lastMessage: UInt64 = 0
@@ -59,6 +59,8 @@ package struct SlotMove: Equatable, Sendable {
     /// What has been sent or received. A key that changes counts each time.
     package var keyCount: UInt64 = 0
     package var byteCount: UInt64 = 0
+    /// The first message for shard 0 that the seal need not wait for; 0 until it is known.
+    var relayedEnd: UInt64 = 0
     /// Why it was aborted; otherwise empty.
     package var failure: String = ""
 
@@ -68,6 +70,8 @@ package struct SlotMove: Equatable, Sendable {
 
     /// Whether the source can still abort it.
     package var isOutgoing: Bool { phase == .copying || phase == .catchingUp || isFrozen }
+    /// Whether the source waits until shard 0 has acknowledged its messages.
+    package var awaitsRelay: Bool { phase == .frozen && relayedEnd > 0 }
     var isFrozen: Bool { phase == .frozen || phase == .sealed }
     /// Whether the target must keep the keys, although it doesn't own them yet.
     package var isPromised: Bool { phase == .ready || phase == .taking }
@@ -75,7 +79,9 @@ package struct SlotMove: Equatable, Sendable {
     var encoded: [UInt8] {
         ByteBuffer.bytes { value in
             value.append([phase.rawValue, isSource ? 1 : 0, UInt8(peer.rawValue), UInt8(cursor.database), UInt8(passes)])
-            for number in [id, cursor.position, UInt64(time), epoch, lastMessage, rate, pauseLimit, keyCount, byteCount] {
+            for number in [
+                id, cursor.position, UInt64(time), epoch, lastMessage, rate, pauseLimit, keyCount, byteCount, relayedEnd,
+            ] {
                 value.append(integer: number)
             }
             slots.append(to: value)
@@ -89,10 +95,10 @@ extension SlotMove {
     init?(_ value: ByteView) {
         var reader: ByteReader = ByteReader(value)
         guard let head = reader.bytes(5), let phase = Phase(rawValue: head[0]), head[3] <= KeyCursor.end.database,
-            head[4] <= MoveSource.passesMax, let words = reader.bytes(72), let slots = SlotSet(&reader), !slots.isEmpty,
+            head[4] <= MoveSource.passesMax, let words = reader.bytes(80), let slots = SlotSet(&reader), !slots.isEmpty,
             let key = reader.word()
         else { return nil }
-        let numbers: [UInt64] = (0..<9).map { words.integer(at: $0 * 8, as: UInt64.self) }
+        let numbers: [UInt64] = (0..<10).map { words.integer(at: $0 * 8, as: UInt64.self) }
         guard numbers.allSatisfy({ $0 < StateLoader.counterLimit }), numbers[1] < Keyspace.positionEnd,
             numbers[6] <= SlotMove.pauseLimits.upperBound
         else { return nil }
@@ -100,7 +106,7 @@ extension SlotMove {
             phase: phase, isSource: head[1] == 1, peer: ShardID(Int(head[2])), id: numbers[0], slots: slots,
             cursor: KeyCursor(database: Int(head[3]), position: numbers[1]), passes: Int(head[4]), lastChangedKey: key.array,
             time: Int64(numbers[2]), epoch: numbers[3], lastMessage: numbers[4], rate: numbers[5], pauseLimit: numbers[6],
-            keyCount: numbers[7], byteCount: numbers[8], failure: value.dropFirst(reader.offset).text)
+            keyCount: numbers[7], byteCount: numbers[8], relayedEnd: numbers[9], failure: value.dropFirst(reader.offset).text)
     }
 }
 

@@ -65,7 +65,8 @@ package final class SlotMoves {
     /// Whether the leader should propose `InternalCommand.moveStep`.
     package var wantsStep: Bool {
         switch store.move.phase {
-        case .copying, .catchingUp, .cleaning: true
+        case .copying, .catchingUp: true
+        case .cleaning: !changed.isEmpty || hasHiddenKeys
         case .frozen: !changed.isEmpty
         default: false
         }
@@ -92,7 +93,6 @@ package final class SlotMoves {
             store.move.cursor = cursor == .end ? KeyCursor() : cursor
         }
         for (key, database) in found { key.withView { execution.replaceHidden($0, in: database, with: nil) } }
-        if changed.isEmpty && !hasHiddenKeys { store.move.phase = .finished }
         store.save()
     }
 
@@ -102,6 +102,9 @@ package final class SlotMoves {
     func advance() {
         source.advance()
         target.advance()
+        if store.move.phase != .cleaning || wantsStep || store.move.isSource && store.move.epoch != 0 { return }
+        store.move.phase = .finished
+        store.save()
     }
 
     /// When an entry is needed although nothing is proposed, in milliseconds since 1970.
@@ -133,11 +136,13 @@ extension StateMachine {
     }
 
     /// Passes the next `count` keys that this shard owns to `body`, with the bytes of memory that each takes.
-    package func measureKeys(from cursor: inout KeyCursor, count: Int, _ body: (ByteView, _ database: Int, _ bytes: Int) -> Void) {
+    package func measureKeys(from cursor: inout KeyCursor, count: Int, _ body: (ByteView, _ database: Int, _ bytes: Int) -> Void)
+    {
         var left: Int = count
         cursor.advance(in: execution) { entry, database in
             if database < Execution.databases && !execution.keyspaces[database].hides(entry.key) {
-                body(entry.key, database, StoredKey.allocatedBytes(entry.byteCount) + (entry.isString ? 0 : entry.collectionBytes))
+                body(
+                    entry.key, database, StoredKey.allocatedBytes(entry.byteCount) + (entry.isString ? 0 : entry.collectionBytes))
             }
             left -= 1
             return left > 0

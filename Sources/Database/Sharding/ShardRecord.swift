@@ -52,7 +52,8 @@ package struct ShardRecord: Equatable, Sendable {
         settingsVersion = value.integer(at: 11, as: UInt64.self)
         lastUserID = value.integer(at: 19, as: UInt64.self)
         if value[0] == 1 { return }
-        guard let status = Status(rawValue: value[35]), let slots = SlotMap(value.dropFirst(37)), shard.rawValue < slots.shardCount
+        guard let status = Status(rawValue: value[35]), let slots = SlotMap(value.dropFirst(37)),
+            shard.rawValue < slots.shardCount
         else { return nil }
         (generation, greetings) = (value.integer(at: 27, as: UInt64.self), Int(value[36]))
         (self.status, self.slots) = (status, slots)

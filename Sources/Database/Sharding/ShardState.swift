@@ -59,7 +59,7 @@ package final class ShardState {
     package fileprivate(set) var record: ShardRecord
     /// The other shards, by number.
     private var directory: [ShardMembers?] = []
-    /// Whether all other shards are in the directory. The shard serves clients only then.
+    /// Whether all other shards are in the directory, and this one is in the cluster. The shard serves clients only then.
     package private(set) var knowsAllShards: Bool = false
     /// Changes with every change of the directory, the slot map or the status. Not replicated.
     package private(set) var directoryChanges: UInt64 = 0
@@ -92,7 +92,9 @@ package final class ShardState {
     /// Whether a move is under way, a client waits to be resumed, or the shard is being removed.
     package var isChanging: Bool { !moves.isIdle || !bounces.clients.isEmpty || record.status == .leaving }
 
-    package func members(of shard: ShardID) -> ShardMembers? { shard.rawValue < directory.count ? directory[shard.rawValue] : nil }
+    package func members(of shard: ShardID) -> ShardMembers? {
+        shard.rawValue < directory.count ? directory[shard.rawValue] : nil
+    }
 
     fileprivate func set(_ record: ShardRecord) {
         let hasChanged: Bool = record.slots != self.record.slots || record.status != self.record.status
@@ -113,7 +115,8 @@ package final class ShardState {
     }
 
     private func noteDirectoryChange() {
-        knowsAllShards = record.status != .candidate && directory.count { $0 != nil } == directory.count - 1
+        knowsAllShards =
+            record.status != .candidate && record.status != .left && directory.count { $0 != nil } == directory.count - 1
         directoryChanges += 1
     }
 }

@@ -18,7 +18,9 @@ package struct SlotMap: Equatable, Sendable {
     package init(shardCount: Int) {
         check((1...ShardID.countMax).contains(shardCount), "a cluster has 1 to 250 shards")
         self.shardCount = shardCount
-        runs = (0..<shardCount).map { Run(first: ($0 * KeySlot.count + shardCount - 1) / shardCount, owner: ShardID($0), epoch: 0) }
+        runs = (0..<shardCount).map {
+            Run(first: ($0 * KeySlot.count + shardCount - 1) / shardCount, owner: ShardID($0), epoch: 0)
+        }
     }
 
     private init(shardCount: Int, _ runs: [Run]) {

@@ -3,7 +3,9 @@ import Base
 // Metrics and digests for INFO, DEBUG DIGEST and replica comparison.
 extension StateMachine {
     /// The number of keys in a database, including expired keys that are not yet removed.
-    package func keyCount(_ database: Int) -> Int { execution.keyspaces[database].count - execution.keyspaces[database].hiddenCount }
+    package func keyCount(_ database: Int) -> Int {
+        execution.keyspaces[database].count - execution.keyspaces[database].hiddenCount
+    }
 
     /// The number of keys with a TTL in a database.
     package func expiringKeyCount(_ database: Int) -> Int { execution.keyspaces[database].expiringCount }

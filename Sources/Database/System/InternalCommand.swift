@@ -153,7 +153,8 @@ extension StateMachine {
             execution.indexes.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
         case .deliveriesConfirmed: for number in numbers { execution.confirmDelivery(number, by: item.owner, item.incarnation) }
         // It has passed the connection's bounced commands, of which a transaction may rely on the watches.
-        case .unwatched where !numbers.isEmpty && shard.map { numbers.count == 2 || $0.bounces.clients.contains(client(numbers[0])) } == true:
+        case .unwatched
+        where !numbers.isEmpty && shard.map { numbers.count == 2 || $0.bounces.clients.contains(client(numbers[0])) } == true:
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]))

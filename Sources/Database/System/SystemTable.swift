@@ -179,7 +179,9 @@ extension StateMachine {
     /// Removes the state of all connections of a node's earlier incarnations.
     func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
         execution.shard?.transactions.forgetClients(of: owner, before: incarnation)
-        for client in BouncedClientSystemTable.clients(of: owner, before: incarnation, execution) { shard?.bounces.resume(client) }
+        for client in BouncedClientSystemTable.clients(of: owner, before: incarnation, execution) {
+            shard?.bounces.resume(client)
+        }
         clientsClosing(of: owner, before: incarnation)
     }
 

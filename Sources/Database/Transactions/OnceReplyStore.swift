@@ -61,7 +61,9 @@ final class OnceReplyStore {
     }
 
     /// - Parameter value: its sequence number is that of the next change.
-    private func store(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, _ execution: Execution) {
+    private func store(
+        _ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, _ execution: Execution
+    ) {
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
         if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) { moves.noteStoredReply(entry) }
         if kind == .onceReply {

@@ -48,7 +48,8 @@ struct ReshardingCommands: LocalCommandFamily {
         }
         if number < count { return connection.writer.ok() }
         guard let status = links.shards[count].leader?.status, let members = status.members else {
-            let reason: String = links.shards[count].problem ?? "start its nodes with --new-shard, and with shard 0's nodes in --peers"
+            let reason: String =
+                links.shards[count].problem ?? "start its nodes with --new-shard, and with shard 0's nodes in --peers"
             return replyError("TRYAGAIN node \(node.id) has no link to a leader of shard \(count): \(reason)")
         }
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
@@ -90,7 +91,8 @@ struct ReshardingCommands: LocalCommandFamily {
         let texts: [(String, String)] = [
             ("status", state.map { "\($0.record.status)" } ?? "unsharded"),
             ("slots", "\(state.map { $0.record.slots.slots(of: $0.record.shard) } ?? .all)"),
-            ("move-phase", move.id == 0 ? "none" : move.phase.name), ("move-slots", "\(move.slots)"), ("move-failure", move.failure),
+            ("move-phase", move.id == 0 ? "none" : move.phase.name), ("move-slots", "\(move.slots)"),
+            ("move-failure", move.failure),
         ]
         let numbers: [(String, Int)] = [
             ("shard", node.ownShard.rawValue), ("shards", state?.record.slots.shardCount ?? 1),
@@ -98,7 +100,8 @@ struct ReshardingCommands: LocalCommandFamily {
             ("keys", (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }), ("bytes", machine.dataBytes),
             ("move-id", Int(move.id)), ("move-source", move.id == 0 ? -1 : (move.isSource ? node.ownShard : move.peer).rawValue),
             ("move-target", move.id == 0 ? -1 : (move.isSource ? move.peer : node.ownShard).rawValue),
-            ("move-permille", state?.moves.progress ?? 1000), ("move-keys", Int(move.keyCount)), ("move-bytes", Int(move.byteCount)),
+            ("move-permille", state?.moves.progress ?? 1000), ("move-keys", Int(move.keyCount)),
+            ("move-bytes", Int(move.byteCount)),
             ("move-changed-keys", state?.moves.changedKeyCount ?? 0),
         ]
         writer.map(texts.count + numbers.count)
@@ -122,13 +125,17 @@ struct ReshardingCommands: LocalCommandFamily {
         machine.measureKeys(from: &cursor, count: ReshardingCommands.measuredKeysMax) { key, database, bytes in
             let slot: Int = KeySlot.of(key)
             slots[slot] = ((slots[slot]?.keys ?? 0) + 1, (slots[slot]?.bytes ?? 0) + bytes)
-            if bytes >= ReshardingCommands.largeKeyBytes { large.append((database, key.slice(0, min(key.count, 1024)).array, bytes)) }
+            if bytes >= ReshardingCommands.largeKeyBytes {
+                large.append((database, key.slice(0, min(key.count, 1024)).array, bytes))
+            }
         }
         let writer: ReplyWriter = connection.writer
         writer.array(3)
         writer.integer(Int64(cursor.number))
         writer.array(3 * slots.count)
-        for (slot, size) in slots.ordered(by: { $0.key < $1.key }) { for value in [slot, size.keys, size.bytes] { writer.integer(value) } }
+        for (slot, size) in slots.ordered(by: { $0.key < $1.key }) {
+            for value in [slot, size.keys, size.bytes] { writer.integer(value) }
+        }
         writer.array(3 * large.count)
         for (database, key, bytes) in large {
             writer.integer(database)

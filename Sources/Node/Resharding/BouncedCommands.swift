@@ -45,17 +45,24 @@ final class BouncedCommands {
     /// The connections that have bounced commands, in the order of their first.
     var connections: [(id: ConnectionID, queue: BounceQueue)] = []
 
-    init(_ context: NodeContext, _ proposer: Proposer, _ clients: ClientTable, _ blocked: BlockedClients, _ subscribers: Subscribers) {
-        (self.context, self.proposer, self.clients, self.blocked, self.subscribers) = (context, proposer, clients, blocked, subscribers)
+    init(
+        _ context: NodeContext, _ proposer: Proposer, _ clients: ClientTable, _ blocked: BlockedClients,
+        _ subscribers: Subscribers
+    ) {
+        (self.context, self.proposer, self.clients, self.blocked, self.subscribers) = (
+            context, proposer, clients, blocked, subscribers
+        )
     }
 
     /// Takes a bounce from this node's own shard.
     func takeOwn(_ bytes: ByteView, number: UInt64) {
         guard let bounce = Bounce(bytes) else { unreachable("a bounce that this node encoded is well-formed") }
-        take(bounce, of: ConnectionID(bounce.item.connection), number: number, by: proposer, in: context.id.shard, discards: false)
+        take(
+            bounce, of: ConnectionID(bounce.item.connection), number: number, by: proposer, in: context.id.shard, discards: false)
     }
 
-    func take(_ bounce: Bounce, of id: ConnectionID, number: UInt64, by host: any DeliveryHost, in shard: ShardID, discards: Bool) {
+    func take(_ bounce: Bounce, of id: ConnectionID, number: UInt64, by host: any DeliveryHost, in shard: ShardID, discards: Bool)
+    {
         guard let connection = clients.open(id.rawValue) else { return host.propose(.clientResumed, [id.rawValue]) }
         let isSkipped: Bool = connection.skippedProposal == number
         if isSkipped { connection.skippedProposal = 0 }
@@ -63,7 +70,10 @@ final class BouncedCommands {
         let queue: BounceQueue = add(
             BounceQueue.Entry(bounce: bounce, shard: shard, discards: discards || isSkipped, watched: watches ? [shard] : []),
             to: connection)
-        guard bounce.wasBlocked else { return queue.host = host }
+        guard bounce.wasBlocked else {
+            queue.host = host
+            return
+        }
         blocked.unblock(connection)
         (connection.deferredCommand, queue.position) = (nil, nil)
     }

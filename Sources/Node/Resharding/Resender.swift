@@ -117,7 +117,9 @@ final class Resender: NodeComponent {
         while let entry = queue.waiting.first, !connection.isClosing, current == nil || mayPipeline {
             arguments.replace(with: entry.bounce.words)
             let isCommand: Bool = entry.bounce.item.kind == .command
-            guard let command = isCommand ? replica.table.command(for: arguments.views)?.takeUnretainedValue() : replica.table.find(ByteView("exec")),
+            guard
+                let command = isCommand
+                    ? replica.table.command(for: arguments.views)?.takeUnretainedValue() : replica.table.find(ByteView("exec")),
                 entry.bounce.error.isEmpty, entry.bounce.item.kind != .internalCommand
             else {
                 if current != nil { return }
@@ -125,7 +127,10 @@ final class Resender: NodeComponent {
                 continue
             }
             var scripts: [[UInt8]] = []
-            switch (isCommand ? route(command, entry, connection, &scripts) : route(multi: command, entry, connection, &scripts), current) {
+            switch (
+                isCommand ? route(command, entry, connection, &scripts) : route(multi: command, entry, connection, &scripts),
+                current
+            ) {
             case (.shard(let shard), _) where current ?? shard == shard:
                 for hash in scripts { hash.withView { sources.supply($0, to: shard) } }
                 send(entry, command, to: shard, connection)
@@ -178,7 +183,9 @@ final class Resender: NodeComponent {
         }
     }
 
-    private func route(multi exec: Command, _ entry: BounceQueue.Entry, _ connection: ClientConnection, _ scripts: inout [[UInt8]])
+    private func route(
+        multi exec: Command, _ entry: BounceQueue.Entry, _ connection: ClientConnection, _ scripts: inout [[UInt8]]
+    )
         -> Route
     {
         guard let reader = TransactionItem.Reader(arguments) else { unreachable("a bounced transaction is well-formed") }
@@ -213,11 +220,13 @@ final class Resender: NodeComponent {
         _ connection: ClientConnection
     ) -> Route {
         let error: String? = crossShard.refusal(
-            by: shards, arguments, bytes: arguments.byteCount, isWrite: true, mayGrow: command.scope != .write || space.mayGrow(command, arguments))
+            by: shards, arguments, bytes: arguments.byteCount, isWrite: true,
+            mayGrow: command.scope != .write || space.mayGrow(command, arguments))
         if let error { return .refused(error) }
         if crossShard.mustWait(for: shards) { return .later }
         return .deferred { [self] in
-            crossShard.start(entry.bounce.item.kind, entry.bounce.words, command, scripts: scripts, watched: watched, for: connection)
+            crossShard.start(
+                entry.bounce.item.kind, entry.bounce.words, command, scripts: scripts, watched: watched, for: connection)
         }
     }
 
@@ -235,7 +244,8 @@ final class Resender: NodeComponent {
             if entry.discards { connection.skippedProposal = proposer.lastNumber }
             return
         }
-        var request: ShardSession.Request = ShardSession.Request(connection: connection.id, command: command, taken: context.now.instant)
+        var request: ShardSession.Request = ShardSession.Request(
+            connection: connection.id, command: command, taken: context.now.instant)
         request.discards = entry.discards
         connection.shardRouting.noteState(in: session)
         connection.shardRouting.noteWrite(in: session)
@@ -259,7 +269,9 @@ final class Resender: NodeComponent {
         guard let entry = queue.waiting.popFirst() else { return }
         watches.release(entry.watched, of: connection.id)
         // The key is not watched, so the transaction that depends on it must abort.
-        if entry.bounce.words[0].withView({ $0.equalsIgnoringCase("watch") }) { watches.breakWatch(in: entry.shard, of: connection) }
+        if entry.bounce.words[0].withView({ $0.equalsIgnoringCase("watch") }) {
+            watches.breakWatch(in: entry.shard, of: connection)
+        }
         connection.skipsReply = entry.discards
         clients.replyError(connection, entry.bounce.item.kind == .transaction ? TransactionNeeds.abortError(error) : error)
         connection.skipsReply = false

@@ -41,16 +41,24 @@ final class SlotMover: NodeComponent {
         else { return .never }
         let move: SlotMove = shard.moves.move
         if !move.isOutgoing || obstacle(to: move) != nil { return context.now.instant }
-        if max(shard.outboxes[move.peer].acknowledged, forwarder[move.peer]?.appliedMessages ?? 0) < move.lastMessage { return .never }
-        guard move.phase == .copying, move.rate > 0, move.id == last.id, move.byteCount > last.bytes else { return context.now.instant }
+        if max(shard.outboxes[move.peer].acknowledged, forwarder[move.peer]?.appliedMessages ?? 0) < move.lastMessage {
+            return .never
+        }
+        guard move.phase == .copying, move.rate > 0, move.id == last.id, move.byteCount > last.bytes else {
+            return context.now.instant
+        }
         return last.time + Nanoseconds((move.byteCount - last.bytes) * 1_000_000_000 / move.rate)
     }
 
     /// A shard never refuses a message, so the source must stop when the target's disk is full.
     private func obstacle(to move: SlotMove) -> String? {
-        guard move.isOutgoing, let status = forwarder[move.peer]?.leaderStatus, status.role.refusedWrites != .nothing else { return nil }
+        guard move.isOutgoing, let status = forwarder[move.peer]?.leaderStatus, status.role.refusedWrites != .nothing else {
+            return nil
+        }
         return "shard \(move.peer) refuses writes: \(status.diskError)"
     }
 
-    var leak: String? { replica.machine.shard?.isChanging == true ? "a move, a bounced client or the removal of this shard" : nil }
+    var leak: String? {
+        replica.machine.shard?.isChanging == true ? "a move, a bounced client or the removal of this shard" : nil
+    }
 }

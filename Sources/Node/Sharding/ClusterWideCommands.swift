@@ -72,7 +72,9 @@ final class ClusterWideCommands: NodeComponent {
 
     // MARK: reads
 
-    func refusal(ofRead command: Command, _ arguments: Arguments) -> String? { refusal(of: command, arguments, in: links.slots.owners) }
+    func refusal(ofRead command: Command, _ arguments: Arguments) -> String? {
+        refusal(of: command, arguments, in: links.slots.owners)
+    }
 
     /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once.
     func askAll(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {

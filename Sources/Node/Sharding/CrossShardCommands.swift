@@ -20,12 +20,15 @@ final class CrossShardCommands {
 
     init(
         _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ blocked: BlockedClients,
-        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches, _ bounced: BouncedCommands,
+        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches,
+        _ bounced: BouncedCommands,
         _ waits: CrossShardWaits
     ) {
         self.waits = waits
         (self.context, self.replica, self.space, self.clients, self.blocked) = (context, replica, space, clients, blocked)
-        (self.forwarder, self.requests, self.sources, self.watches, self.bounced) = (forwarder, requests, sources, watches, bounced)
+        (self.forwarder, self.requests, self.sources, self.watches, self.bounced) = (
+            forwarder, requests, sources, watches, bounced
+        )
         reads = CrossShardReads(context, replica, clients, requests)
     }
 
@@ -86,7 +89,8 @@ final class CrossShardCommands {
     ) {
         requests.begin(exec, arguments, from: connection)
         start(
-            .transaction, transaction.commandArguments.copies, exec, scripts: transaction.sharding.orderedScripts, watched: watched,
+            .transaction, transaction.commandArguments.copies, exec, scripts: transaction.sharding.orderedScripts,
+            watched: watched,
             for: connection)
     }
 
@@ -109,13 +113,17 @@ final class CrossShardCommands {
             plan = try TransactionPlan(request, database: selected, replica.table)
         } catch {
             watches.release(watched, of: id)
-            return requests.finish(id) { $0.error(text: kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text) }
+            return requests.finish(id) {
+                $0.error(text: kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text)
+            }
         }
         context.statistics.crossShardTransactions += 1
         for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
         for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
         requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
-            if bytes.map(TransactionReply.isMoved) == true { return bounced.retry(kind, words, database: selected, watched: watched, of: id) }
+            if bytes.map(TransactionReply.isMoved) == true {
+                return bounced.retry(kind, words, database: selected, watched: watched, of: id)
+            }
             // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
             watches.release(watched, of: id)
             guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }

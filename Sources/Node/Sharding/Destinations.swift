@@ -42,7 +42,9 @@ final class Destinations {
 
     /// The hash in an EVALSHA.
     func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
-        unwrapped(command, arguments).flatMap { $0.command.kind == .evalSHA && $0.arguments[1].count == 40 ? $0.arguments[1].array : nil }
+        unwrapped(command, arguments).flatMap {
+            $0.command.kind == .evalSHA && $0.arguments[1].count == 40 ? $0.arguments[1].array : nil
+        }
     }
 
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {

@@ -71,7 +71,8 @@ final class ForwardedReplies {
         case .bounced where record.bytes[0] == 1:
             guard isWaiting(record.detail, in: session), clients[record.detail]?.claimed == nil, let bounce = Bounce(record.bytes)
             else { return }
-            bounced.take(bounce, of: ConnectionID(record.detail), number: record.subject, by: session, in: session.shard, discards: false)
+            bounced.take(
+                bounce, of: ConnectionID(record.detail), number: record.subject, by: session, in: session.shard, discards: false)
         case .channelMoved: bounced.channelMoved(record.subject, .empty)
         case .reply, .blocked, .parked, .bounced:
             if !session.parked.isEmpty, let request = session.parked.removeValue(forKey: record.subject) {

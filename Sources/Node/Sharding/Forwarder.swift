@@ -40,7 +40,8 @@ final class Forwarder: NodeComponent {
             if shard == context.id.shard || !context.topology.isSharded { return nil }
             let identity: UInt64? = replica.shardState?.members(of: shard)?.identity
             // A state file may skip a shard's removal and the addition of another with its number.
-            let session: ShardSession = self[shard].flatMap { $0.identity ?? identity == identity ? $0 : nil } ?? makeSession(shard)
+            let session: ShardSession =
+                self[shard].flatMap { $0.identity ?? identity == identity ? $0 : nil } ?? makeSession(shard)
             session.identity = identity
             return session
         }

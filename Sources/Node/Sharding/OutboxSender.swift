@@ -50,7 +50,8 @@ final class OutboxSender: NodeComponent {
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
             && proposer.queue.appliedThrough >= session.messages.proposal
         {
-            guard isDue || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
+            let isAwaited: Bool = session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
+            guard isDue || isAwaited || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
                 continue
             }
@@ -84,7 +85,8 @@ final class OutboxSender: NodeComponent {
         links.sendCounted(.proposals, on: attachment.link) { output in
             output.append(integer: attachment.term.rawValue)
             CommandBatch.appendBatchHeader(
-                owner: context.id.shard.sender, incarnation: Incarnation(replica.machine.shard?.record.generation ?? 1), first: applied + 1,
+                owner: context.id.shard.sender, incarnation: Incarnation(replica.machine.shard?.record.generation ?? 1),
+                first: applied + 1,
                 count: Int(state.sentThrough - applied), byteCount: items.count, to: output)
             output.append(items.view)
         }

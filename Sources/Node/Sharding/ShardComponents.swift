@@ -56,7 +56,9 @@ final class ShardComponents {
         router = ShardRouter(
             context, replica, clients, recorder, subscribers, writes, destinations, forwarder,
             clusterWide, crossShard, watches, sources, killSender, waits, remoteInterests)
-        frames = ShardFrameRouter(context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots, guestInterests, remoteInterests)
+        frames = ShardFrameRouter(
+            context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots, guestInterests, remoteInterests
+        )
         remoteInterests.didChange = { [unowned waits] in waits.noteChange(of: $0) }
         blocked.interceptsReply = { [unowned waits] in waits.takesReply($0, for: $1) }
         tracker.didChange = { [unowned guestInterests, unowned waits] key in

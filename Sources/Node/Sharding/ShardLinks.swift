@@ -219,7 +219,8 @@ final class ShardLinks: NodeComponent {
             return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
         }
         if !(slots.resized(to: slots.shardCount + 1) ?? slots).admits(hello.sender) {
-            return "node \(hello.sender) is neither in one of this cluster's \(slots.shardCount) shards nor in the next: check --id"
+            return
+                "node \(hello.sender) is neither in one of this cluster's \(slots.shardCount) shards nor in the next: check --id"
         }
         if self[hello.sender] == nil && self[hello.sender.shard].nodes.count >= ShardLinks.nodesOfShardMax {
             return "\(ShardLinks.nodesOfShardMax) nodes of shard \(hello.sender.shard) are known already, which is the limit"
@@ -248,7 +249,8 @@ final class ShardLinks: NodeComponent {
         node.isIgnored = problem != nil
         if node.isIgnored { detach(node) }
         let accepted: ShardStatus? = problem == nil ? status : nil
-        let hasChanged: Bool = accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
+        let hasChanged: Bool =
+            accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
             || accepted?.receiverIdentity != node.status?.receiverIdentity
         node.status = accepted
         if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }

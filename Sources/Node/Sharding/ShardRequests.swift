@@ -174,7 +174,8 @@ final class ShardRequests: NodeComponent {
         if connection.routing?.closesAfterReply == true { clients.closeAfterReply(connection) }
         clients.endWait(connection)
         guard let queue = connection.routing?.bounces, exchange(&queue.isDeferred, with: false) else {
-            return connection.answeredCount &+= 1
+            connection.answeredCount &+= 1
+            return
         }
         connection.proposalsInFlight -= 1
         clients.didAnswer(connection)

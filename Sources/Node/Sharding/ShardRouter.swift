@@ -50,9 +50,12 @@ final class ShardRouter {
         if !context.topology.isSharded || !hasBecomeSharded && !hasLostShard { return }
         for connection in clients.ordered {
             if hasBecomeSharded && connection.maySubscribe { connection.shardRouting.shardChannelOwner = own }
-            if connection.routing?.shardChannelOwner.map(destinations.exists) == false { connection.routing?.shardChannelOwner = nil }
+            if connection.routing?.shardChannelOwner.map(destinations.exists) == false {
+                connection.routing?.shardChannelOwner = nil
+            }
             if !connection.isWatching { continue }
-            connection.shardRouting.watched = hasBecomeSharded ? [own] : watches.replacingRemoved(connection.watchedShards, of: connection)
+            connection.shardRouting.watched =
+                hasBecomeSharded ? [own] : watches.replacingRemoved(connection.watchedShards, of: connection)
         }
     }
 
@@ -62,7 +65,9 @@ final class ShardRouter {
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
         var shard: ShardID = own
         if command.placement == .unwatch && !prepareUnwatch(connection) { return .mustWait }
-        if command.placement == .blockedClient, let outcome = waits.unblock(command, arguments, from: connection) { return outcome }
+        if command.placement == .blockedClient, let outcome = waits.unblock(command, arguments, from: connection) {
+            return outcome
+        }
         switch destinations.of(command, arguments, from: connection) {
         case .refused(let error): return refuse(command, connection, error)
         case .cluster: return clusterWide.take(command, arguments, from: connection)
@@ -217,7 +222,8 @@ final class ShardRouter {
 
     func decide(on transaction: QueuedTransaction, of connection: ClientConnection, isOnce: Bool) -> Execution {
         if transaction.sharding.mapChanges != context.topology.changes {
-            transaction.sharding = destinations.needs(of: transaction.commandArguments, transaction.commandRanges(), from: connection)
+            transaction.sharding = destinations.needs(
+                of: transaction.commandArguments, transaction.commandRanges(), from: connection)
         }
         var needs: TransactionNeeds = transaction.sharding
         if let error = needs.error { return .abort(reason: error) }

@@ -132,7 +132,8 @@ final class ShardSession: DeliveryHost {
         var count: Int = 0
         header.append(arguments, limits: context.options.limits, to: { queue.openBuffer }) {
             count += 1
-            (request.itemOffset, request.itemBytes) = count == 1 ? (request.itemOffset, queue.openBytes - request.itemOffset) : (0, 0)
+            (request.itemOffset, request.itemBytes) =
+                count == 1 ? (request.itemOffset, queue.openBytes - request.itemOffset) : (0, 0)
             itemAdded()
         }
         request.number = queue.nextNumber - 1
@@ -183,7 +184,9 @@ final class ShardSession: DeliveryHost {
     func followLeader(from own: ShardRecord?) {
         // A leader with another identity has lost the shard's data.
         var leader: RemoteNode? = links[shard].leader.flatMap { $0.status?.role.identity == identity ? $0 : nil }
-        if let own, own.initialCount == 0 || own.status != .member, leader?.status?.receiverIdentity != own.identity { leader = nil }
+        if let own, own.initialCount == 0 || own.status != .member, leader?.status?.receiverIdentity != own.identity {
+            leader = nil
+        }
         let term: Term? = leader?.status?.role.term
         if attachment?.link === leader?.link && attachment?.term == term { return }
         detach()
@@ -305,7 +308,8 @@ extension CommandBatch.Item {
             kind != .internalCommand
         else {
             CommandBatch.appendItem(
-                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer())
+                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer()
+            )
             return didAppend()
         }
         var item: CommandBatch.LargeItem = CommandBatch.LargeItem(

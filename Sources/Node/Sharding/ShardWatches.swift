@@ -13,7 +13,8 @@ final class ShardWatches {
     private let context: NodeContext
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ writes: WriteSubmitter, _ forwarder: Forwarder,
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ writes: WriteSubmitter,
+        _ forwarder: Forwarder,
         _ requests: ShardRequests
     ) {
         (self.replica, self.proposer, self.clients, self.writes) = (replica, proposer, clients, writes)
@@ -37,7 +38,8 @@ final class ShardWatches {
         requests.begin(command, arguments, from: connection)
         var parts: [ShardID: [[UInt8]]] = [:]
         for index in 1..<arguments.count {
-            parts[context.topology.slots.owner(of: arguments[index]), default: [arguments[0].array]].append(arguments[index].array)
+            parts[context.topology.slots.owner(of: arguments[index]), default: [arguments[0].array]].append(
+                arguments[index].array)
         }
         let (id, part, sessions): (ConnectionID, Arguments, [ShardSession]) = (
             connection.id, Arguments(), shards.compactMap { forwarder[$0] }
@@ -79,7 +81,11 @@ final class ShardWatches {
 
     /// Makes the connection's next transaction abort, if it checks the watches in that shard.
     func breakWatch(in shard: ShardID, of connection: ClientConnection) {
-        if let session = forwarder[shard] { connection.shardRouting.noteState(in: session) } else { connection.hasReplicatedState = true }
+        if let session = forwarder[shard] {
+            connection.shardRouting.noteState(in: session)
+        } else {
+            connection.hasReplicatedState = true
+        }
         host(shard).propose(.unwatched, [connection.id.rawValue, 1])
     }
 

@@ -29,12 +29,16 @@ struct TransactionNeeds {
     }
 
     var errorAcrossShards: String? {
-        commandForOwnKeyspace.map { CrossShardParameters.refusal("on the cluster port '\($0)' can't be in a transaction across shards") }
+        commandForOwnKeyspace.map {
+            CrossShardParameters.refusal("on the cluster port '\($0)' can't be in a transaction across shards")
+        }
             ?? localCommandError
     }
 
     /// The error for EXEC. As in Redis Cluster, a redirection is not wrapped, so that the client can follow it.
-    static func abortError(_ reason: String) -> String { reason.hasPrefix("MOVED ") ? reason : TransactionItem.abortPrefix + reason }
+    static func abortError(_ reason: String) -> String {
+        reason.hasPrefix("MOVED ") ? reason : TransactionItem.abortPrefix + reason
+    }
 
     mutating func add(_ needed: [ShardID]) { for shard in needed where !shards.contains(shard) { shards.append(shard) } }
 }
@@ -47,7 +51,9 @@ extension Destinations {
     {
         var destination: Destination = of(command, arguments, from: connection)
         let inner: Command? = unwrapped(command, arguments)?.command
-        if destination == .cluster { destination = command.placement == .allShards ? .acrossShards(owners) : .refused(Destinations.wrappedError) }
+        if destination == .cluster {
+            destination = command.placement == .allShards ? .acrossShards(owners) : .refused(Destinations.wrappedError)
+        }
         switch destination {
         case .refused(let error): needs.error = needs.error ?? error
         case .acrossShards(let shards):
@@ -76,7 +82,9 @@ extension Destinations {
         let one: Arguments = Arguments()
         for range in commands {
             one.take(arguments.views, from: range.lowerBound, count: range.count)
-            if let command = table.command(for: one.views) { add(command.takeUnretainedValue(), one, to: &needs, from: connection) }
+            if let command = table.command(for: one.views) {
+                add(command.takeUnretainedValue(), one, to: &needs, from: connection)
+            }
         }
         return needs
     }

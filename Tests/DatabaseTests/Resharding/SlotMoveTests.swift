@@ -49,7 +49,8 @@ import Testing
         begin()
         copy()
         #expect(target.run("dbsize") == ":0" && target.run("keys *") == "*0" && target.run("randomkey") == "$-1")
-        for command in ["pexpire a 500", "del d", "set {a}new 1", "xreadgroup group g c streams {a}s >", "kv.once id2 incr {a}n"] {
+        for command in ["pexpire a 500", "del d", "set {a}new 1", "xreadgroup group g c streams {a}s >", "kv.once id2 incr {a}n"]
+        {
             source.run(command)
         }
         finish()
@@ -162,14 +163,16 @@ import Testing
             test.step(test.source)
             var bytes: [UInt8]
             let number = UInt64(1 + random.index(below: 3))
-            bytes = round % 2 == 0 ? test.source.execution.message(number, to: .first).array : test.source.state.moves.move.encoded
+            bytes =
+                round % 2 == 0 ? test.source.execution.message(number, to: .first).array : test.source.state.moves.move.encoded
             let arguments = Arguments()
             let original = bytes
             bytes[random.index(below: bytes.count)] = [0, 1, 2, 7, 0x80, 0xFF][random.index(below: 6)]
             if round % 2 == 0 {
                 let isItem = bytes.withView { view in
                     var reader = ByteReader(view)
-                    return CommandBatch.item(&reader, end: view.count, arguments: arguments)?.kind == .internalCommand && reader.remaining == 0
+                    return CommandBatch.item(&reader, end: view.count, arguments: arguments)?.kind == .internalCommand
+                        && reader.remaining == 0
                 }
                 if number > 1 { test.target.receive(1...number - 1, from: test.source) }
                 test.target.apply([isItem ? bytes : original], of: test.source.id.sender, first: number)

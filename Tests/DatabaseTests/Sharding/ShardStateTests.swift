@@ -41,7 +41,8 @@ import Testing
         shard.changeSetting("script flush")
         shard.report(ShardDriver.members(1, 10_001, 10_003))
         let record: ShardRecord = shard.state.record
-        let stored: Wire = Wire().byte(2, 0, 3).u64(100, 2, 1, 1).byte(0, 0).byte(3, 3, 0, 0, 0, 0, 0x56, 0x15, 1, 0, 0xAB, 0x2A, 2, 0)
+        let stored: Wire = Wire().byte(2, 0, 3).u64(100, 2, 1, 1).byte(0, 0).byte(
+            3, 3, 0, 0, 0, 0, 0x56, 0x15, 1, 0, 0xAB, 0x2A, 2, 0)
         #expect(shard.execution.systemValue(.shard, .empty)?.array == stored.bytes)
         #expect(Wire().byte(1, 0, 3).u64(100, 2, 1).bytes.withView(ShardRecord.init) == record)
         try shard.reload()

@@ -23,7 +23,8 @@ import Testing
         let first = even.assigning(SlotSet([0..<10, 6_000..<6_001]), to: ShardID(2), epoch: 1)
         let second = first.assigning(SlotSet([5..<20]), to: ShardID(1), epoch: 2)
         #expect(even.merging(second) == second && second.merging(first) == second && first.merging(even) == first)
-        #expect(second.shards.map { "\(second.slots(of: $0))" } == ["20-5461", "5-19,5462-5999,6001-10922", "0-4,6000,10923-16383"])
+        #expect(
+            second.shards.map { "\(second.slots(of: $0))" } == ["20-5461", "5-19,5462-5999,6001-10922", "0-4,6000,10923-16383"])
         #expect(even.merging(second, keeping: ShardID(1)).slots(of: ShardID(1)) == even.slots(of: ShardID(1)))
         #expect(second.shards.reduce(0) { $0 &+ second.slots(of: $1).coverage } == SlotSet.all.coverage)
         #expect(second.encoded.withView(SlotMap.init) == second && second.resized(to: 2) == nil)

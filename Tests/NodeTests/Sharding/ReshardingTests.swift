@@ -36,7 +36,8 @@ import Testing
         let client = connect(cluster, origin)
         #expect(client("SET a 1") == "+OK")
         try freeze(cluster)
-        let pipeline = "INCR d\r\nINCR a\r\nPING\r\nINCR d\r\nMULTI\r\nINCR a\r\nINCR d\r\nEXEC\r\nGET a\r\nSELECT 1\r\nGET a\r\nDBSIZE"
+        let pipeline =
+            "INCR d\r\nINCR a\r\nPING\r\nINCR d\r\nMULTI\r\nINCR a\r\nINCR d\r\nEXEC\r\nGET a\r\nSELECT 1\r\nGET a\r\nDBSIZE"
         #expect(client(pipeline) == ":1")
         cluster.paused = []
         cluster.run(milliseconds: 40)
@@ -47,7 +48,9 @@ import Testing
 
     @Test func clusterClientIsRedirected() throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        let (client, subscriber, plain) = (connect(cluster, 2, to: .cluster), connect(cluster, 2, to: .cluster), connect(cluster, 0))
+        let (client, subscriber, plain) = (
+            connect(cluster, 2, to: .cluster), connect(cluster, 2, to: .cluster), connect(cluster, 0)
+        )
         #expect(subscriber("SSUBSCRIBE a") == "*3 ssubscribe a :1" && plain("SSUBSCRIBE a") == "*3 ssubscribe a :1")
         try freeze(cluster)
         #expect(client("GET a", "SET a 1") == "$-1")
@@ -116,7 +119,8 @@ import Testing
     @Test(arguments: [
         ("MOVE 16384 1", "-ERR slots are numbers"), ("MOVE 1 x", "-ERR the target is"), ("MOVE 1 1 RATE", "-ERR syntax error"),
         ("MOVE 1 1 MAXPAUSE 0", "-ERR MAXPAUSE is"), ("ADD 5", "-ERR the next shard has the number 2"),
-        ("ADD 2", "-TRYAGAIN node 1 has no link"), ("SIZES -1", "-ERR invalid cursor"), ("REMOVE", "-ERR shard 0 can't be removed"),
+        ("ADD 2", "-TRYAGAIN node 1 has no link"), ("SIZES -1", "-ERR invalid cursor"),
+        ("REMOVE", "-ERR shard 0 can't be removed"),
         ("SIZES 0", "*3 :0 *3 :3300 :1 :"), ("STATUS", "*36 status member slots 0-8191 move-phase none"),
     ])
     func subcommandsAnswer(line: String, start: String) throws {
