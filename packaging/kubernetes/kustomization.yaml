@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: coracle
-resources: [services.yaml, nodes.yaml, backup.yaml]
+resources: [services.yaml, nodes.yaml, shards.yaml, backup.yaml]
 images:
   - name: coracle
     # Replace these with the image that you built from the Containerfile.

@@ -1,4 +1,4 @@
-# A DNS name for each pod.
+# A DNS name for each pod. Both services cover the nodes of all shards, whose name labels differ.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +7,7 @@ spec:
   clusterIP: None
   # A pod is ready only when it has a quorum, so the nodes must find each other before that.
   publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+  selector: { app.kubernetes.io/component: node }
   ports:
     - { name: client, port: 7001 }
     - { name: peer, port: 7101 }
@@ -19,6 +19,6 @@ kind: Service
 metadata:
   name: coracle
 spec:
-  selector: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+  selector: { app.kubernetes.io/component: node }
   ports:
     - { name: client, port: 6379, targetPort: client }

@@ -1,0 +1,1 @@
+# Written by './shards 1'. Run that again after you change nodes.yaml.
