@@ -39,7 +39,8 @@ final class OutboxSender: NodeComponent {
     /// Nil unless this node has messages to send.
     private var outboxes: Outboxes? {
         guard directory.role.leads, replica.resync == nil, let outboxes = replica.machine.shard?.outboxes else { return nil }
-        return outboxes.messageCount > 0 ? outboxes : nil
+        // A candidate doesn't know yet under which generation the others expect its messages.
+        return outboxes.messageCount > 0 && replica.machine.shard?.record.status != .candidate ? outboxes : nil
     }
 
     func beforeProposing() {
