@@ -1,5 +1,6 @@
 """The relay program (see ../shards) for redis-py."""
 
+import contextlib
 import sys
 
 import redis
@@ -20,3 +21,7 @@ for line in sys.stdin:
         print(reply[-1] if isinstance(reply, (list, tuple)) else reply, flush=True)
     except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
         print("error", type(error).__name__, error, flush=True)
+        # For KV.ONCE, redis-py 8.2 sends COMMAND GETKEYS before it refreshes its map. If all masters are down, it never gets further.
+        if mode == "cluster" and isinstance(error, redis.ConnectionError):
+            with contextlib.suppress(redis.RedisError, redis.exceptions.RedisClusterException):
+                client.nodes_manager.initialize()
