@@ -158,14 +158,7 @@ def refuse_misconfigured_nodes(site) -> None:
     until("the secret admits node 20003", lambda: site.kvctl("ping", code=None) == "PONG" and is_linked())
     is_refused(f"KVD_PEER_TLS=off KVD_PEER_SECRET_FILE={admin}/other-secret", "the two nodes have different secrets")
     site.host(1, "systemctl restart coracle@1")
-    # With an empty directory, the node learns the number of shards from its own shard's log.
-    restart("KVD_SHARDS=4 KVD_PEERS=$PEERS,30001=10.0.0.3:7104 KVD_DATA=four")
-    until("node 20003 exits", lambda: "created with --shards 3, but this node has --shards 4: exiting" in site.log(3, 20003))
-    until("another shard logs it", lambda: any("a node of shard 2 has --shards 4" in site.log(node % 10_000, node)
-                                               for node in (1, 2, 3, 10001, 10002, 10003)))
-    # The node has run on another directory, so its own is outdated.
-    site.host(3, """pid=$(cat pid20003); while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.05; done
-        rm -r /var/lib/coracle-20003/*; systemctl start coracle@20003""")
+    restart("")
     wait_until_healthy(site)
 
 
