@@ -85,7 +85,7 @@ import Client
     }
 
     @Test(arguments: [
-        ("{}", "'format' is missing"), ("{\"format\": 3}", "format 3 is not supported"),
+        ("{}", "'format' is missing"), ("{\"format\": 4}", "format 4 is not supported"),
         ("", "at the end of the file: expected a value"),
         ("{\"format\": 1} x", "at byte 14: expected the end of the file"), ("{\"format\" 1}", "at byte 10: expected ':'"),
         ("[1, 2", "at the end of the file: expected ',' or ']'"), ("{1: 2}", "at byte 1: expected a name in quotes"),

@@ -46,7 +46,10 @@ extension RunOptions {
         (options.shardCount, options.layoutChanges) = (shards, (false, false))
         // Those checks need default parameters, and slots that have never moved.
         options.availabilityCheck = nil
-        options.omittedFeatures = [ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name, CacheApplication.name]
+        options.omittedFeatures = [
+            ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
+            CacheApplication.name,
+        ]
         return options
     }
 

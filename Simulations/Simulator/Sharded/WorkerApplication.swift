@@ -6,7 +6,7 @@ import Database
 final class WorkerApplication: Application {
     override class var name: String { "workers" }
 
-    private struct Task {
+    private struct PushedTask {
         let token: String
         let queue: String
         var isAcknowledged: Bool = false
@@ -15,7 +15,7 @@ final class WorkerApplication: Application {
         var senders: [(machine: Int, generation: UInt64)] = []
     }
 
-    private var tasks: [Task] = []
+    private var tasks: [PushedTask] = []
     private var numbers: [String: Int] = [:]
     private var workers: [Client] = []
     /// Each of these pops may have taken one task.
@@ -30,7 +30,9 @@ final class WorkerApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if workers.contains(where: { $0 === client }) { return work(client, link, to: buffer) }
-        let (number, task): (Int, Task) = (tasks.count, Task(token: client.nextToken(), queue: client.random.choice(of: queues)))
+        let (number, task): (Int, PushedTask) = (
+            tasks.count, PushedTask(token: client.nextToken(), queue: client.random.choice(of: queues))
+        )
         tasks.append(task)
         numbers[task.token] = number
         send(["LPUSH", task.queue, task.token], from: client, to: buffer) { [unowned self] reply throws(Violation) in
@@ -67,7 +69,7 @@ final class WorkerApplication: Application {
     }
 
     /// Call when a task turns up. Every node that delivered it before must have failed, or been unreachable for the requeue timeout.
-    private func checkNoEarlierDelivery(of task: Task) throws(Violation) {
+    private func checkNoEarlierDelivery(of task: PushedTask) throws(Violation) {
         if world.statistics.faults > 0 && world.monotonicTime.nanoseconds > options.deliveryRequeueTimeout.rawValue { return }
         guard let sender = task.senders.first(where: { machines[$0.machine].generation == $0.generation }) else { return }
         throw Violation(
@@ -83,11 +85,11 @@ final class WorkerApplication: Application {
             }
             try checkNoEarlierDelivery(of: tasks[number])
         }
-        func exists(_ task: Task) -> Bool { !task.senders.isEmpty || stored.contains(task.token) }
+        func exists(_ task: PushedTask) -> Bool { !task.senders.isEmpty || stored.contains(task.token) }
         if let task = tasks.first(where: { $0.isRefused && exists($0) }) {
             throw Violation(.exactlyOnce, "task \(task.token) was refused, but pushed")
         }
-        let missing: [Task] = tasks.filter { $0.isAcknowledged && !exists($0) }
+        let missing: [PushedTask] = tasks.filter { $0.isAcknowledged && !exists($0) }
         if missing.count <= unansweredPops { return }
         throw Violation(
             .delivery, "\(missing.count) tasks such as \(missing[0].token) are gone, but only \(unansweredPops) pops had no reply"

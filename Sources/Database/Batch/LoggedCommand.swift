@@ -95,7 +95,7 @@ package struct LoggedCommand: Equatable, Sendable {
             return
         }
         arguments = [internalCommand.listedName]
-        if internalCommand == .firstUsers || internalCommand == .usersLoaded {
+        if [.firstUsers, .usersLoaded, .changeSetting, .shardMessage].contains(internalCommand) {
             arguments.append(LoggedCommand.redacted)
         } else if rest.count < LoggedCommand.argumentsMax, rest.allSatisfy({ commandArguments[$0].count == 8 }),
             internalCommand != .subscriberNamed

@@ -104,7 +104,8 @@ import Testing
         let rows: [([[UInt8]], String)] = [
             ([[1], w.u64(300).bytes, w.u64(2).bytes], "clientGone 300 2"), ([[19]], "nodeBack"), ([[32], [0x61]], "unwatched a"),
             ([[64], number, number], "listenerNamed aaaaaaaa aaaaaaaa"), ([[112], number], "firstUsers (redacted)"),
-            ([[113], number], "usersLoaded (redacted)"), ([[200]], "unknown-200"), ([[200], number], "unknown-200 (truncated)"),
+            ([[113], number], "usersLoaded (redacted)"), ([[250]], "unknown-250"), ([[250], number], "unknown-250 (truncated)"),
+            ([[196], number], "changeSetting (redacted)"), ([[201], number], "shardMessage (redacted)"),
             ([[]], "unknown-0"), ([[1, 2]], "unknown-1"),
             ([[16]] + [[UInt8]](repeating: w.u64(1).bytes, count: 15), "handedOver" + String(repeating: " 1", count: 15)),
             ([[16]] + [[UInt8]](repeating: number, count: 16), "handedOver" + String(repeating: " aaaaaaaa", count: 16)),

@@ -53,7 +53,7 @@ import Testing
         )
         #expect(subscriber("SSUBSCRIBE a") == "*3 ssubscribe a :1" && plain("SSUBSCRIBE a") == "*3 ssubscribe a :1")
         try freeze(cluster)
-        #expect(client("GET a", "SET a 1") == "$-1")
+        #expect(client("GET a") == "$-1" && client("SET a 1") == "")
         cluster.paused = []
         cluster.run(milliseconds: 40)
         #expect(client() == "-MOVED 15495 10.0.1.1:7200")
@@ -104,7 +104,7 @@ import Testing
         cluster.skip(milliseconds: 200)
         #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
         let other = connect(cluster, 1)
-        #expect(other("AUTH app secret", "KV.ONCE id INCR a", "FCALL get 1 a", "DBSIZE") == "+OK :2 2 :2")
+        #expect(other("KV.ONCE id INCR a", "AUTH app secret", "FCALL get 1 a", "DBSIZE") == ":2 +OK 2 :2")
         #expect(other("CONFIG GET set-max-intset-entries", "RPUSH {a}jobs x") == "*2 set-max-intset-entries 7 :1")
         #expect(worker() == "*2 {a}jobs x" && open("EXEC") == "*2 :3 :3")
         #expect(cluster.machines.map { $0.node?.machine.keyCount(0) } == [1, 1])

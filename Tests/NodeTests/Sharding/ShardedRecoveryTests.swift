@@ -42,8 +42,8 @@ import Testing
     private func check(_ states: [StateMachine]) throws -> CutVerification.Check {
         var verification = CrossShardVerification()
         for state in states { verification.add(state) }
-        #expect(verification.checks.dropLast().flatMap(\.problems) == [])
-        return try #require(verification.checks.last)
+        #expect(verification.checks.filter { $0.items != "shares" }.flatMap(\.problems) == [])
+        return try #require(verification.checks.first { $0.items == "shares" })
     }
 
     private func values(_ states: [StateMachine]) -> [String] {
