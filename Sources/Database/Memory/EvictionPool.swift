@@ -52,7 +52,7 @@ package struct EvictionPool {
     }
 
     private static func evictableCount(_ keyspace: Keyspace, _ policy: EvictionPolicy) -> Int {
-        policy.isVolatile ? keyspace.expiringCount : keyspace.count
+        min(policy.isVolatile ? keyspace.expiringCount : .max, keyspace.count - keyspace.hiddenCount)
     }
 
     /// Appends up to `countMax` keys to `output` that together free about `bytes`.
@@ -76,6 +76,8 @@ package struct EvictionPool {
             }
             let keyspace: Keyspace = execution.keyspaces[database]
             keyspace.sample(samples, withTTL: policy.isVolatile, &random) { entry in
+                // A hidden key is not evicted, and it would fill the pool because no client uses it.
+                if keyspace.hides(entry.key) { return }
                 let score: Int = EvictionPool.score(entry, execution, at: time)
                 if candidates.count == EvictionPool.candidatesMax && score <= candidates[0].score { return }
                 let key = EvictedKey(database: database, hash: keyspace.hashOf(entry.key), version: entry.version)

@@ -137,9 +137,18 @@ final class MoveSource {
         guard store.expects(message, from: target, asSource: true) else { return }
         if message.kind == .failed {
             abort(String(decoding: message.payload, as: UTF8.self))
-        } else if store.move.phase == .sealed && !isVoid {
-            giveUpSlots()
+        } else if store.move.phase == .sealed && !isVoid && message.payload.count == 8 {
+            commit(targetTime: message.payload.withView { $0.integer(at: 0, as: Int64.self) })
         }
+    }
+
+    /// The target takes the slots only when its log time has reached this shard's, and by then the move can't be aborted.
+    private func commit(targetTime: Int64) {
+        let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
+        if lag <= store.move.pauseLimit { return giveUpSlots() }
+        abort(
+            "the clock of shard \(store.move.peer) is \(lag) ms behind that of shard \(shard.record.shard), and writes may pause for "
+                + "\(store.move.pauseLimit) ms; synchronize the clocks, or allow a longer pause")
     }
 
     /// This is the commit point of the move.

@@ -22,7 +22,7 @@ final class MoveTarget {
         case (.keys, .receiving): message.payload.withView(storeKeys)
         case (.seal, .receiving):
             store.move.phase = .ready
-            store.send(.ready)
+            store.send(.ready, ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) })
             store.save()
         case (.take, .ready): message.payload.withView(take)
         case (.abort, .receiving), (.abort, .ready):
@@ -65,15 +65,14 @@ final class MoveTarget {
         let slots: SlotSet = store.move.slots
         for record in records {
             record.key.withView { key in
-                let keyspace: Keyspace = execution.keyspaces[record.database]
-                let before: Int = keyspace.entryBytes
                 if record.database == Execution.databases {
                     execution.indexes.onceReplies.adopt(key, record.value, execution)
                 } else if slots.contains(key: key) {
                     execution.replaceHidden(key, in: record.database, with: record.value)
                 }
-                execution.charge(bytes: keyspace.entryBytes - before)
             }
+            // Not the allocated bytes, which differ between replicas.
+            execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
         }
         store.move.keyCount += UInt64(records.count)
         store.move.byteCount += UInt64(payload.count)

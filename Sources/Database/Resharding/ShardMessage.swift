@@ -21,6 +21,7 @@ struct ShardMessage {
 
         // From the target to the source.
 
+        /// The payload is its log time (Int64).
         case ready = 6
         /// The payload is the reason.
         case failed = 7

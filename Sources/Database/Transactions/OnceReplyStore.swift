@@ -60,9 +60,12 @@ final class OnceReplyStore {
         (key ?? once.id).withView { store(key == nil ? .onceReply : .userOnceReply, $0, value, until: expiryTime, execution) }
     }
 
-    /// - Parameter value: its sequence number is that of the next change.
+    /// - Parameters:
+    ///   - value: its sequence number is that of the next change.
+    ///   - isAdopted: it comes from another shard, and must not push out a reply that is newer.
     private func store(
-        _ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, _ execution: Execution
+        _ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, isAdopted: Bool = false,
+        _ execution: Execution
     ) {
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
         if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) { moves.noteStoredReply(entry) }
@@ -71,7 +74,12 @@ final class OnceReplyStore {
             return removeOldest(execution)
         }
         userWindows.add(key, sequence: execution.changes, valueBytes: value.count)
-        while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { removeReply($0, execution) } }
+        while let oldest = userWindows.excess(over: limits, after: key) {
+            if isAdopted, oldest.withView({ execution.systemEntry(kind, $0)?.expiryTime }) ?? .min > expiryTime {
+                return removeReply(key, execution)
+            }
+            oldest.withView { removeReply($0, execution) }
+        }
     }
 
     private func removeReply(_ key: ByteView, _ execution: Execution) {
@@ -128,7 +136,7 @@ final class OnceReplyStore {
         else { return }
         if kind == .onceReply { removeShared(key, execution) } else { removeReply(key, execution) }
         value.overwrite(at: 16, integer: execution.changes + 1)
-        store(kind, key, value, until: expiryTime, execution)
+        store(kind, key, value, until: expiryTime, isAdopted: true, execution)
     }
 
     // MARK: expiry and loading

@@ -105,9 +105,10 @@ final class Resender: NodeComponent {
             + "(cross-shard-timeout-ms); the command was not executed. Check that all shards are available"
     }
 
-    /// Waits for 1 ms at first, and for 32 ms at most.
+    /// Waits for 1 ms at first, and for 32 ms at most. Each attempt goes through a log, so a large command adds 1 ms per 16 KiB.
     private func pause(_ queue: BounceQueue) {
-        queue.notBefore = context.now.instant + .milliseconds(1 << min(queue.attempts / 3, 5))
+        let bytes: Int = queue.waiting.first?.bounce.words.reduce(0) { $0 + $1.count } ?? 0
+        queue.notBefore = context.now.instant + .milliseconds(1 << min(queue.attempts / 3, 5) + UInt64(min(bytes >> 14, 1000)))
         queue.attempts += 1
     }
 
@@ -210,6 +211,7 @@ final class Resender: NodeComponent {
         if let error = requests.refusal(by: [shard], bytes: 0, isWrite: isWrite, mayGrow: space.mayGrow(command, arguments)) {
             return .refused(error)
         }
+        if requests.mustWait(for: [shard]) { return .later }
         // The state machine reassembles one command per node at a time.
         let isLarge: Bool = arguments.byteCount > context.options.limits.unfragmentedBytesMax
         return shard == context.id.shard && isLarge && writes.hasLargeCommand ? .later : .shard(shard)

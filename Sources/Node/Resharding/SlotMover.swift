@@ -47,7 +47,7 @@ final class SlotMover: NodeComponent {
         guard move.phase == .copying, move.rate > 0, move.id == last.id, move.byteCount > last.bytes else {
             return context.now.instant
         }
-        return last.time + Nanoseconds((move.byteCount - last.bytes) * 1_000_000_000 / move.rate)
+        return last.time + Nanoseconds(min(move.byteCount - last.bytes, 1 << 32) * 1_000_000_000 / move.rate)
     }
 
     /// A shard never refuses a message, so the source must stop when the target's disk is full.

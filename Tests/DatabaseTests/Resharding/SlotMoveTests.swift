@@ -103,6 +103,47 @@ import Testing
         #expect(target.state.moves.isIdle && target.run("get a") == "$-1")
     }
 
+    @Test func slowClockInTheTargetAbortsTheMove() {
+        source.run("set a 1")
+        cluster.advance(milliseconds: 5_000, in: [2])
+        begin()
+        finish()
+        #expect(source.state.moves.move.failure.hasPrefix("the clock of shard 0 is 5000 ms behind"))
+        #expect(owners() == [2, 2, 2] && source.run("incr a") == ":2")
+    }
+
+    @Test func olderRepliesDoNotPushOutThoseOfTheTarget() {
+        for id in 0..<4 { source.run("kv.once old\(id) incr a") }
+        cluster.advance(milliseconds: 10, in: [0, 1, 2])
+        for id in 0..<2 { target.run("kv.once new\(id) incr b") }
+        begin()
+        cluster.settle()
+        // The limit holds until the next reload, which follows the entry with the replies.
+        target.execution.indexes.onceReplies.limits.replies = 2
+        step(source)
+        cluster.settle()
+        finish()
+        #expect(owners() == [0, 0, 0])
+        #expect(["kv.once new0 incr b", "kv.once new1 incr b"].map { target.run($0) } == [":1", ":2"])
+    }
+
+    @Test func evictionChoosesAmongTheVisibleKeys() {
+        target.run("kv.set-parameter maxmemory 100000000 maxmemory-policy allkeys-lru")
+        for index in 0..<20 { source.run("set {a}\(index) 1") }
+        begin()
+        copy()
+        #expect(EvictionPool.evictableCount(in: target.execution) == 0)
+        target.run("set b 1")
+        var (pool, random, chosen) = (EvictionPool(), RandomGenerator(seed: 1), ByteBuffer())
+        for _ in 0..<20 {
+            pool.choose(bytes: 1, countMax: 1, from: target.execution, at: target.machine.time, random: &random, into: chosen)
+        }
+        let versions = stride(from: 9, to: chosen.count, by: EvictedKey.byteCount).map {
+            chosen.view.integer(at: $0, as: UInt64.self)
+        }
+        #expect(Set(versions) == [target.machine.entry(of: ByteView("b"), 0)?.version ?? 0])
+    }
+
     @Test(arguments: [0, 2]) func flushAbortsTheMove(shard: Int) {
         source.run("set a 1")
         begin()
