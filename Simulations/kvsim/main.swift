@@ -37,6 +37,7 @@ struct Request {
     var isQuiet: Bool
     /// Whether the runs have several shards.
     var isSharded: Bool
+    var shards: Int?
     /// The directory of the snapshot that each run starts from, and its contents.
     var directory: String?
     var cut: CutFiles?
@@ -64,7 +65,7 @@ struct Request {
         if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
         if statefulClients { text += " --stateful-clients" }
         if isQuiet { text += " --quiet-cluster" }
-        if isSharded { text += " --sharded" }
+        if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -75,7 +76,7 @@ struct Request {
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted,
             statefulClients: statefulClients)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
-        if isSharded { options = .sharded(seed: seed, nodeCount: nodes, duration: duration) }
+        if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
@@ -259,6 +260,9 @@ func main() -> Int32 {
     let crowd = Flag("crowd", help: "Older name of --stateful-clients.")
     let quiet = Flag("quiet-cluster", help: "Inject no faults, and send about one command per second.")
     let sharded = Flag("sharded", help: "Simulate 2 to 4 shards. --nodes is then the size of each.")
+    let shards = Option<Int>("shards", help: "Like --sharded, with this number of shards.") {
+        (2...250).contains($0) ? nil : "a number from 2 to 250"
+    }
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
@@ -293,10 +297,9 @@ func main() -> Int32 {
             "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot, 73 can't write the history. With --trace or --history, a failed assertion stops kvsim itself.",
         version: Version.line(program: "kvsim"),
         declares: [
-            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, sharded, from, jobs, trace,
-            catalogue, within,
-            shrink,
-            without, history, historyForm, json,
+            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, sharded, shards, from,
+            jobs,
+            trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -311,7 +314,8 @@ func main() -> Int32 {
             faultsMax: values[ifGiven: faults], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
             statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet],
-            isSharded: values[sharded] || values[ifGiven: fault]?.isSharded == true,
+            isSharded: values[sharded] || values[ifGiven: shards] != nil || values[ifGiven: fault]?.isSharded == true,
+            shards: values[ifGiven: shards],
             directory: values[ifGiven: from],
             isJSON: values[json],
             jobs: values[jobs],

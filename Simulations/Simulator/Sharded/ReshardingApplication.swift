@@ -15,7 +15,7 @@ final class ReshardingApplication: Application {
     private var shrinksAt: Instant = .never
 
     override func addClients() {
-        if options.availabilityCheck == .outages { return }
+        if !options.movesSlots { return }
         let client: Client = addClients(2)[0]
         if options.removesShard { shrinksAt = time + client.random.duration(in: Nanoseconds(0)...options.duration) }
     }
@@ -99,8 +99,7 @@ final class ReshardingApplication: Application {
         guard
             let source = sources.first(where: {
                 !$0.isSuspended && $0.shard?.moves.move.phase == .sealed && $0.shard?.moves.move.id == move.id
-            }),
-            !options.faultWeights.contains(where: { $0.kind == .corruptReplica })
+            })
         else { return }
         compared.insert([UInt64(move.peer.rawValue), move.id])
         for database in 0..<Execution.databases {

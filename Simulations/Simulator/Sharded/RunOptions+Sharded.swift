@@ -1,5 +1,6 @@
 import Base
 import Database
+import DistributedSnapshot
 import Node
 
 /// What a sharded run with only one kind of fault requires.
@@ -12,18 +13,25 @@ enum AvailabilityCheck {
 
 extension RunOptions {
     var isSharded: Bool { shardCount > 1 }
-    var movesSlots: Bool { isSharded && availabilityCheck != .outages && !omittedFeatures.contains(ReshardingApplication.name) }
+    var movesSlots: Bool {
+        isSharded && availabilityCheck != .outages && !corruptsReplicas && !omittedFeatures.contains(ReshardingApplication.name)
+    }
+    /// The checks assume that a corrupted replica differs only in one key. In a move that key would also change its progress.
+    private var corruptsReplicas: Bool { faultWeights.contains { $0.kind == .corruptReplica } }
     /// The last shard starts as a candidate, and the first starts unsharded if there are two.
     var addsShard: Bool { movesSlots && layoutChanges.adds }
     var removesShard: Bool { movesSlots && layoutChanges.removes }
     var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
 
     /// Draws the options of a sharded run: those of the unsharded seed, without the features that assume a single log.
-    package static func sharded(seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil) -> RunOptions {
+    package static func sharded(seed: UInt64, shardCount: Int? = nil, nodeCount: Int? = nil, duration: Nanoseconds? = nil)
+        -> RunOptions
+    {
         var random: RandomGenerator = Randomness(seed: seed).generator(for: .options, of: 2)
         let drawnCount: Int = random.choice(of: [3, 3, 3, 1])
         var options: RunOptions = RunOptions(seed: seed, nodeCount: nodeCount ?? drawnCount)
-        options.shardCount = random.choice(of: [2, 2, 3, 3, 4])
+        let drawnShards: Int = random.choice(of: [2, 2, 3, 3, 4])
+        options.shardCount = shardCount ?? drawnShards
         options.duration = Nanoseconds(options.duration.rawValue / 2)
         options.omitUnshardedFeatures()
         options.drawShardedClients(&random)
@@ -32,8 +40,10 @@ extension RunOptions {
         case 1: options.draw(.outages, &random)
         default: options.drawShardFaults(&random)
         }
+        if options.corruptsReplicas && random.chance(1, in: 2) { options.faultWeights.removeAll { $0.kind == .corruptReplica } }
         // The snapshot checks would reject replicas that differ.
-        options.takesSnapshots = random.chance(1, in: 2) && !options.faultWeights.contains { $0.kind == .corruptReplica }
+        options.takesSnapshots = random.chance(1, in: 2) && !options.corruptsReplicas
+        if options.machinesMax > SnapshotOptions.participantsMax { options.takesSnapshots = false }
         options.drawMoves(&random)
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
@@ -46,6 +56,8 @@ extension RunOptions {
         (options.shardCount, options.layoutChanges) = (shards, (false, false))
         // Those checks need default parameters, and slots that have never moved.
         options.availabilityCheck = nil
+        // The snapshot may hold a move.
+        options.faultWeights.removeAll { $0.kind == .corruptReplica }
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
             CacheApplication.name,
