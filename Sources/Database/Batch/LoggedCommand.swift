@@ -38,11 +38,16 @@ package struct LoggedCommand: Equatable, Sendable {
         }.joined(separator: " ")
     }
 
-    /// The commands of an unfragmented item: one, or those of a transaction.
+    /// The commands of an unfragmented item: one, or those of a transaction. A request across shards is listed as what the client sent.
     static func commands(
         of item: CommandBatch.Item, node: NodeID, _ arguments: Arguments, shortens: Bool, search: CommandSearch? = nil
     ) -> [LoggedCommand] {
         var command = LoggedCommand(node: node, connection: item.connection, database: item.database, kind: .command)
+        if item.kind == .internalCommand, let request = TransactionRequest.original(in: arguments) {
+            var original: CommandBatch.Item = item
+            (original.kind, original.connection) = (request.isMulti ? .transaction : .command, request.connection)
+            return commands(of: original, node: node, request.arguments, shortens: shortens, search: search)
+        }
         if item.kind == .internalCommand {
             if search != nil { return [] }
             command.kind = .internal

@@ -10,7 +10,7 @@ import RESP
 /// The map is the origin's, for the slots that the request uses. So the plan stays the same while slots move.
 package struct TransactionRequest {
     /// The arguments of the original item. They point into the same bytes as those that were read.
-    let arguments: Arguments = Arguments()
+    let arguments: Arguments
     let isMulti: Bool
     let connection: UInt64
     let watched: [ShardID]
@@ -37,11 +37,17 @@ package struct TransactionRequest {
         arguments[0].count == 1 && arguments[0][0] == InternalCommand.transactionRequested.rawValue
     }
 
-    package init?(_ all: Arguments, _ table: CommandTable) {
-        guard TransactionRequest.isRequest(all), all.count > 2, all[1].count >= 9 else { return nil }
+    /// What the client sent; nil if the arguments are no request.
+    static func original(in all: Arguments) -> (arguments: Arguments, isMulti: Bool, connection: UInt64)? {
+        guard isRequest(all), all.count > 2, all[1].count >= 9 else { return nil }
+        let arguments: Arguments = Arguments()
         arguments.take(all.views, from: 2, count: all.count - 2)
-        isMulti = all[1][0] == CommandBatch.ItemKind.transaction.rawValue
-        connection = all[1].integer(at: 1, as: UInt64.self)
+        return (arguments, all[1][0] == CommandBatch.ItemKind.transaction.rawValue, all[1].integer(at: 1, as: UInt64.self))
+    }
+
+    package init?(_ all: Arguments, _ table: CommandTable) {
+        guard let original = TransactionRequest.original(in: all) else { return nil }
+        (arguments, isMulti, connection) = original
         var header: ByteReader = ByteReader(all[1].dropFirst(9))
         guard let shards = header.word(), let slots = SlotMap(header.view.dropFirst(header.offset)) else { return nil }
         (watched, self.slots) = (shards.array.map { ShardID(Int($0)) }, slots)

@@ -113,6 +113,18 @@ import Testing
         for (words, line) in rows { #expect(list(payload(batch(item(words, first: 0x50)))) == ["internal: \(line)"]) }
     }
 
+    @Test func aCommandAcrossShardsIsListedAndFoundAsTheClientSentIt() {
+        var words: [[UInt8]] = []
+        withArguments(LogDriver.words("mset a 1 b 2")) {
+            words = TransactionRequest.words(.command, $0, connection: 7, watched: [], SlotMap(shardCount: 3), .standard)
+        }
+        let entry = payload(batch(item(words, first: 0x50)))
+        for (key, lines) in ["b": ["mset a 1 b 2"], "c": []] {
+            let search = CommandSearch(command: nil, key: Array(key.utf8), table: .standard)
+            #expect(list(entry, with: CommandLister(shortens: true, search: search)) == lines)
+        }
+    }
+
     @Test func aListingMarksItemsThatWereProposedAgain() {
         func numbered(_ first: UInt64, owner: UInt32 = 1, incarnation: UInt64 = 1) -> Wire {
             batch(item("\(first)"), item("\(first + 1)"), owner: owner, incarnation: incarnation, first: first)
