@@ -206,7 +206,8 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
         case .partsMissing(let nodes):
             "the parts of some nodes are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
         case .noQuorum(let shard, let parts):
-            "the snapshot has the parts of only \(parts) of the nodes of shard \(shard), but needs a quorum of every shard"
+            "the snapshot has the parts of only \(parts) of the nodes of shard \(shard), but needs a quorum of every shard. "
+                + "Use an earlier snapshot, or run 'kvctl recover --allow-minority' on the nodes' data directories"
         case .shardsChanged(let shard, let count, let recorded):
             "the snapshot has \(recorded) shards, but shard \(shard) knows of \(count): it was taken while a shard was added or "
                 + "removed. Use another snapshot"

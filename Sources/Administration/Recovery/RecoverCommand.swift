@@ -225,7 +225,8 @@ enum RecoverCommand {
         func list(_ nodes: [NodeID]) -> String { nodes.isEmpty ? "none" : nodes.map { "\($0)" }.joined(separator: ", ") }
         switch error {
         case .differentClusters(let one, let other): return "the directories belong to different clusters, \(one) and \(other)"
-        case .duplicateNode(let node): return "two of the directories belong to node \(node); name each node once"
+        case .duplicateNode(let node):
+            return "two of the directories belong to node \(node); name each node once, and leave out those of removed shards"
         case .noQuorum(let counted, let voters, let committed):
             return "the given nodes with complete data (\(list(counted))) are not a quorum of the voters (\(list(voters))), so "
                 + "acknowledged writes after entry \(committed) may be missing. Add more directories, choose \(indexOption) \(committed) "

@@ -51,6 +51,9 @@ struct MoveRunner {
             }
             Console.output(TextTable(["FROM", "TO", "SLOTS", "KEYS", "DATA", "RANGES"], rows).text)
         }
+        if isShown && !isDryRun && !moves.isEmpty {
+            Console.output("a move that has begun continues if you interrupt kvctl; 'kvctl shard abort' stops it\n")
+        }
         for (number, move) in zip(1..., moves) where !isDryRun {
             let began: Instant = monotonicNow()
             try execute(move)

@@ -27,8 +27,9 @@ struct SnapshotDirectory {
         guard names.contains("manifest") else {
             if names.contains(where: { BackupName($0)?.isStored == true }) {
                 throw Failure(
-                    "'\(path)' is not a snapshot, but holds scheduled ones. Name one of its subdirectories; only 'restore --until' "
-                        + "and 'verify' take the whole directory, if it has a log archive")
+                    "'\(path)' is not a snapshot, but holds scheduled ones. Name one of its subdirectories. 'restore --until' "
+                        + "and 'verify' take the whole directory only if it has a log archive; that of a sharded cluster has none"
+                )
             }
             throw Failure(
                 names.contains { $0.hasSuffix(".part") || $0.hasSuffix(".tmp") }

@@ -66,7 +66,8 @@ struct HealthCommand {
             ? status.leaderlessShards ?? "a quorum of the nodes must be running and connected"
             : status.shardCount.map { "all \($0) shards have a leader" } ?? leader.map { "node \($0) is the leader" }
                 ?? "no leader is known"
-        return "\(colour.paint(verdict)): \(availableCount) of \(counted(memberCount, "node")) available; \(detail)\n"
+        let scope: String = availableCount == 0 && status.shardCount != nil ? " for commands on all shards" : ""
+        return "\(colour.paint(verdict)): \(availableCount) of \(counted(memberCount, "node")) available\(scope); \(detail)\n"
             + problems.map { "  node \($0.node): \(printable($0.reason))\n" }.joined()
     }
 

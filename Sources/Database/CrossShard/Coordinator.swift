@@ -223,8 +223,9 @@ final class Coordinator {
             transaction.reply(execution) { store.payload($0, of: transaction) }
             ?? ByteBuffer.bytes {
                 ReplyWriter($0).error(
-                    text: "OOM the replies of a command across shards may have \(execution.crossShard.bytesMax) bytes "
-                        + "(cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}")
+                    text: "OOM the replies of a command across shards are over the limit of \(execution.crossShard.bytesMax) "
+                        + "bytes (cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}"
+                )
             }
         if let once = transaction.once { reply.withView { execution.remember(once, $0, as: .shaped) } }
         end(transaction, .executed(reply: reply, database: transaction.plan.database))

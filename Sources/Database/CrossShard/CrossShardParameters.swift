@@ -32,7 +32,7 @@ package struct CrossShardParameters: Equatable, Sendable {
 
     /// - Parameter what: a plural noun.
     package func refusal(ofLarge what: String) -> String {
-        Self.refusal("the \(what) of a command across shards may have \(bytesMax) bytes (cross-shard-max-bytes)")
+        Self.refusal("the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
     }
 
     static func refusal(ofStoring what: String, in shard: ShardID) -> String {

@@ -49,10 +49,12 @@ extension Execution {
                     && (shard.gathering != nil || shard.record.slots.owner(of: arguments[$0]) == shard.record.shard)
             }
             if isAllowed { return nil }
-            if shard.gathering != nil { return "ERR across shards a script may only use the keys that it declares" }
+            if shard.gathering != nil {
+                return "ERR across shards a script may only use the keys that it declares; pass every key in KEYS"
+            }
             return """
                 ERR in a sharded cluster a script may only use the keys that it declares or, if those all have one hash tag, \
-                other keys with that tag
+                other keys with that tag; pass every key in KEYS
                 """
         default: return "ERR in a sharded cluster a script can't call a command that involves other shards"
         }

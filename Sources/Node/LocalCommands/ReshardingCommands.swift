@@ -13,7 +13,7 @@ struct ReshardingCommands: LocalCommandFamily {
 
     func run(_ command: LocalCommand) {
         switch command {
-        case .shardAbort: propose(.abort(id: 0, reason: "KV.SHARD ABORT"))
+        case .shardAbort: propose(.abort(id: 0, reason: "an operator sent KV.SHARD ABORT"))
         case .shardAdd: add()
         case .shardEnable: enable()
         case .shardMove: move()
@@ -49,7 +49,8 @@ struct ReshardingCommands: LocalCommandFamily {
         if number < count { return connection.writer.ok() }
         guard let status = links.shards[count].leader?.status, let members = status.members else {
             let reason: String =
-                links.shards[count].problem ?? "start its nodes with --new-shard, and with shard 0's nodes in --peers"
+                links.shards[count].problem
+                ?? "start its nodes with --new-shard and with shard 0's nodes in --peers, as 'kvctl cluster add-shard' does locally"
             return replyError("TRYAGAIN node \(node.id) has no link to a leader of shard \(count): \(reason)")
         }
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {

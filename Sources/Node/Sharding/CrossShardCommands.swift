@@ -74,7 +74,8 @@ final class CrossShardCommands {
         if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
         // A request has two arguments of its own, and a MULTI block a third.
         if arguments.count > CommandBatch.argumentsMax - 3 {
-            return CrossShardParameters.refusal("a command across shards may have \(CommandBatch.argumentsMax - 3) arguments")
+            return CrossShardParameters.refusal(
+                "a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
         }
         return requests.refusal(by: shards, bytes: bytes, isWrite: isWrite, mayGrow: mayGrow)
     }

@@ -246,7 +246,7 @@ import Testing
         ] {
             let reply = cluster.call(command)
             #expect(
-                reply.hasPrefix("-CROSSSLOT the \(what) of a command across shards may have 200 bytes")
+                reply.hasPrefix("-CROSSSLOT the \(what) of a command across shards are over the limit of 200 bytes")
                     && reply.contains("hash tag"))
             #expect(cluster.shards.map { $0.machine.contentDigest() } == before && cluster.isIdle, "\(command)")
         }
