@@ -89,8 +89,8 @@ package final class ShardState {
     /// False if every command that arrives here can be executed here.
     @inline(__always) var mayBounce: Bool { !hasInitialSlots || !moves.isIdle || !bounces.clients.isEmpty }
 
-    /// Whether a move is under way, a client waits to be resumed, or the shard is being removed.
-    package var isChanging: Bool { !moves.isIdle || !bounces.clients.isEmpty || record.status == .leaving }
+    /// Whether a move is under way, or the shard is being removed.
+    package var isChanging: Bool { !moves.isIdle || record.status == .leaving }
 
     package func members(of shard: ShardID) -> ShardMembers? {
         shard.rawValue < directory.count ? directory[shard.rawValue] : nil

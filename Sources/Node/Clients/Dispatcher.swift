@@ -181,6 +181,7 @@ final class Dispatcher {
         if connection.isSlowReader && mustWaitForReader(connection, .command(command)) { return .mustWaitForClientRead }
         // RESET removes the client from the state machine, including its pending deliveries, so those must be sent first.
         if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
+        if router?.awaitsRedirection(command, arguments, from: connection) == true { return .noCapacity }
         if let transaction = connection.transaction {
             if isReplyQueueFull(connection) { return .mustWait }
             return transactions.take(.command(command), arguments, in: transaction, of: connection)

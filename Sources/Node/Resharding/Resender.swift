@@ -173,6 +173,7 @@ final class Resender: NodeComponent {
             routing.shardChannelOwner = shard
             return route(to: shard, command)
         case .shard(let shard): return route(to: shard, command)
+        case let destination where destination.lacksClusterPort && forwarder.isStarting: return .later
         case .refused(let error): return .refused(error)
         case .cluster where command.placement == .setting: return .refused(Resender.settingError)
         case .cluster:
@@ -191,7 +192,9 @@ final class Resender: NodeComponent {
     {
         guard let reader = TransactionItem.Reader(arguments) else { unreachable("a bounced transaction is well-formed") }
         var needs: TransactionNeeds = destinations.needs(of: arguments, reader.ranges, from: connection)
-        if let error = needs.error { return .refused(error) }
+        if let error = needs.error {
+            return Destination.refused(error).lacksClusterPort && forwarder.isStarting ? .later : .refused(error)
+        }
         scripts = needs.orderedScripts
         if reader.id != nil && needs.shards.isEmpty { needs.add([.first]) }
         let watched: [ShardID] = watches.replacingRemoved(entry.watched, of: connection)

@@ -59,6 +59,6 @@ final class SlotMover: NodeComponent {
     }
 
     var leak: String? {
-        replica.machine.shard?.isChanging == true ? "a move, a bounced client or the removal of this shard" : nil
+        replica.machine.shard?.isChanging == true ? "a move or the removal of this shard" : nil
     }
 }

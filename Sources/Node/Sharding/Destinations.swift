@@ -12,6 +12,9 @@ enum Destination: Equatable {
     /// It involves all shards (`ClusterWideCommands`).
     case cluster
     case refused(String)
+
+    /// Whether a Cluster client is refused because this node knows no address to which it could send it.
+    var lacksClusterPort: Bool { if case .refused(let error) = self { error.hasPrefix("CLUSTERDOWN") } else { false } }
 }
 
 /// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.

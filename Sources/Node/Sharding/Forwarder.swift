@@ -117,6 +117,12 @@ final class Forwarder: NodeComponent {
         return isFull(session) && session.unavailableSince == nil ? .noCapacity : nil
     }
 
+    /// Whether the node has just started, and a shard may still answer in time. `ClientTable.capacityIsFree` follows a change.
+    var isStarting: Bool {
+        context.now.instant - context.startedAt < context.options.noLeaderGrace
+            && sessions.contains { $0.unavailableSince != nil }
+    }
+
     func isFull(_ session: ShardSession) -> Bool { session.bytes > context.options.limits.proposalBytesMax }
 
     /// The error if the shard can't take a command now; otherwise nil.

@@ -68,7 +68,7 @@ final class ShardComponents {
         links.transport.delegate = frames
         topology.didChange = { [unowned self, unowned context] wasSharded in
             if wasSharded != topology.isSharded { context.traits.setSharded(topology.isSharded) }
-            links.followTopology()
+            self.links.followTopology()
             router.followTopology(hasBecomeSharded: !wasSharded, hasLostShard: forwarder.followTopology())
         }
     }

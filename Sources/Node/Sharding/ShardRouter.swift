@@ -54,6 +54,7 @@ final class ShardRouter {
                 connection.routing?.shardChannelOwner = nil
             }
             if !connection.isWatching { continue }
+            connection.hasReplicatedState = true
             connection.shardRouting.watched =
                 hasBecomeSharded ? [own] : watches.replacingRemoved(connection.watchedShards, of: connection)
         }
@@ -128,6 +129,12 @@ final class ShardRouter {
             names.contains(where: { arguments[1].equalsIgnoringCase($0) })
         else { return nil }
         return "ERR slots move and shards are added with 'kvctl shard'; nothing was executed"
+    }
+
+    /// Whether a Cluster client's command waits, because this node has just started and can't redirect it yet.
+    func awaitsRedirection(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Bool {
+        connection.listener == .cluster && forwarder.isStarting
+            && destinations.of(command, arguments, from: connection).lacksClusterPort
     }
 
     /// Whether the command is forwarded, redirected or refused, whatever the state of this shard.

@@ -26,6 +26,8 @@ final class ShardWatches {
         let routing: ConnectionRouting = connection.shardRouting
         if !connection.isWatching { routing.watched.removeAll(keepingCapacity: true) }
         if !routing.watched.contains(shard) { routing.watched.append(shard) }
+        // A bounced EXEC leaves the watches in place, although the connection no longer counts as watching.
+        if shard == context.id.shard { connection.hasReplicatedState = true }
     }
 
     /// Takes an idle connection's WATCH on keys of several shards. This node's own shard comes last, because it answers the

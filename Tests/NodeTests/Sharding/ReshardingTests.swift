@@ -46,6 +46,44 @@ import Testing
         #expect(cluster.machines[1].node?.machine.keyCount(0) == 1)
     }
 
+    @Test func watchEndsWithAConnectionWhoseExecWasBounced() throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let machine = cluster.machines[2]
+        let client = cluster.connect(machine, to: .ordinary)
+        cluster.send("WATCH a\r\n", client, machine)
+        try freeze(cluster)
+        cluster.send("MULTI\r\nINCR a\r\nEXEC\r\n", client, machine)
+        cluster.run(milliseconds: 10)
+        cluster.disconnect(client, machine)
+        cluster.run(milliseconds: 50)
+        #expect(machine.node?.machine.hasClients(of: machine.id, before: Incarnation(.max)) == false)
+    }
+
+    /// A reference cycle would make the simulator keep every node that it has run.
+    @Test func aNodeIsFreed() throws {
+        weak var replica: Replica?
+        do {
+            let cluster = try MiniCluster.serving(shards: 3)
+            #expect(connect(cluster, 0)("MSET a 1 b 2") == "+OK")
+            replica = cluster.machines[0].node?.components.replica
+            #expect(replica != nil)
+        }
+        #expect(replica == nil)
+    }
+
+    @Test func restartedNodeRedirectsOnceItHasALink() throws {
+        let cluster = try MiniCluster.serving(shards: 2)
+        cluster.crash(0)
+        cluster.paused = [1]
+        try cluster.start(cluster.machines[0])
+        cluster.skip(milliseconds: 1_000)
+        let client = connect(cluster, 0, to: .cluster)
+        #expect(client("GET b", "GET a") == "$-1")
+        cluster.paused = []
+        cluster.skip(milliseconds: 2_000)
+        #expect(client() == "-MOVED 15495 10.0.1.1:7200")
+    }
+
     @Test func clusterClientIsRedirected() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let (client, subscriber, plain) = (
