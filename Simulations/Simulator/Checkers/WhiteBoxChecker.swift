@@ -21,12 +21,17 @@ struct WhiteBoxState {
     /// An expired deadline, and the number of consecutive turns that have not handled it.
     var overdue = (deadline: Instant.never, turns: 0)
     /// By the node's own clock: when it last received bytes from each machine, and since when it has been an active leader.
-    var heardAt = [Instant](repeating: Instant(nanoseconds: 0), count: 64)
+    private(set) var heardAt: [Instant] = []
     var leadsSince = Instant.never
     var hasSentToPeers = false
     var budgets = BudgetState()
     /// Whether the node is resyncing after data loss (so it may not vote), and has stored that on its disk.
     var isResyncing = false
+
+    mutating func noteHeard(from peer: Int, at time: Instant) {
+        while heardAt.count <= peer { heardAt.append(Instant(nanoseconds: 0)) }
+        heardAt[peer] = time
+    }
 
     mutating func noteTurn(at instant: Instant, committed: LogIndex) {
         if commits.last?.index != committed { commits.append((instant, committed)) }
@@ -108,7 +113,7 @@ final class WhiteBoxChecker: GroupComponent {
         machine.whiteBox.leadsSince = min(machine.whiteBox.leadsSince, now)
         let bound = Nanoseconds(options.raft.electionTimeoutMax.rawValue + 2 * options.raft.heartbeatInterval.rawValue)
         func heardAt(from id: NodeID) -> Instant {
-            world.machine(id).map { machine.whiteBox.heardAt[$0.index] } ?? Instant(nanoseconds: 0)
+            world.machine(id).flatMap { machine.whiteBox.heardAt.dropFirst($0.index).first } ?? Instant(nanoseconds: 0)
         }
         guard now - machine.whiteBox.leadsSince > bound,
             !world.isMajority(

@@ -101,7 +101,7 @@ final class FaultInjector: Component {
     private func aim(_ kind: FaultKind, at target: FaultTarget) {
         if world.statistics.faults >= options.faultsMax { return }
         activeFaults.aimed.removeAll { $0.target == target }
-        let joiners: [UInt64] = Array(repeating: 0, count: 64 - machines.count)
+        let joiners: [UInt64] = Array(repeating: 0, count: max(64, options.machinesMax) - machines.count)
         activeFaults.aimed.append((kind, target, target.stamps(in: world) + joiners))
         if target == .candidate && kind == .divergeLeader { clusterOperator.askForTransfer(in: .first) }
     }

@@ -238,7 +238,7 @@ final class NodeDriver: Component {
     private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
         network.received(link, side: 1 - side, bytes.count)
         if link.pipes[0].inFlight == 0 { link.lastRequestAt = now.instant }
-        if let peer = link.machines[1 - side] { machine.whiteBox.heardAt[peer] = now.instant }
+        if let peer = link.machines[1 - side] { machine.whiteBox.noteHeard(from: peer, at: now.instant) }
         world.trace.add(UInt64(link.number))
         bytes.withView { view in
             world.trace.add(view)
