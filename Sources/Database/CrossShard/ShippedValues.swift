@@ -80,14 +80,20 @@ enum ShippedValues {
     }
 
     /// Nil if the bytes are malformed.
-    static func records(in bytes: ByteView, seed: UInt64, databases: Int = Execution.databases) -> [Record]? {
-        var (reader, records): (StateReader, [Record]) = (StateReader(bytes), [])
+    static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
+        var records: [Record] = []
+        return forEachRecord(in: bytes, seed: seed, databases: Execution.databases) { records.append($0) } ? records : nil
+    }
+
+    /// Returns false at the first malformed record.
+    static func forEachRecord(in bytes: ByteView, seed: UInt64, databases: Int, _ body: (Record) -> Void) -> Bool {
+        var reader: StateReader = StateReader(bytes)
         while !reader.isAtEnd {
-            guard let record = try? record(&reader, seed: seed), record.database < databases else { return nil }
-            records.append(record)
+            guard let record = try? record(&reader, seed: seed), record.database < databases else { return false }
+            body(record)
             reader.commit()
         }
-        return records
+        return true
     }
 
     private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Record {

@@ -48,6 +48,8 @@ extension Keyspace {
         if subtable.count == 0 { return nil }
         var slot = Subtable.home(Subtable.tag(position << 16, depth: subtable.depth))
         while slot < Subtable.slots {
+            // Entries are scattered over the heap, so without this each one is a cache miss.
+            if slot + 16 < Subtable.slots, let ahead = subtable.entry(at: slot + 16) { prefetch(ahead.pointer, lines: 3) }
             guard let entry = subtable.entry(at: slot) else {
                 slot += 1
                 continue

@@ -56,14 +56,14 @@ final class MoveTarget {
     }
 
     private func storeKeys(_ payload: ByteView) {
-        guard let records = ShippedValues.records(in: payload, seed: execution.seed, databases: Execution.databases + 1) else {
-            return fail("shard \(shard.record.shard) can't read the keys")
-        }
         if execution.budget.isExhausted {
             return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)")
         }
         let slots: SlotSet = store.move.slots
-        for record in records {
+        var count: UInt64 = 0
+        let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: Execution.databases + 1) {
+            record in
+            count += 1
             record.key.withView { key in
                 if record.database == Execution.databases {
                     execution.indexes.onceReplies.adopt(key, record.value, execution)
@@ -74,7 +74,8 @@ final class MoveTarget {
             // Not the allocated bytes, which differ between replicas.
             execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
         }
-        store.move.keyCount += UInt64(records.count)
+        if !isValid { return fail("shard \(shard.record.shard) can't read the keys") }
+        store.move.keyCount += count
         store.move.byteCount += UInt64(payload.count)
         store.save()
     }
