@@ -9,6 +9,8 @@ final class TokenApplication: Application {
     private static let creations: [String] = [
         "'SET',KEYS[1],'token'", "'RPUSH',KEYS[1],'a',2", "'HSET',KEYS[1],'a',1", "'SADD',KEYS[1],1,2", "'ZADD',KEYS[1],1.5,'a'",
         "'XADD',KEYS[1],'1-1','a',1",
+        // Larger than the lowest limit of `LimitsApplication`.
+        "'RPUSH',KEYS[1],string.rep('x',900)",
     ]
 
     private lazy var keys: [String] = Self.keys(world)
@@ -50,12 +52,28 @@ final class TokenApplication: Application {
         for _ in 0...client.random.index(below: 3) {
             let (source, target): (Int, Int) = (from, client.random.index(below: keys.count))
             from = target
-            send(["RENAME", keys[source], keys[target]], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            let rename: [String] = ["RENAME", keys[source], keys[target]]
+            if client.random.chance(2, in: 3) {
+                send(rename, from: client, to: buffer) { [unowned self] reply throws(Violation) in
+                    if let reply { try noteRenamed(reply, source, target) }
+                }
+                continue
+            }
+            // The first key chooses the home, which may then have neither the source nor the target.
+            let commands: [[String]] = [["TYPE", client.random.choice(of: keys)], rename, ["EXISTS", keys[target]]]
+            sendTransaction(commands, from: client, to: buffer) { [unowned self] reply throws(Violation) in
                 guard let reply else { return }
-                if reply != .ok && !reply.isError("ERR no such key") { throw unexpected(reply, to: "RENAME") }
-                if reply == .ok { place = target } else if place == source { place = (place + 1) % keys.count }
+                guard let replies = reply.elements, replies.count == 3, replies[1] != .ok || replies[2] == .integer(1) else {
+                    throw unexpected(reply, to: "EXEC")
+                }
+                try noteRenamed(replies[1], source, target)
             }
         }
+    }
+
+    private func noteRenamed(_ reply: Reply, _ source: Int, _ target: Int) throws(Violation) {
+        if reply != .ok && !reply.isError("ERR no such key") { throw unexpected(reply, to: "RENAME") }
+        if reply == .ok { place = target } else if place == source { place = (place + 1) % keys.count }
     }
 
     private static func count(in states: [StateMachine], _ world: World) -> Int {

@@ -56,6 +56,15 @@ import Testing
         #expect(cluster.settle().contains(":2|:1") && cluster.isIdle)
     }
 
+    @Test func flushLocksWholeShards() {
+        let cluster = ThreeShards()
+        cluster.start("flushall")
+        cluster.deliver(from: 0, to: 2)
+        #expect(cluster.run("set a 1") == "")
+        cluster.settle()
+        #expect(cluster.run("get a") == "$1|1" && cluster.isIdle)
+    }
+
     @Test(arguments: [false, true]) func oppositeTransactionsDoNotDeadlock(reloads: Bool) {
         let orders: [[String]] = [["a", "b", "c"], ["c", "b", "a"], ["b", "c", "a"], ["a", "c"], ["c", "b"]]
         for seed in 1...(reloads ? 3 : 30) as ClosedRange<UInt64> {

@@ -116,6 +116,33 @@ import Testing
         #expect(cluster.call("RPUSH {a}q job", on: 1) == ":1" && worker() == "*2 {a}q job")
     }
 
+    /// The state file has no replies, so the client can only be disconnected.
+    @Test(.long) func stateFileEndsTheWaitForAParkedCommand() throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 3) { options in
+            options.log.segmentBytes = 1 << 16
+            options.stateFiles.tailBytes = 1 << 14
+            options.stateFiles.retryDelay = .milliseconds(100)
+        }
+        let (home, leader) = (try #require(cluster.indexOfLeader(in: 0)), try #require(cluster.indexOfLeader(in: 1)))
+        let follower = 3 + (leader + 1) % 3
+        let (writer, parked) = (ShardedClient(cluster, on: home), ShardedClient(cluster, on: follower))
+        cluster.paused = [3, 4, 5]
+        #expect(writer("MSET b 1 a 1") == "")
+        cluster.paused = [0, 1, 2]
+        #expect(parked() == "" && parked("INCR a") == "")
+        (cluster.paused, cluster.silent) = ([], [follower])
+        cluster.run(milliseconds: 1_500)
+        #expect(writer("GET a") == "+OK 2")
+        for _ in 0..<3 {
+            for _ in 0..<20 { _ = cluster.call("SET {a}x \(String(repeating: "v", count: 2_500))", on: leader) }
+            #expect(cluster.ask("SAVE", cluster.machines[leader], milliseconds: 100) == "+OK\r\n")
+        }
+        cluster.silent = []
+        cluster.run(milliseconds: 3_000)
+        try #require(parked.machine.node?.stateFilesInstalled == 1)
+        #expect(parked.machine.closed.contains(parked.id.rawValue) && parked() == "")
+    }
+
     @Test func lockedKeysReturnWithTheirHome() throws {
         lockKeysAndPauseTheirHome()
         cluster.paused = []

@@ -15,3 +15,23 @@ import Testing
         #expect(try subject.machine.readBack().forms.contains(.chunkOfOneLargeElement))
     }
 }
+
+/// The simulator rarely finds these mutants. A test of the state machine finds each one at once.
+@Suite struct RareShardMutantTests {
+    private func expectFailure(with mutant: String, _ test: () throws -> Void) {
+        MutantSwitch.with([mutant]) { withKnownIssue { try test() } }
+    }
+
+    @Test func mutantsOfLocksAreFound() {
+        let tests = TwoPhaseCommitTests()
+        expectFailure(with: "waiterIgnoresLock") { tests.blockedClientIsServedAfterTheUnlock(reloads: false) }
+        expectFailure(with: "requeueIgnoresLock") { tests.elementIsRequeuedAfterTheUnlock(reloads: false) }
+        expectFailure(with: "flushLocksNothing") { tests.flushLocksWholeShards() }
+        expectFailure(with: "refusedCommandNotUndone") { tests.valuesAboveTheLimitLeaveEverythingUnchanged() }
+    }
+
+    @Test func mutantsOfMovesAreFound() {
+        expectFailure(with: "gatheringDropsHiddenKey") { SlotMoveTests().gatheredCommandKeepsTheHiddenCopy() }
+        expectFailure(with: "requeueStaysBehind") { SlotMoveTests().poppedElementFollowsItsKey() }
+    }
+}

@@ -25,6 +25,14 @@ extension FileReadBackTests {
         expectFailure(with: "refusedClaimCounts") { try BlockedClientsTests().aClientWhoseElementWasRequeuedIsClosedWithoutIt() }
     }
 
+    @Test func mutantsOfShardsAreFound() {
+        expectFailure(with: "watchesOutliveTransaction") { try CrossShardTests().watchCoversAllItsShards(origin: 0) }
+        expectFailure(with: "parkedSurvivesNewState") { try CrossShardTests().stateFileEndsTheWaitForAParkedCommand() }
+        expectFailure(with: "minorityOfShardRestored") {
+            try ShardSnapshotTests().unreachableNodesAreNotAwaitedButEveryShardNeedsAQuorum()
+        }
+    }
+
     @Test func mutantThatKeepsPartitionedSubscribersIsFound() {
         expectFailure(with: "partitionedSubscribersStay") {
             try ResumableSubscriptionTests().aPartitionedNodeDisconnectsItsSubscribers(0)
