@@ -9,6 +9,7 @@ final class OutageDisconnects: NodeComponent {
     private let subscribers: Subscribers
     /// `Replica.roundsWithLeader` at the last disconnect, so that there is one per period without a leader.
     private var disconnectedAt: UInt64?
+    private var wasRefusing: Bool = false
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ subscribers: Subscribers) {
         self.context = context
@@ -18,7 +19,18 @@ final class OutageDisconnects: NodeComponent {
     }
 
     func afterProposing() {
-        if disconnectedAt == replica.roundsWithLeader || !replica.isRefusingCommands { return }
+        let isRefusing: Bool = replica.isRefusingCommands
+        defer { wasRefusing = isRefusing }
+        if !isRefusing { return }
+        if disconnectedAt != replica.roundsWithLeader { disconnect() }
+        // The proposal queue can't drain now. Retry the commands that wait for capacity, so that they are refused. Those that wait
+        // for another shard go on waiting, so a retry in every turn would be a busy loop.
+        if wasRefusing { return }
+        clients.capacityIsFree()
+        if clients.hasResumable { context.isTurnWanted = true }
+    }
+
+    private func disconnect() {
         disconnectedAt = replica.roundsWithLeader
         let waiting: [ClientConnection] = clients.ordered.filter {
             ($0.proposalsInFlight > 0 && !$0.isForwarding || $0.waiting == .scriptEnd) && !$0.isClosing
@@ -32,8 +44,5 @@ final class OutageDisconnects: NodeComponent {
         context.statistics.clientsClosedForUnknownOutcome += UInt64(waiting.count)
         for connection in waiting { clients.close(connection, .afterOutput) }
         subscribers.disconnectAll()
-        // The proposal queue can't drain now. Retry the commands that wait for capacity, so that they are refused.
-        clients.capacityIsFree()
-        if clients.hasResumable { context.isTurnWanted = true }
     }
 }
