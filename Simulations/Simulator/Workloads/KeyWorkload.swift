@@ -110,8 +110,9 @@ final class KeyWorkload: Component {
         guard let startingPoint else { return }
         var states: [StateMachine] = []
         for (shard, group) in zip(options.shards, startingPoint.groups) {
-            guard let state = (shard == node.id.shard ? node : world.leader(of: shard)?.node)?.machine,
-                state.appliedTerm > group.entryTerm, !state.isSuspended
+            // A transaction across shards that was open in the cut may still commit. A follower may not have seen it yet.
+            guard let state = (options.isSharded ? world.leader(of: shard)?.node : node)?.machine,
+                state.appliedTerm > group.entryTerm, !state.isSuspended, state.shard?.transactions.isIdle != false
             else { return }
             states.append(state)
         }
