@@ -110,7 +110,9 @@ import Testing
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
         execution.setImportState(execution.importState)
         // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
-        let absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
+        var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
+        // These exist only while several shards work together. `TransactionFuzzTests` and `SlotMoveTests` corrupt those with a format.
+        absent += [.parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient]
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }
