@@ -236,5 +236,9 @@ def restore(site) -> None:
     assert redis.Redis("10.0.0.3", 7002, **login(site)).get("invoice:17") == b"paid"
 
 
+def stop(site) -> None:
+    site.each("for unit in $N 1000$N 2000$N; do systemctl stop coracle@$unit; done")
+
+
 STEPS: tuple = (set_up, connect_applications, use_keys_of_several_shards, refuse_misconfigured_nodes, lose_a_host,
-                replace_a_whole_shard, use_kvctl, back_up, lose_a_shard, restore)
+                replace_a_whole_shard, use_kvctl, back_up, lose_a_shard, restore, stop)
