@@ -118,6 +118,16 @@ import Testing
         }
     }
 
+    @Test func refusedScriptFlushKeepsTheScriptsOfEval() throws {
+        let cluster = try start(nodes: 3)
+        let (origin, hash) = (cluster.machines[0], "bc70ae583496ef68242126e5f723b4224435af02")
+        #expect(cluster.ask("EVAL return(7) 1 a", origin) == ":7\r\n")
+        #expect(cluster.ask("SCRIPT FLUSH later", origin).hasPrefix("-ERR"))
+        for key in ["b", "c"] { #expect(cluster.ask("EVALSHA \(hash) 1 \(key)", origin) == ":7\r\n") }
+        #expect(cluster.ask("SCRIPT FLUSH", origin) == "+OK\r\n")
+        for key in ["a", "b", "c"] { #expect(cluster.ask("EVALSHA \(hash) 1 \(key)", origin).hasPrefix("-NOSCRIPT")) }
+    }
+
     @Test func slowLogHasArgumentsOfForwardedCommands() throws {
         let cluster = try start { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentBytesMax) = (1_000, 1_000) }
         let origin = cluster.machines[0]

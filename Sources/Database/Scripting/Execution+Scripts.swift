@@ -175,6 +175,7 @@ extension Execution {
         all = all.ordered { $0.lexicographicallyPrecedes($1) }
         for hash in all { removeScript(hash) }
         check(scripting.cache.count == 0 && scripting.cache.byteCount == 0, "the script cache is empty after a flush")
+        shard?.scriptFlushes += 1
     }
 
     /// Rebuilds the counters and the eviction order after a state was loaded.

@@ -36,7 +36,6 @@ extension StateMachine {
         if isRelayed || !isLoadedScript(command) { relaySetting(shard) }
         reply.integer(Int64(shard.record.settingsVersion))
         if replacesUsers { return applyUsers(innerArguments, areInitial: users == .firstUsers, isAuthorized: true, reply) }
-        if command.fullName == "script|flush" { shard.scriptFlushes += 1 }
         execution.select(0)
         execution.call(command, innerArguments.views, reply: reply)
     }
