@@ -6,8 +6,8 @@
     /// Always `keyspaces[selectedNumber]`.
     private(set) var selected: Unmanaged<Keyspace>
 
-    init(_ services: KeyspaceServices) {
-        let keyspaces: [Keyspace] = (0...Execution.databases).map { services.makeKeyspace(identity: $0) }
+    init(_ services: KeyspaceServices, seed: UInt64) {
+        let keyspaces: [Keyspace] = (0...Execution.databases).map { services.makeKeyspace(identity: $0, seed: seed) }
         self.keyspaces = keyspaces
         selected = Unmanaged.passUnretained(keyspaces[0])
     }

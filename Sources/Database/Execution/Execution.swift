@@ -36,7 +36,10 @@ import RESP
 
     // MARK: the state
 
-    @usableFromInline var services: KeyspaceServices
+    /// The seed of all hashes.
+    @usableFromInline package internal(set) var seed: UInt64
+    /// A constant, because Swift retains every object of a variable struct for each call of its methods.
+    @usableFromInline let services: KeyspaceServices
     @usableFromInline var databaseSet: DatabaseSet
     var changeTracker: ChangeTracker = ChangeTracker()
     let indexes: SystemIndexes
@@ -51,10 +54,11 @@ import RESP
     package internal(set) var statistics = DatabaseStatistics()
 
     init(seed: UInt64, table: CommandTable) {
-        let (services, indexes) = (KeyspaceServices(seed: seed), SystemIndexes(seed: seed))
+        let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))
+        self.seed = seed
         self.services = services
         self.indexes = indexes
-        databaseSet = DatabaseSet(services)
+        databaseSet = DatabaseSet(services, seed: seed)
         configuration = ReplicatedConfiguration(table: table)
         access = AccessState(table)
         pubSub = PubSubState(seed: seed)

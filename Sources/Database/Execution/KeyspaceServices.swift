@@ -1,6 +1,5 @@
 /// The objects that all keyspaces of a state machine share.
 @usableFromInline struct KeyspaceServices {
-    @usableFromInline var seed: UInt64
     let lazyFreeQueue: LazyFreeQueue
     let usage: KeyUsage
     /// The small collections that the running command has opened.
@@ -11,8 +10,7 @@
     private let valuesReference: Unmanaged<OpenValues>
     private let viewsReference: Unmanaged<OpenViews>
 
-    init(seed: UInt64) {
-        self.seed = seed
+    init() {
         lazyFreeQueue = LazyFreeQueue()
         usage = KeyUsage()
         openValues = OpenValues()
@@ -21,7 +19,7 @@
         viewsReference = Unmanaged.passUnretained(openViews)
     }
 
-    func makeKeyspace(identity: Int) -> Keyspace {
+    func makeKeyspace(identity: Int, seed: UInt64) -> Keyspace {
         Keyspace(
             seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: openValues, openViews: openViews, usage: usage)
     }
@@ -35,12 +33,9 @@
 }
 
 extension Execution {
-    /// The seed of all hashes.
-    @inlinable @inline(__always) package var seed: UInt64 { services.seed }
-
     /// Gives a new shard the seed of its cluster. The in-memory indexes keep theirs, which no command can observe.
     func setSeed(_ seed: UInt64) {
-        services.seed = seed
+        self.seed = seed
         for keyspace in keyspaces { keyspace.setSeed(seed) }
         pubSub = PubSubState(seed: seed)
     }
