@@ -31,9 +31,15 @@ final class SettingsApplication: Application {
     private func script(_ number: Int) -> String { "return \(number)" }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if client === administrator { return change(from: client, to: buffer) }
+        if client === administrator && !awaitsClusterVersion(on: link) { return change(from: client, to: buffer) }
         guard let newest = acknowledged.last else { return client.send("PING", .any, to: buffer) }
         for change in [newest, client.random.choice(of: acknowledged)] { use(change, from: client, link, to: buffer) }
+    }
+
+    /// A new, unsharded cluster has no users or shared parameters until its leader has had a link to every node.
+    private func awaitsClusterVersion(on link: Link) -> Bool {
+        guard changeCount == 0, options.addsShard, case .server(let index, _, _) = link.ends[1] else { return false }
+        return machines[index].node?.machine.clusterVersion != .newest
     }
 
     private func change(from client: Client, to buffer: ByteBuffer) {
