@@ -111,7 +111,7 @@ import Testing
         execution.setImportState(execution.importState)
         // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
         var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
-        // These exist only while several shards work together. `TransactionFuzzTests` and `SlotMoveTests` corrupt those with a format.
+        // These exist only while several shards work together. `TransactionFuzzTests` and `SlotMoveTests` corrupt them.
         absent += [.parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient]
         for kind in SystemKeyKind.allCases {
             var count = 0

@@ -7,17 +7,6 @@ import Testing
 
 /// Seeded fuzzing of the messages and system keys of transactions across shards.
 @Suite struct TransactionFuzzTests {
-    private func mutate(_ bytes: inout [UInt8], _ random: inout RandomGenerator) {
-        if bytes.isEmpty { return bytes.append(1) }
-        let place = random.index(below: bytes.count)
-        switch random.index(below: 5) {
-        case 0: bytes.removeSubrange(place...)
-        case 1: bytes.insert(0, at: place)
-        case 2: bytes[place] ^= 1 << UInt8(random.index(below: 8))
-        default: bytes[place] = [0, 1, 2, 3, 0xFF][random.index(below: 5)]
-        }
-    }
-
     /// Transactions at all their steps, with parked commands.
     private func busyCluster(_ random: inout RandomGenerator) -> ThreeShards {
         let cluster = ThreeShards()
@@ -50,7 +39,7 @@ import Testing
             if pending.isEmpty { continue }
             let sent = pending[random.index(below: pending.count)]
             var words = sent.message.words
-            mutate(&words[random.chance(1, in: 8) ? 1 : 3], &random)
+            words[random.chance(1, in: 8) ? 1 : 3].corrupt(&random)
             cluster[sent.to.rawValue].send(.internalCommand, words, from: sent.from.sender, connection: 0)
             corrupted += 1
             try finish(cluster)
@@ -65,13 +54,7 @@ import Testing
             let (shard, kind) = (
                 cluster[random.index(below: 3)], [SystemKeyKind.parkedCommand, .share, .transaction][random.index(below: 3)]
             )
-            var keys: [(key: [UInt8], value: [UInt8])] = []
-            shard.execution.forEachSystemKey(kind) { key, value, _ in keys.append((key.array, value.array)) }
-            if keys.isEmpty { continue }
-            var (key, value) = keys[random.index(below: keys.count)]
-            if random.chance(2, in: 3) { key.withView { _ = shard.execution.removeSystemKey(kind, $0) } }
-            if random.chance(1, in: 4) { mutate(&key, &random) } else { mutate(&value, &random) }
-            key.withView { key in value.withView { shard.execution.setSystemKey(kind, key, $0) } }
+            guard shard.corruptSystemKey(kind, &random) else { continue }
             if try shard.reloadIfAccepted() {
                 loads += 1
                 try finish(cluster)
@@ -80,5 +63,23 @@ import Testing
             }
         }
         #expect(loads > 20 && rejections > 20)
+    }
+
+    @Test func corruptSkippedKeysAreRejectedOrHarmless() throws {
+        var (random, loads) = (RandomGenerator(seed: 3), 0)
+        for _ in 0..<40 {
+            let cluster = ThreeShards()
+            // The push to `d` would serve a client that also waits for the locked key `a`.
+            cluster.run("rpush b 1")
+            cluster.run("blpop d a 0", connection: 2)
+            cluster.start("lmove b a left right")
+            cluster.deliver(from: 0, to: 2)
+            cluster.run("rpush d 2", connection: 3)
+            try #require(cluster[2].corruptSystemKey(.skippedKey, &random))
+            guard try cluster[2].reloadIfAccepted() else { continue }
+            loads += 1
+            try finish(cluster)
+        }
+        #expect((10...35).contains(loads))
     }
 }

@@ -229,4 +229,26 @@ import Testing
         }
         #expect(loads > 100)
     }
+
+    @Test(arguments: [SystemKeyKind.changedKey, .bouncedClient])
+    func corruptSystemKeysAreRejectedOrHarmless(kind: SystemKeyKind) throws {
+        var (random, loads) = (RandomGenerator(seed: 4), 0)
+        for _ in 0..<40 {
+            let test = SlotMoveTests()
+            test.source.run("set a 1")
+            test.begin()
+            test.copy()
+            for command in ["set a 2", "kv.once id incr {a}n"] { test.source.run(command) }
+            if kind == .bouncedClient {
+                for _ in 0..<2 { test.step(test.source) }
+                test.source.run("set a 3", from: ShardID(1).node(1))
+            }
+            try #require(test.source.corruptSystemKey(kind, &random))
+            guard try test.source.reloadIfAccepted() else { continue }
+            loads += 1
+            test.finish()
+            #expect(test.owners() == [0, 0, 0])
+        }
+        #expect((5...35).contains(loads))
+    }
 }
