@@ -22,9 +22,9 @@ final class LeaseApplication: Application {
             if reply == nil { connections.disconnect(client) }
         }
         send(["UNWATCH"], from: client, to: buffer, check)
-        send(
-            ["SET", key, "1", "PX", "\(2 << client.random.index(below: 8) + client.random.index(below: 8))"], from: client,
-            to: buffer, check)
+        let lifetime: Int = 2 << client.random.index(below: 8) + client.random.index(below: 8)
+        // The memory limit may refuse it for the rest of the run. The GET then finds nothing.
+        send(["SET", key, "1", "PX", "\(lifetime)"], from: client, to: buffer) { _ in }
         send(["WATCH", key], from: client, to: buffer, check)
         send(["GET", key], from: client, to: buffer) { [unowned self, unowned client] reply throws(Violation) in
             if reply?.text != nil { held[client.connection] = key }

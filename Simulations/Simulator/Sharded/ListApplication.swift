@@ -95,8 +95,14 @@ final class ListApplication: Application {
         }
         let appends: [ListHistory.Step] = steps.compactMap { step in step.token.map { .append(list: step.list, token: $0) } }
         let number: Int = history.invoke(appends, connection: client.connection)
+        let scripted: [(list: Int, token: String?)] = Array(steps.prefix(client.random.choice(of: [0, 0, 2, steps.count])))
+        let onlyScriptWrites: Bool = steps.dropFirst(scripted.count).allSatisfy { $0.token == nil }
         let check: (Reply?) throws(Violation) -> Void = { [unowned self] reply throws(Violation) in
             guard let reply else { return history.refuse(number) }
+            // As in Redis, the memory limit admits such a block, and then refuses the script's first write.
+            if onlyScriptWrites, let first = reply.elements?.first, first.isError("OOM "), world.isRefusal(first) {
+                return history.refuse(number)
+            }
             let lengths: [Int64] = (reply.elements ?? []).flatMap { $0.elements ?? [$0] }.compactMap(\.wholeNumber)
             guard lengths.count == steps.count else { throw unexpected(reply, to: "a transaction") }
             history.complete(
@@ -106,7 +112,6 @@ final class ListApplication: Application {
                         ?? .length(list: step.list, Int(length))
                 })
         }
-        let scripted: [(list: Int, token: String?)] = Array(steps.prefix(client.random.choice(of: [0, 0, 2, steps.count])))
         let script: [String] =
             ["EVAL", Self.script, "\(scripted.count)"] + scripted.map { keys[$0.list] } + scripted.map { $0.token ?? "" }
         if scripted.count == steps.count { return send(script, from: client, to: buffer, check) }

@@ -45,6 +45,7 @@ extension RunOptions {
         options.takesSnapshots = random.chance(1, in: 2) && !options.corruptsReplicas
         if options.machinesMax > SnapshotOptions.participantsMax { options.takesSnapshots = false }
         options.drawMoves(&random)
+        options.adaptEviction()
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options
@@ -56,6 +57,7 @@ extension RunOptions {
         (options.shardCount, options.layoutChanges) = (shards, (false, false))
         // Those checks need default parameters, and slots that have never moved.
         options.availabilityCheck = nil
+        options.evictionPolicies = []
         // The snapshot may hold a move.
         options.faultWeights.removeAll { $0.kind == .corruptReplica }
         options.omittedFeatures = [
@@ -77,8 +79,18 @@ extension RunOptions {
         takesSnapshots = false
     }
 
+    /// The applications' keys have no TTL, so they stay. The generators set the limit and write the keys that are evicted.
+    private mutating func adaptEviction() {
+        if availabilityCheck != nil { evictionPolicies = [] }
+        evictionPolicies.removeAll { $0 != .noEviction && !$0.isVolatile }
+        if evictionPolicies.isEmpty { return }
+        (generatorCount, expiryClientCount) = (2, 0)
+        // It would replace the limit.
+        omittedFeatures.append(SettingsApplication.name)
+    }
+
     private mutating func omitUnshardedFeatures() {
-        (composedClientCount, readModeClientCount, favouredFeatures, evictionPolicies) = (0, 0, [], [])
+        (composedClientCount, readModeClientCount, favouredFeatures) = (0, 0, [])
         (inspects, runsDrills, mixesReleases) = (false, false, false)
         // A snapshot sends a marker on every link, and the nodes store many more parts.
         snapshotInterval = max(snapshotInterval, .milliseconds(100))

@@ -3,7 +3,7 @@ import Database
 import Node
 
 /// Checks eviction and OOM errors against docs/guides/memory.md. It runs after the cluster has settled, when no other client
-/// changes the data, so every step has an exact expectation.
+/// changes the data, so every step has an exact expectation. The steps assume one shard.
 final class MemoryWorkload: Component {
     private struct Step {
         /// The time since the previous step. What must not happen gets this long to happen.
@@ -41,7 +41,7 @@ final class MemoryWorkload: Component {
 
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {
-        guard !hasStarted, !options.evictionPolicies.isEmpty else { return nil }
+        guard !hasStarted, !options.evictionPolicies.isEmpty, !options.isSharded else { return nil }
         // `maxmemory` needs cluster version 4.
         if world.isClusterVersionStuck, machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .first < .fourth }) {
             return nil
