@@ -122,9 +122,10 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
     for (int peer = 0; peer < 2; peer++) watch(poller, links[peer], EPOLLIN | EPOLLOUT), watch(peer_poller, links[peer], EPOLLIN | EPOLLOUT);
     for (;;) {
         struct epoll_event events[SOCKETS];
-        // Like kvd, don't wake up for clients while the next batch of writes can't be sent.
+        // Like kvd, don't wake up for clients while the next batch of writes can't be sent. The timeout is needed too:
+        // an event can reach `peer_poller` before it reaches `poller`, and its edge is not repeated.
         int is_deferring = is_writing_mode && open.total;
-        if (is_deferring) epoll_wait(peer_poller, events, 3, -1);
+        if (is_deferring) epoll_wait(peer_poller, events, 3, 1);
         int count = epoll_wait(poller, events, SOCKETS, is_deferring ? 0 : -1);
         for (int index = 0; index < count; index++) {
             int socket = events[index].data.fd;
