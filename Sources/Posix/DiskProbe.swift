@@ -16,7 +16,8 @@ package enum DiskProbe {
     }
 
     private static let writes = 12
-    private static let submissions: Int = 8
+    private static let submissionsMin: Int = 8
+    private static let submissionsMax: Int = 256
     private static let name = FileName("probe")
 
     /// Writes a few blocks into a temporary file and removes it.
@@ -47,23 +48,30 @@ package enum DiskProbe {
         }
     }
 
-    /// Whether the thread sleeps in every one of a few submissions. Unlike a latency measurement, that depends neither on the
-    /// disk's speed nor on the machine's load. A single submission may sleep on any file system, for example to journal the
-    /// modification time.
     private static func submissionBlocks(_ writer: BlockWriter, _ block: DiskBlock) throws(DiskFailure) -> Bool {
         guard let descriptor = try writer.descriptorForDirectWrites(name),
             let notifier = try? Mailbox<Int>(capacity: 1, isWatched: true),
             let asyncWriter = AsyncWriter(notifier: notifier.descriptor)
         else { return false }
         defer { withExtendedLifetime(notifier) {} }
-        for index in 0..<submissions {
+        return alwaysSleeps(clock: SystemClock.instant) { index in
             let write = AsyncWriter.InFlightWrite(
-                number: 0, name: name, offset: index * LogOptions.blockBytes, block: block, began: SystemClock.instant())
+                number: 0, name: name, offset: index % writes * LogOptions.blockBytes, block: block, began: SystemClock.instant())
             let sleepsBefore = coracle_thread_sleeps()
             if !asyncWriter.begin(write, descriptor: descriptor) { return false }
             let hasSlept = coracle_thread_sleeps() > sleepsBefore
             _ = asyncWriter.takeFinished(waits: true)
-            if !hasSlept { return false }
+            return hasSlept
+        }
+    }
+
+    /// Whether the thread sleeps in every submission. Some sleep on any file system: if a fast disk finishes the write before the
+    /// submission returns, the submission also waits for the flush. That can happen dozens of times in a row.
+    static func alwaysSleeps(clock: () -> Instant, submissionSleeps: (Int) -> Bool) -> Bool {
+        let start: Instant = clock()
+        for index in 0..<submissionsMax {
+            if index >= submissionsMin && clock() - start > Nanoseconds.milliseconds(250) { break }
+            if !submissionSleeps(index) { return false }
         }
         return true
     }

@@ -53,6 +53,18 @@ import Testing
         }
     }
 
+    @Test func submissionsBlockOnlyIfAllOfThemSleep() {
+        var now = Instant(nanoseconds: 0)
+        #expect(!DiskProbe.alwaysSleeps(clock: { now }) { $0 < 100 })
+        #expect(DiskProbe.alwaysSleeps(clock: { now }) { _ in true })
+        var count = 0
+        let slowDiskBlocks = DiskProbe.alwaysSleeps(clock: { now }) { _ in
+            (now, count) = (now + .milliseconds(100), count + 1)
+            return true
+        }
+        #expect(slowDiskBlocks && count == 8)
+    }
+
     @Test(arguments: [DiskMode.auto, .async]) func aThreadWritesTheLogWhereSubmissionBlocks(mode: DiskMode) throws {
         let (temporary, statistics) = (try TemporaryDirectory(), DriverStatistics())
         let probe = DiskProbe.Result(typical: .microseconds(100), isDirect: true, submissionBlocks: true)
