@@ -99,7 +99,7 @@ final class ListApplication: Application {
         let onlyScriptWrites: Bool = steps.dropFirst(scripted.count).allSatisfy { $0.token == nil }
         let check: (Reply?) throws(Violation) -> Void = { [unowned self] reply throws(Violation) in
             guard let reply else { return history.refuse(number) }
-            // As in Redis, the memory limit admits such a block, and then refuses the script's first write.
+            // As in Redis, the memory limit admits such a block within one shard, and then refuses the script's first write.
             if onlyScriptWrites, let first = reply.elements?.first, first.isError("OOM "), world.isRefusal(first) {
                 return history.refuse(number)
             }

@@ -102,7 +102,7 @@ final class Participant {
 
     /// Makes the last checks, and takes the locks if they pass.
     private func lock(_ record: Record, _ share: Share, _ name: Name) {
-        if let error = share.memoryRefusal(execution) {
+        if let error = share.memoryRefusal(execution) ?? share.scriptRefusal(execution) {
             execution.statistics.memoryRefusals += 1
             return refuse(name, error)
         }

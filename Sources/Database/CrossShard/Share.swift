@@ -80,6 +80,16 @@ struct Share {
         forEachCommand(execution.table) { error = error ?? execution.memoryRefusal(of: $0, $1.views, addingTo: &total) }
         return error
     }
+
+    /// The error if a script could be refused at its first write, which would be after other shards have executed their shares.
+    func scriptRefusal(_ execution: Execution) -> String? {
+        guard execution.budget.isExhausted else { return nil }
+        var mayWrite: Bool = false
+        forEachCommand(execution.table) { command, _ in
+            if command.runsScript && !command.flags.contains(.readonly) { mayWrite = true }
+        }
+        return mayWrite ? execution.budget.refusal : nil
+    }
 }
 
 extension Share {

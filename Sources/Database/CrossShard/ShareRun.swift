@@ -29,6 +29,8 @@ final class ShareRun {
                 connection: share.client.connection, user: share.user))
         execution.origin.setTime(time)
         execution.shard?.isRunningShare = true
+        // A participant was admitted when it voted. Gathered commands run before the decision, and can still be refused.
+        execution.scripting.memory.isTransactionAdmitted = execution.shard?.gathering == nil
         run(from: 0) { [self] in
             execution.shard?.isRunningShare = false
             execution.origin.setTime(now)

@@ -112,10 +112,13 @@ extension Execution {
     }
 
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
-    /// its first write.
+    /// its first write. In a transaction, the budget at the transaction's start decides.
     package func admitsScript(declaring flags: ScriptFlags?) -> Bool {
-        scripting.memory.begin(allowsOOM: flags?.contains(.allowOOM) == true)
-        guard !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return true }
+        let isAdmitted: Bool = scripting.memory.isTransactionAdmitted && item.kind == .transaction
+        scripting.memory.begin(allowsOOM: isAdmitted || flags?.contains(.allowOOM) == true)
+        guard !isAdmitted, !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else {
+            return true
+        }
         return !refuse(budget.refusal, reply)
     }
 

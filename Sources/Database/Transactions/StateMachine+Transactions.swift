@@ -51,6 +51,7 @@ extension StateMachine {
     }
 
     private func runCommands(_ item: TransactionItem.Reader, _ reply: ReplyWriter) {
+        execution.scripting.memory.isTransactionAdmitted = !execution.budget.isExhausted
         reply.array(item.commands)
         host?.didReplyWithoutExecuting()
         runCommands(item, after: 0, from: 0, reply)

@@ -320,6 +320,24 @@ import Testing
         #expect(cluster.shards.map { $0.machine.keyCount(0) } == [1, 1, 0] && cluster.isIdle)
     }
 
+    @Test func scriptInAShardWithoutMemoryAbortsItsTransaction() {
+        let cluster = ThreeShards()
+        cluster[2].execution.budget.maxmemoryCeiling = 0
+        cluster.startMulti("set b 1", "eval return(redis.call('incr',KEYS[1])) 1 a")
+        #expect(cluster.settle().map { $0.hasPrefix("-EXECABORT") && $0.contains("OOM") } == [true])
+        cluster.startMulti("incr b", "eval_ro return(redis.call('exists',KEYS[1])) 1 a")
+        #expect(cluster.settle() == [":0|*2|:1|:0"] && cluster.isIdle)
+    }
+
+    @Test func scriptRunsIfMemoryEndsAfterTheVote() {
+        let cluster = ThreeShards()
+        cluster.startMulti("incr b", "eval return(redis.call('incr',KEYS[1])) 1 a")
+        cluster.deliver(from: 0, to: 2)
+        #expect(cluster[2].state.transactions.lockCount == 1)
+        cluster[2].execution.budget.maxmemoryCeiling = 0
+        #expect(cluster.settle() == [":0|*2|:1|:1"] && cluster.isIdle)
+    }
+
     @Test func scriptAcrossShardsUsesOnlyItsDeclaredKeys() {
         let cluster = ThreeShards()
         #expect(cluster.call("eval return(redis.call('incr','{a}x')) 2 b a").contains("may only use the keys that it declares"))

@@ -106,6 +106,14 @@ import Testing
         #expect(driver.exec("del none", "llen list") == "*2|:0|:4")
     }
 
+    @Test func aScriptIsAdmittedWithItsTransaction() {
+        let increment = "eval return(redis.call('incr','n')) 0"
+        grant(maxmemory: 1)
+        #expect(driver.exec("set a 1", increment) == "*2|+OK|:1")
+        #expect(driver.run(increment).hasPrefix(maxmemoryError))
+        #expect(driver.exec("get n", increment).hasPrefix("*2|$1|1|" + maxmemoryError))
+    }
+
     @Test func scriptsFollowTheirFlagsAndTheNodeCeiling() {
         let write: String = "return redis.call('set', 'a', 1)"
         let rows: KeyValuePairs<String, Bool> = [
