@@ -169,7 +169,7 @@ final class DiskSpace: NodeComponent {
         refused = wanted
         checkAt = checkAt ?? context.now.instant
         switch refused {
-        case .nothing: context.log(.notice, "all writes are accepted again: \(shortageText)")
+        case .nothing: context.log(.notice, "all writes are accepted again: a quorum has enough free disk space")
         case .growing: context.log(.warning, "writes that may grow the data are refused: \(shortageText)")
         case .all: context.log(.warning, "writes are refused: \(shortageText)")
         }

@@ -86,7 +86,7 @@ import Testing
         #expect(refused(.exhausted, .exhausted) == Array(commands.dropFirst()))
         expectLines(bench.takeLog(), "warning: writes are refused: \(shortage)")
         #expect(refused(.sufficient, .sufficient) == [])
-        expectLines(bench.takeLog(), "notice: all writes are accepted again: all disks have enough free space")
+        expectLines(bench.takeLog(), "notice: all writes are accepted again: a quorum has enough free disk space")
         // A lost quorum is not a full disk.
         for link: UInt64 in [1, 3] { bench.transport.closed(PeerLinkID(link)) }
         #expect(refused(.low, .low) == [])
