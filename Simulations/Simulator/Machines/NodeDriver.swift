@@ -341,7 +341,9 @@ final class NodeDriver: Component {
         let exit = effects.exit
         effects.removeAll()
         swap(&effects, &machine.effects)
-        if let exit { try ended(machine, exit) }
+        // The last turn before an orderly exit may have replaced entries, like any other.
+        if exit == 0 { try observer.observe(machine) }
+        if let exit, machine.isUp { try ended(machine, exit) }
         if options.planted == .dropConnection, let link = machine.connections.last, !link.ends[1].isGone,
             world.triggersPlantedBug()
         {
