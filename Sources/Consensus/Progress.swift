@@ -143,13 +143,14 @@ package struct Progress: Sendable {
     }
 
     /// When the oldest append in flight becomes overdue: after a few times the peer's usual latency.
-    var overdueAt: Instant {
+    @inline(__always) var overdueAt: Instant {
         guard let oldest = inFlight.first else { return .never }
         return oldest.sentAt
             + Nanoseconds(min(max(smoothedLatency.rawValue * 4, Self.overdueMin.rawValue), Self.overdueMax.rawValue) + 1)
     }
 
     /// Whether the peer can be expected to acknowledge the next append with its usual latency.
+    @inline(__always)
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
         isConnected && !isResyncing && state == .replicate && now - lastHeard < silenceMax && now < overdueAt
     }

@@ -10,6 +10,9 @@ extension Raft {
     package var firstCachedIndex: LogIndex { log.firstCachedIndex }
     /// The term of the entry at `index`; nil when it is not in the log (zero for index zero).
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
+    /// Whether the next `drain` emits committed entries.
+    package var hasNewCommits: Bool { emittedIndex < commitIndex }
+
     /// The entries `first ... last`, or nil when they are not all in memory.
     package func entries(from first: LogIndex, through last: LogIndex) -> [Entry]? {
         log.entries(from: first, through: last)
@@ -33,11 +36,13 @@ extension Raft {
         var deadline = min(leaderCheckAt, lease.renewAt)
         if let transfer { deadline = min(deadline, transfer.deadline) }
         if reads.isRoundInFlight, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
-        for peer in progress {
-            if let due = batchDeadline(of: peer) { deadline = min(deadline, due) }
+        // By position, because a loop over the elements would copy each one.
+        for position in progress.indices {
+            if let due = batchDeadline(position) { deadline = min(deadline, due) }
             // Once this peer is overdue, the leader uses another voter for the quorum. Until then, the caller may delay new
             // entries while this peer's send window is full.
-            if options.thrifty, peer.isNeeded, peer.overdueAt > clock { deadline = min(deadline, peer.overdueAt) }
+            let overdueAt: Instant = progress[position].overdueAt
+            if options.thrifty, progress[position].isNeeded, overdueAt > clock { deadline = min(deadline, overdueAt) }
         }
         return deadline
     }

@@ -12,8 +12,8 @@ extension Raft {
     /// be acknowledged or become late, and then `chooseNeeded` picks another voter. Nil if this member is a quorum by itself.
     package var isWindowFull: Bool? {
         var isFull: Bool?
-        for peer in progress where peer.isNeeded && configuration.isVoter(peer.peer) {
-            if peer.state != .replicate || peer.inFlight.count < options.inFlightMax { return false }
+        for position in progress.indices where progress[position].isNeeded && configuration.isVoter(progress[position].peer) {
+            if progress[position].state != .replicate || progress[position].inFlight.count < options.inFlightMax { return false }
             isFull = true
         }
         return isFull
@@ -97,9 +97,10 @@ extension Raft {
     }
 
     /// When a peer's batched entries must be sent at the latest. Nil if they do not wait for a timer.
-    func batchDeadline(of peer: Progress) -> Instant? {
-        guard let since = peer.unsentSince, !peer.isNeeded, peer.state == .replicate, !peer.isLoading,
-            peer.inFlight.count < options.inFlightMax
+    @inline(__always)
+    func batchDeadline(_ position: Int) -> Instant? {
+        guard let since = progress[position].unsentSince, !progress[position].isNeeded, progress[position].state == .replicate,
+            !progress[position].isLoading, progress[position].inFlight.count < options.inFlightMax
         else { return nil }
         return since + options.thriftyDelay
     }

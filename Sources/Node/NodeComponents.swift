@@ -200,6 +200,7 @@ final class NodeComponents {
         visitor.visit(entries)
         visitor.visit(proposer)
         visitor.visit(replica)
+        visitor.visit(rounds)
         visitor.visit(applier)
         visitor.visit(installer)
         visitor.visit(absentNodes)

@@ -1,7 +1,7 @@
 /// The middle of a turn: proposes the batched writes, requests a read index for the batched reads, and drains Raft.
 ///
 /// A reply can let a stalled client continue, whose commands then need another round.
-final class ProposalRounds {
+final class ProposalRounds: NodeComponent {
     /// Work that remains after this many rounds waits for the next turn, so that the sockets are served in between.
     private static let roundsMax: Int = 4
 
@@ -28,6 +28,15 @@ final class ProposalRounds {
         self.raft = raft
         self.writes = writes
         self.dispatcher = dispatcher
+    }
+
+    /// Entries are normally applied one turn after their commit, so that the next append and log write start first. A leader with
+    /// nothing to send takes its commits before `Applier` runs, and so replies a turn earlier.
+    func prepareTurn() {
+        guard context.lifecycle.isActive, entries.isIdle, !proposer.queue.hasOpenBatch, replica.leadsWithNewCommits else {
+            return
+        }
+        raft.drain()
     }
 
     func run() {

@@ -133,10 +133,10 @@ package final class DiskQueue {
     /// Queues operations in order; `advance` starts them.
     package func submit(_ operations: [DiskOperation]) {
         if firstWaiting == waiting.count {
-            waiting.removeAll(keepingCapacity: true)
+            waiting.clear()
             firstWaiting = 0
         }
-        waiting.append(contentsOf: operations)
+        if !operations.isEmpty { waiting.append(contentsOf: operations) }
     }
 
     /// Whether completed operations are waiting to be taken, in which case the owner must not sleep.

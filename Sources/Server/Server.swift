@@ -185,8 +185,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         // The first turn executes the effects of recovery immediately.
         if isFirstTurn || !deferredEvents.isEmpty || disk.hasFinished { return now.instant }
         var wake = min(handler.nextDeadline, dialler.nextDeadline, shutdownDeadline)
-        for deadline in closing.values { wake = min(wake, deadline) }
-        for connection in web.values { wake = min(wake, connection.deadline) }
+        if !closing.isEmpty { wake = closing.values.reduce(wake, min) }
+        if !web.isEmpty { wake = web.values.reduce(wake) { min($0, $1.deadline) } }
         if !unacknowledged.isEmpty { wake = min(wake, now.instant + options.arrivalPoll) }
         return wake
     }

@@ -49,6 +49,23 @@ import Testing
         #expect(cluster.take(client, machine) == (2...30).map { ":\($0)\r\n" }.joined())
     }
 
+    @Test(arguments: [false, true]) func aReplyWaitsForTheNextTurnOnlyIfAnotherWriteCanStart(hasNextWrite: Bool) throws {
+        let cluster = try MiniCluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        let (node, client) = (try #require(machine.node), cluster.connect(machine))
+        cluster.run(milliseconds: 100)
+        var effects = NodeEffects()
+        cluster.send("INCR n\r\n", client, machine)
+        node.handle(.turnEnded, now: cluster.now, into: &effects)
+        for operation in effects.disk { node.handle(.diskCompleted(number: operation.number), now: cluster.now, into: &effects) }
+        effects.removeAll()
+        if hasNextWrite { cluster.send("INCR n\r\n", client, machine) }
+        node.handle(.turnEnded, now: cluster.now, into: &effects)
+        #expect(node.output(of: client)?.view.text == (hasNextWrite ? "" : ":1\r\n"))
+        #expect(effects.disk.count == (hasNextWrite ? 1 : 0))
+    }
+
     @Test func repliesKeepTheOrderOfMixedCommands() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)

@@ -52,8 +52,8 @@ final class Applier: NodeComponent {
         return !committed.isEmpty || machine.isSuspended
     }
 
-    /// Entries are applied one turn after their commit. That way the next append and log write start first, and the peers and the disk
-    /// work while this node applies.
+    /// Entries are usually applied one turn after their commit (`ProposalRounds.prepareTurn`), so the peers and the disk work
+    /// meanwhile.
     func prepareTurn() { applyCommitted() }
 
     func applyCommitted() {

@@ -165,6 +165,9 @@ final class EntryBuilder: NodeComponent {
     /// While the replication window is full, the entry could not be sent anyway, so it keeps collecting commands.
     private var shouldKeepBatching: Bool { payloadBytes < context.options.limits.entryBytesMax && replica.isWindowFull }
 
+    /// Whether no entry is being built, and no other node waits for a commit.
+    var isIdle: Bool { payloadBytes == 0 && proposedFor.isEmpty }
+
     /// Whether the entry that was held back can be proposed now.
     var canRelease: Bool { isHeldBack && !shouldKeepBatching }
 

@@ -52,6 +52,7 @@ final class Replica: NodeComponent {
     var leader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
     /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
     var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
+    var leadsWithNewCommits: Bool { raft.role == .leader && inPlace(&raft) { $0.hasNewCommits } }
     var isDiverged: Bool { resync?.divergence != nil }
     /// Whether reads must wait, because a script is suspended or the state machine is being replaced.
     var holdsBackReads: Bool { machine.isSuspended || resync != nil }
