@@ -87,6 +87,27 @@ import Testing
         #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "-ERR the snapshot has finished\r\n")
     }
 
+    /// TAKE serves the confirmed reads before it records the state.
+    @Test func anotherClientsErrorDoesNotCountAsAFailedSnapshot() throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let machine = cluster.machines[leader]
+        #expect(cluster.ask("SET text 1", machine) == "+OK\r\n")
+        let (reader, taker) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.send("LLEN text\r\n", reader, machine)
+        for paused in [Set(0..<3).subtracting([leader]), [leader]] {
+            cluster.paused = paused
+            cluster.settle()
+        }
+        cluster.send("KV.SNAPSHOT TAKE\r\n", taker, machine)
+        cluster.paused = []
+        cluster.run(milliseconds: 20)
+        #expect(cluster.take(reader, machine).hasPrefix("-WRONGTYPE"))
+        let rows = cluster.ask("INFO commandstats", machine).components(separatedBy: "\r\n")
+        #expect(rows.filter { $0.hasPrefix("cmdstat_kv.snapshot") }.map { $0.hasSuffix("failed_calls=0") } == [true])
+    }
+
     /// A restore assumes that a part's log contains every entry that its node acknowledged.
     @Test func aNodeThatLostDataContributesNoPart() throws {
         let cluster = try MiniCluster(3)

@@ -277,7 +277,9 @@ final class Dispatcher {
         local.run(command, arguments, for: connection)
         // Count and show the command after it ran: CONFIG RESETSTAT counts itself, and a monitor does not see its own RESET.
         recorder.count(command)
-        if context.statistics.errorReplies > errors || clients.countIfError(connection, from: start) {
+        // A command such as KV.SNAPSHOT TAKE also answers other clients, so a counted error need not be its own.
+        let hasSucceeded: Bool = connection.output.count > start && connection.output.view[start] != UInt8(ascii: "-")
+        if !hasSucceeded && (context.statistics.errorReplies > errors || clients.countIfError(connection, from: start)) {
             recorder.noteFailed(command.index)
         }
         if runsAhead { clients.queueReply(connection, from: start) }
