@@ -272,6 +272,39 @@ import Testing
                 + "-ERR value is not an integer or out of range\r\n-ERR syntax error\r\n")
     }
 
+    /// The node has executed the script's first PUBLISH, but holds the message until the script ends, which it never does there.
+    @Test func messagesOfASuspendedScriptAreDeliveredAfterAStateFileInstall() throws {
+        let cluster = try MiniCluster(3) { options in
+            (options.scriptSlice, options.scriptQuota) = (1_000, 20_000)
+            options.log.segmentBytes = 1 << 16
+            (options.stateFiles.logBytesMin, options.stateFiles.tailBytes) = (1 << 16, 1 << 14)
+        }
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let (machine, away) = (cluster.machines[leader], (leader + 1) % 3)
+        let behind = cluster.machines[away]
+        let (writer, listener) = (cluster.connect(machine), cluster.connect(behind))
+        cluster.send("SUBSCRIBE news\r\n", listener, behind)
+        cluster.run(milliseconds: 20)
+        let script = "redis.call('publish','news','<2>') for i=1,50000 do end redis.call('publish','news','<3>')"
+        cluster.send("PUBLISH news <1>\r\nEVAL \"\(script)\" 0\r\n", writer, machine)
+        for _ in 0..<300 where behind.node?.machine.isSuspended == false {
+            cluster.now.instant = cluster.now.instant + .milliseconds(1)
+            cluster.settle(rounds: 1)
+        }
+        cluster.silent = [away]
+        cluster.run(milliseconds: 1500)
+        for _ in 1...100 {
+            cluster.send("SET key \(String(repeating: "v", count: 2000))\r\n", writer, machine)
+            cluster.run(milliseconds: 1)
+        }
+        try #require(behind.node?.machine.isSuspended == true)
+        cluster.silent = []
+        cluster.run(milliseconds: 2000)
+        #expect(behind.node?.stateFilesInstalled == 1)
+        #expect(cluster.take(listener, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2", "3"])
+    }
+
     /// A state file replaces entries that the node never applied. Its subscribers still get the messages and keyspace events of
     /// those entries, although their node was marked absent and there are no other subscribers.
     @Test(.long) func missedMessagesAreDeliveredAfterAStateFileInstall() throws {

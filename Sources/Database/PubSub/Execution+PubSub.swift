@@ -52,6 +52,12 @@ extension Execution {
     /// Delivers a message to this node's subscribers; returns the number of receivers in the whole cluster.
     func deliver(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
         var receivers = 0
+        let count: Int = deliveries.list.count
+        defer {
+            if deliveries.list.count > count && deliveries.sequenceBeforeMessages == nil {
+                deliveries.sequenceBeforeMessages = changes
+            }
+        }
         if let topic = pubSub.subscriptions.find(isShard ? .shard : .channel, channel) {
             receivers = receiverCount(topic)
             deliveries.send(to: topic) { $0.message(isShard ? "smessage" : "message", channel, message) }

@@ -62,6 +62,8 @@ package final class Deliveries {
     /// The data that the deliveries refer to.
     package let bytes = ByteBuffer()
     package private(set) var connections: [UInt64] = []
+    /// `Execution.changes` before the first published message in `list`.
+    var sequenceBeforeMessages: UInt64?
     package private(set) var denials: [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
     /// Other nodes whose clients have deliveries. The leader notifies them at once that the entry is committed.
     package private(set) var nodesToNotify: [NodeID] = []
@@ -305,7 +307,7 @@ package final class Deliveries {
         list.clear()
         bytes.removeAll()
         connections.clear()
-        (logLineCount, auditLineCount, reportBytes) = (0, 0, 0)
+        (logLineCount, auditLineCount, reportBytes, sequenceBeforeMessages) = (0, 0, 0, nil)
         if !denials.isEmpty { denials = [] }
     }
 

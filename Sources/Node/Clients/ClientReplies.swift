@@ -229,7 +229,7 @@ final class ClientReplies: ReplySink {
         // This node does not know which keys differ between the old state and the new one.
         tracker.invalidateAll()
         authenticator.applyUserChanges()
-        deliveries.sendMissedMessages(after: old.changes)
+        deliveries.sendMissedMessages(after: old.drainedSequence)
     }
 
     /// The state file has skipped the entry that would have told them.

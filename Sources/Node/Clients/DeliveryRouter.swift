@@ -85,7 +85,7 @@ final class DeliveryRouter {
     /// Call after installing a state file, which skips the messages in the entries that it covers. Subscribers get those messages
     /// from the history, or are disconnected.
     ///
-    /// - Parameter sequence: the sequence number that this node had applied before.
+    /// - Parameter sequence: the sequence number up to which this node had delivered messages before.
     func sendMissedMessages(after sequence: UInt64) {
         let all: [ClientConnection] = subscribers.all
         if all.isEmpty { return }

@@ -183,7 +183,7 @@ final class Subscribers: NodeComponent {
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
         guard let receipts = connection.receipts else { return }
-        connection.receivedThrough = receipts.position(received: bytes, delivered: deliveredThrough)
+        connection.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
     }
 
     /// Proposes to remove a closed connection from the state machine, and to store its position for resuming.

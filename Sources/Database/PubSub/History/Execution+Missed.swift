@@ -128,6 +128,10 @@ extension StateMachine {
     /// Whether the message history is enabled.
     package var isHistoryEnabled: Bool { !execution.historyLimits.isOff }
 
+    /// The sequence number up to which the node has taken the messages for its subscribers. Those of a script wait for its end,
+    /// and stay here if the script is dropped.
+    package var drainedSequence: UInt64 { execution.deliveries.sequenceBeforeMessages ?? changes }
+
     /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions.
     package func sendMissed(to client: ClientReference, after changes: UInt64) {
         var missed: [MissedMessages] = []
