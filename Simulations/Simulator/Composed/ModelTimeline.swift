@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import ReferenceModel
 
 /// Applies the committed log to the reference model, and keeps the model's recent states and its outputs.
@@ -17,6 +18,9 @@ final class ModelTimeline: Component {
     private var inboxes: [ClientID: Inbox] = [:]
     /// The state after every entry that any node knows to be committed.
     private(set) var latest: Model = Model()
+
+    /// Whether a node has reported a lost link. With short timeouts, that happens without any fault.
+    private(set) var hasLostContact: Bool = false
 
     var users: UserHistory = UserHistory()
 
@@ -87,7 +91,8 @@ final class ModelTimeline: Component {
             throw Violation(.model, "entry \(entry.index) is malformed")
         }
         users.translate(&decoded)
-        for case .internalCommand(let code, let arguments) in world.tracer == nil ? [] : decoded.items.map(\.content) {
+        for case .internalCommand(let code, let arguments) in decoded.items.lazy.map(\.content) {
+            if code == InternalCommand.contactLost.rawValue { hasLostContact = true }
             note("model: entry \(entry.index) has internal command \(code) \(arguments.map(\.number))")
         }
         for (client, output) in latest.apply(decoded) {

@@ -34,8 +34,8 @@ final class CrashInjector: Component {
         guard options.corruptsDisks, hasBegun, world.faultRandom.chance(1, in: 4) else { return }
         if world.faultRandom.chance(1, in: 2), !machine.hasCorruptStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
-            // A node discards log that it cannot read, including the log after its older state file.
-            options.disk.failedReadsOneIn == 0
+            // A node discards the log after its older state file if it cannot read that log, or needs the space.
+            options.disk.failedReadsOneIn == 0 && !options.faultWeights.contains(where: { $0.kind == .fullDisk })
                 || StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
             let place = machine.disk.corruptStateFile()
         {

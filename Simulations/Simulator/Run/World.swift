@@ -98,7 +98,9 @@ final class World {
     /// How much wall clocks may differ from each other and from `time`; nil if they jump in this run.
     var wallSlack: Nanoseconds? {
         if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }
-        return Nanoseconds(options.wallOffsetMax * 1000 + skippedTime.rawValue)
+        // After a skip, a node that can't confirm the new time advances the old one with its monotonic clock, which drifts.
+        let drift: UInt64 = skippedTime.rawValue == 0 ? 0 : time.nanoseconds / 1_000_000 * options.driftMax
+        return Nanoseconds(options.wallOffsetMax * 1000 + skippedTime.rawValue + drift)
     }
 
     /// Whether the reply means that the command, or the whole transaction, was definitely not executed.

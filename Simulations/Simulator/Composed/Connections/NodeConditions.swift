@@ -28,7 +28,10 @@ final class NodeConditions: Component {
     private var heldAt: [Instant?] = Condition.allCases.map { _ in nil }
     /// Since when it has had no leader.
     private(set) var leaderlessSince: Instant?
+    /// The last turn that began or ended with the node waiting for its disk before it may send anything.
+    private var inactiveAt: Instant = Instant(nanoseconds: 0)
     private var suspendedSince: Instant?
+    private var wasInactive: Bool = true
     private var isLoading: Bool = true
     private var wasDiskFull: Bool = false
     private(set) var grace: Nanoseconds = Nanoseconds(0)
@@ -80,6 +83,8 @@ final class NodeConditions: Component {
             node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
         let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
         leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
+        if !node.isActive || wasInactive { inactiveAt = now }
+        wasInactive = !node.isActive
         suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
         if machine.disk.capacity != .max { (wasDiskFull, world.hasHadFullDisk) = (true, true) }
         if !isHealthy { noteConditions() }
@@ -119,8 +124,8 @@ final class NodeConditions: Component {
                 .caching, "node \(machine.id) tracks \(node.trackedKeyCount) keys, over its limit of \(trackedKeysMax)")
         }
         guard let leaderlessSince, node.raftLeader == nil, node.isActive else { return }
-        // The node may have noticed it a turn later.
-        let since: Instant = leaderlessSince + options.raft.electionTimeoutMax
+        // The node may have noticed it a turn later, and notices nothing while it is inactive.
+        let since: Instant = max(leaderlessSince, inactiveAt) + options.raft.electionTimeoutMax
         if lastTurn > since + grace && node.hasSubscribers {
             throw Violation(.channel, "node \(machine.id) has had no leader for too long and still has subscribers")
         }

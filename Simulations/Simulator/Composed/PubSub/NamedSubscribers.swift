@@ -105,7 +105,10 @@ final class NamedSubscribers: Component {
         state.received[text, default: 0] += 1
         let count: Int = published.count { $0.text == text && $0.channel.name == texts[texts.count - 2] }
         // Without faults a connection usually ends with QUIT, which causes no duplicates.
-        if count == 0 || options.faultWeights.isEmpty && !state.mayGetDuplicates && state.received[text, default: 0] > count {
+        // A connection that subscribes while the history is off has no name, and leaves an older departure in place.
+        let isExact: Bool =
+            options.faultWeights.isEmpty && !state.mayGetDuplicates && !timeline.hasLostContact && !model.pubSub.history.wasOff
+        if count == 0 || isExact && state.received[text, default: 0] > count {
             throw Violation(.channel, "client \(client.index) gets \(received) more often than it was published")
         }
         return true
