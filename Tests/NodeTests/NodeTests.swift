@@ -66,6 +66,28 @@ import Testing
         #expect(effects.disk.count == (hasNextWrite ? 1 : 0))
     }
 
+    /// The log asks for the larger segment only at the end of the turn in which its previous write completes.
+    @Test func anEntryLargerThanASegmentDoesNotLookLikeAFullDisk() throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let machine = cluster.machines[leader]
+        let node = try #require(machine.node)
+        cluster.run(milliseconds: 100)
+        cluster.holds = { held, _ in held === machine }
+        let value = String(repeating: "v", count: 300_000)
+        for command in ["SET a 1", "*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$300000\r\n\(value)"] {
+            #expect(cluster.ask(command, machine) == "+OK\r\n")
+        }
+        for operation in exchange(&machine.operations, with: []) {
+            node.handle(.diskCompleted(number: operation.number), now: cluster.now, into: &machine.effects)
+        }
+        node.handle(.diskSpace(free: 1 << 40, fileSystem: 1), now: cluster.now, into: &machine.effects)
+        cluster.holds = { _, _ in false }
+        cluster.run(milliseconds: 20)
+        #expect(machine.lines.filter { $0.contains("space") } == [] && node.raft.durableIndex == node.raft.lastIndex)
+    }
+
     @Test func repliesKeepTheOrderOfMixedCommands() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)

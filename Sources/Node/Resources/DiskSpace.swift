@@ -127,8 +127,10 @@ final class DiskSpace: NodeComponent {
     /// Recomputes this node's disk space level, and which writes are refused.
     func evaluate() {
         let (before, shared, log) = (own.level, reserve(on: own), disk.log)
+        // With enough space, the log asks for the segment that it lacks at the end of this turn.
+        let isOutOfSegments: Bool = log.isOutOfSegments && (before != .sufficient || lacksSegment)
         // Another attempt to create a segment does not end a stall until it has succeeded.
-        let isBlocked: Bool = log.isOutOfSegments || writtenAtStall == log.writtenBytes && !log.isSpareReady
+        let isBlocked: Bool = isOutOfSegments || writtenAtStall == log.writtenBytes && !log.isSpareReady
         writtenAtStall = isBlocked ? log.writtenBytes : nil
         disk.noteLog(isBlocked: isBlocked)
         if isBlocked {

@@ -207,7 +207,8 @@ import Testing
         bench.link(to: 1)
         bench.lead()
         bench.peer(1).diskSpace.level = hasSegments ? .low : .exhausted
-        // The bench's log has no segment.
+        // The bench's log has no segment, and no space for one.
+        bench.components.space.measured(free: 0, fileSystem: 1)
         bench.disk.log.append(incarnation: bench.context.incarnation)
         bench.components.space.evaluate()
         bench.components.reclaimer.finishTurn()
