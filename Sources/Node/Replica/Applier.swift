@@ -52,8 +52,8 @@ final class Applier: NodeComponent {
         return !committed.isEmpty || machine.isSuspended
     }
 
-    /// Entries are usually applied one turn after their commit (`ProposalRounds.prepareTurn`), so the peers and the disk work
-    /// meanwhile.
+    /// Entries are usually applied one turn after their commit, so that the next append and log write start first.
+    /// `ProposalRounds.prepareTurn` has the exception.
     func prepareTurn() { applyCommitted() }
 
     func applyCommitted() {

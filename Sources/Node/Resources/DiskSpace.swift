@@ -247,7 +247,6 @@ final class DiskSpace: NodeComponent {
     private var shortageText: String {
         let reports: [(NodeID, DiskSpaceReport)] = transport.connectedPeers.map { ($0.id, $0.diskSpace) } + [(context.id, own)]
         let low: [(NodeID, DiskSpaceReport)] = reports.filter { $0.1.level != .sufficient }
-        if low.isEmpty { return "all disks have enough free space" }
         return low.ordered { $0.0 < $1.0 }.map { node, report in
             "node \(node) has \(report.free >> 20) MiB of disk free and needs a reserve of \((reserve(on: report) >> 20) + 1) MiB"
         }.joined(separator: ", ")
