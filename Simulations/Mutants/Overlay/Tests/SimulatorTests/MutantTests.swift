@@ -45,6 +45,8 @@ extension SimulationTests {
     @Test func mutantForgettingAVoteIsFound() {
         expectFound(.skipVotePersistence, seeds: 1...40) { options in
             options.faultWeights = [(.doubleVote, 1)]
+            // Both candidates must start together, and still be candidates when the restarted voter may vote again after 200 ms.
+            (options.raft.electionTimeoutMin, options.raft.electionTimeoutMax) = (.milliseconds(400), .milliseconds(420))
             options.faultInterval = .milliseconds(100)
         }
     }
