@@ -13,6 +13,8 @@ final class ChannelApplication: Application {
         /// The number of messages that had been sent to any channel when the subscription was confirmed.
         let since: Int
         var received: [String] = []
+        /// A gap has interrupted its replay, and another `Subscription` continues it.
+        var isInterrupted: Bool = false
     }
 
     private static let plainChannel: String = "plain"
@@ -93,10 +95,18 @@ final class ChannelApplication: Application {
     }
 
     /// A client with a name resumes where its last connection ended. If time has jumped, that part of the history may have expired.
-    /// The gap must precede the subscription's first message (docs/internals/pubsub.md).
+    /// That gap must precede the subscription's first message (docs/internals/pubsub.md). The replay of a shard channel also has
+    /// a gap where its slot was in another shard.
     private func mayResumeAfterGap(_ client: Client, _ gap: String) -> Bool {
-        let last: Subscription? = subscriptions.last { $0.link === client.link && gap.hasSuffix(" " + $0.channel) }
-        return last?.received.isEmpty == true && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
+        guard let place = subscriptions.lastIndex(where: { $0.link === client.link && gap.hasSuffix(" " + $0.channel) })
+        else { return false }
+        let last: Subscription = subscriptions[place]
+        if !options.movesSlots || !last.channel.hasPrefix("local") {
+            return last.received.isEmpty && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
+        }
+        subscriptions[place].isInterrupted = true
+        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since))
+        return last.received.allSatisfy { numbers[$0] ?? 0 < last.since }
     }
 
     /// What a subscriber has received, and the channel's messages from its first required one on.
@@ -110,7 +120,7 @@ final class ChannelApplication: Application {
     }
 
     override var missing: String? {
-        for subscription in subscriptions where !subscription.link.ends[0].isGone {
+        for subscription in subscriptions where !subscription.link.ends[0].isGone && !subscription.isInterrupted {
             let (received, expected): ([String], ArraySlice<String>) = compare(subscription)
             // `checkFinalState` reports a gap.
             guard let last = expected.last, !received.contains(last) else { continue }

@@ -157,11 +157,13 @@ final class MoveSource {
         store.move.epoch = record.slots.epoch + 1
         record.slots = record.slots.assigning(store.move.slots, to: store.move.peer, epoch: store.move.epoch)
         execution.setShardRecord(record)
+        let subscribers: MovedSubscribers = MovedSubscribers(leaving: store.move.slots, execution)
         store.send(
             .take,
             ByteBuffer.bytes { payload in
                 payload.append(integer: execution.now.microseconds)
                 payload.append(integer: store.move.epoch)
+                subscribers.append(to: payload)
             })
         store.beginCleaning()
         execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)

@@ -81,11 +81,12 @@ final class MoveTarget {
     }
 
     private func take(_ payload: ByteView) {
-        guard payload.count == 16 else { return }
+        guard payload.count >= 16, let subscribers = MovedSubscribers(payload.dropFirst(16)) else { return }
         let (time, epoch): (UInt64, UInt64) = (payload.integer(at: 0, as: UInt64.self), payload.integer(at: 8, as: UInt64.self))
         if max(time, epoch) >= StateLoader.counterLimit { return }
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
         store.save()
+        subscribers.arrive(in: store.move.slots, execution)
         advance()
     }
 

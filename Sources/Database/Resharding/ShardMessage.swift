@@ -14,7 +14,8 @@ struct ShardMessage {
         case keys = 2
         /// Everything has been sent.
         case seal = 3
-        /// The source has given up the slots. The payload is its log time (Int64) and their new epoch (UInt64).
+        /// The source has given up the slots. The payload is its log time (Int64), their new epoch (UInt64) and the
+        /// `MovedSubscribers`.
         case take = 4
         /// The payload is the reason.
         case abort = 5

@@ -99,6 +99,36 @@ import Testing
         #expect(client("CLUSTER SLOTS").contains(":15495 :15495"))
     }
 
+    private func move(_ cluster: MiniCluster, from source: Int, to target: Int) {
+        #expect(cluster.call("KV.SHARD MOVE 15495 \(target)", on: source).hasPrefix(":"))
+        cluster.run(milliseconds: 100)
+    }
+
+    @Test(arguments: [0, 1, 2]) func namedSubscriberResumesAtTheNewOwner(origin: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let first = connect(cluster, origin)
+        #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1")
+        move(cluster, from: 2, to: 1)
+        #expect(first() == "closed" && cluster.call("SPUBLISH a one") == ":0")
+        let replies = connect(cluster, origin)("CLIENT SETNAME app", "SSUBSCRIBE a")
+        #expect(replies == "+OK *3 ssubscribe a :1 *3 smessage a one")
+    }
+
+    @Test(arguments: [1, 2]) func namedSubscriberIsToldOfMessagesInAnEarlierOwner(moves: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let first = connect(cluster, 0)
+        #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1" && first("QUIT") == "+OK closed")
+        #expect(cluster.call("SPUBLISH a one") == ":0")
+        move(cluster, from: 2, to: 1)
+        if moves == 2 {
+            #expect(cluster.call("SPUBLISH a two") == ":0")
+            move(cluster, from: 1, to: 2)
+        }
+        #expect(cluster.call("SPUBLISH a last") == ":0")
+        let replies = connect(cluster, 0)("CLIENT SETNAME app", "SSUBSCRIBE a")
+        #expect(replies.wholeMatch(of: #/\+OK \*3 ssubscribe a :1 \*3 message __kv__:gap \d+ a \*3 smessage a last/#) != nil)
+    }
+
     @Test(arguments: [0, 1, 2]) func blockedClientFollowsItsKey(origin: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let (worker, waiter, watcher) = (connect(cluster, origin), connect(cluster, origin), connect(cluster, origin))

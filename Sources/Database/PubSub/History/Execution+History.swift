@@ -12,8 +12,8 @@ import Base
 extension Execution {
     enum HistoryEntryKind: UInt8 {
         case message = 1
-        /// A placeholder for a message that exceeded the channel's byte limit.
-        case tooLong = 2
+        /// A placeholder for a message that exceeded the channel's byte limit, or for those that another shard got.
+        case notKept = 2
         /// A placeholder for the last message of a channel whose messages are all trimmed.
         case emptyChannel = 3
     }
@@ -59,18 +59,18 @@ extension Execution {
     /// Messages published before this time are too old to keep.
     var historyStart: Int64 { nowMilliseconds - Int64(historyLimits.seconds) * 1000 }
 
-    /// Adds a message to the history.
-    func appendToHistory(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
+    /// Adds a message to the history. Nil stands for the messages that were published in another shard.
+    func appendToHistory(_ kind: TopicKind, _ name: ByteView, _ message: ByteView?) {
         if name.count > Execution.topicBytesMax { return }
         let channel = pubSub.history.channel(kind, name)
         let (isNew, hadNoMessages, last) = (channel.lastSequence == 0, channel.hasNoMessages, channel.lastSequence)
         // An offset never exceeds its message's sequence number. So this is above every offset of a forgotten channel with the
         // same name.
         let offset = (isNew ? pubSub.history.evictedThrough : channel.lastOffset) + 1
-        let isLong = name.count + message.count > historyLimits.bytes
+        let kept: ByteView? = message.flatMap { name.count + $0.count > historyLimits.bytes ? nil : $0 }
         let bytes = setMessage(
-            isLong ? .tooLong : .message, channel, offset: offset, previous: isNew ? pubSub.history.evictedThrough : last,
-            isLong ? .empty : message)
+            kept == nil ? .notKept : .message, channel, offset: offset, previous: isNew ? pubSub.history.evictedThrough : last,
+            kept ?? .empty)
         pubSub.history.append(.init(sequence: changes, time: nowMilliseconds, channel: channel), offset: offset, bytes: bytes)
         if hadNoMessages && !isNew { removeSystemKey(.history, sequenceKey(last)) }
         trimToLimits(in: channel)

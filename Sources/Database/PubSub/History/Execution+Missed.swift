@@ -50,7 +50,7 @@ extension Execution {
         for one in found[first...] {
             guard let stored = historyMessage(one.sequence) else { return }
             let topic = missed[one.index]
-            if stored.form == .tooLong {
+            if stored.form == .notKept {
                 sendGap(stored.name, next: stored.offset + 1, to: client)
                 continue
             }
@@ -81,7 +81,8 @@ extension Execution {
     private func collect(_ missed: MissedMessages, _ index: Int, _ found: inout [FoundMessage]) -> Bool {
         let channels = missed.topic.withView { topic in
             missed.kind == .pattern
-                ? pubSub.history.channels(matching: topic) : pubSub.history.find(missed.kind, topic).map { [$0] } ?? []
+                ? pubSub.history.channels(.channel) { globMatch(topic, $0) }
+                : pubSub.history.find(missed.kind, topic).map { [$0] } ?? []
         }
         var hasGap = pubSub.history.evictedThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
         for channel in channels where channel.lastSequence > missed.after {

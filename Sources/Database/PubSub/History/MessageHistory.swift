@@ -78,13 +78,13 @@ struct MessageHistory {
         return created
     }
 
-    /// The non-shard channels that match a pattern, sorted by name.
-    func channels(matching pattern: ByteView) -> [ChannelHistory] {
+    /// The channels of a kind whose names are included, sorted by name.
+    func channels(_ kind: TopicKind, where isIncluded: (ByteView) -> Bool) -> [ChannelHistory] {
         var found: [ChannelHistory] = []
         for first in channels.values {
             var next: ChannelHistory? = first
             while let channel = next {
-                if channel.kind == .channel && channel.name.withView({ globMatch(pattern, $0) }) { found.append(channel) }
+                if channel.kind == kind && channel.name.withView(isIncluded) { found.append(channel) }
                 next = channel.next
             }
         }

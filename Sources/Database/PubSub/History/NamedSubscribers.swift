@@ -214,9 +214,7 @@ final class NamedSubscribers {
         departureCount = 0
     }
 
-    private func setDeparture(
-        _ kind: TopicKind, _ topic: ByteView, _ name: [UInt8], after sequence: UInt64, _ execution: Execution
-    ) {
+    func setDeparture(_ kind: TopicKind, _ topic: ByteView, _ name: [UInt8], after sequence: UInt64, _ execution: Execution) {
         var last = sequence
         if let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) {
             last = max(last, known.integer(at: 0, as: UInt64.self))
@@ -233,15 +231,20 @@ final class NamedSubscribers {
             expiryTime: execution.nowMilliseconds + Int64(seconds) * 1000)
     }
 
+    private func takeDeparture(_ kind: TopicKind, _ topic: ByteView, _ name: [UInt8], _ execution: Execution) -> UInt64? {
+        guard let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) else { return nil }
+        let sequence: UInt64 = known.integer(at: 0, as: UInt64.self)
+        execution.removeSystemKey(.departure, execution.systemKeys.departure(kind, topic, name))
+        departureCount -= 1
+        return sequence
+    }
+
     // MARK: resuming
 
     /// The messages to replay to a client that has just subscribed; nil if it has no predecessor.
     func resume(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution) -> MissedMessages? {
         guard execution.historyLimits.resumes, let name = names.name(of: client) else { return nil }
-        if let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) {
-            let sequence = known.integer(at: 0, as: UInt64.self)
-            execution.removeSystemKey(.departure, execution.systemKeys.departure(kind, topic, name))
-            departureCount -= 1
+        if let sequence = takeDeparture(kind, topic, name, execution) {
             setCompleteSince(kind, topic, client, sequence, execution)
             return MissedMessages(kind: kind, topic: topic.array, after: sequence)
         }
@@ -267,6 +270,53 @@ final class NamedSubscribers {
     }
 
     func departureExpired() { departureCount -= 1 }
+
+    // MARK: moving to another shard
+
+    /// A named subscriber of a shard channel, connected or not.
+    struct Position {
+        let channel: [UInt8]
+        let name: [UInt8]
+        /// It may lack one of the channel's messages.
+        let hasGap: Bool
+    }
+
+    /// Returns one position for each channel and name, in a fixed order, and removes their departures.
+    func takePositions(_ execution: Execution, ofShardChannels isMoving: (ByteView) -> Bool) -> [Position] {
+        var found: [(channel: [UInt8], name: [UInt8], sequence: UInt64)] = []
+        for channel in execution.pubSub.subscriptions.names(.shard, matching: nil) where channel.withView(isMoving) {
+            channel.withView { topic in
+                for client in execution.pubSub.subscriptions.find(.shard, topic).map({ Array($0.subscribers) }) ?? [] {
+                    guard let name = names.name(of: client), let own = member(.shard, topic, client, execution) else { continue }
+                    let reported: UInt64 =
+                        progress[client.owner].map { $0.incarnation == client.incarnation ? $0.sequence : 0 } ?? 0
+                    found.append((channel, name, reported <= own.sent ?? own.since ? own.since : reported))
+                }
+            }
+        }
+        if departureCount > 0 {
+            execution.forEachSystemKey(.departure) { key, value, _ in
+                let name: ByteView = key.slice(3, Int(key.integer(at: 1, as: UInt16.self)))
+                guard key[0] == TopicKind.shard.rawValue, case let channel = key.dropFirst(3 + name.count), isMoving(channel)
+                else { return }
+                found.append((channel.array, name.array, value.integer(at: 0, as: UInt64.self)))
+            }
+        }
+        found = found.ordered { a, b in
+            if a.channel != b.channel { return a.channel.lexicographicallyPrecedes(b.channel) }
+            return a.name != b.name ? a.name.lexicographicallyPrecedes(b.name) : a.sequence < b.sequence
+        }
+        var positions: [Position] = []
+        for (channel, name, sequence) in found where positions.last?.channel != channel || positions.last?.name != name {
+            channel.withView { topic in
+                _ = takeDeparture(.shard, topic, name, execution)
+                let last: UInt64 =
+                    execution.pubSub.history.find(.shard, topic)?.lastSequence ?? execution.pubSub.history.evictedThrough
+                positions.append(Position(channel: channel, name: name, hasGap: last > sequence))
+            }
+        }
+        return positions
+    }
 
     // MARK: rebuilding the indexes of a loaded state
 
