@@ -16,8 +16,9 @@ package final class FileSteps: Sendable {
 
     /// The suffix of a file that is still being written. Such files are removed at start-up.
     static let unfinishedSuffix = ".unfinished"
-    /// Zeros are written in chunks of this size, so that log writes can reach the disk in between.
-    private static let chunkBytes = 1 << 20
+    /// Zeros are written in chunks of this size. A log write and its flush each wait for a chunk, so it is small. It is no smaller
+    /// than the log writes for which segments are zeroed (`DiskQueue.zeroesSegments`), so the zeros keep up with the log.
+    private static let chunkBytes: Int = 128 << 10
 
     /// For tests: called after each step.
     private let observer: (@Sendable (Step) -> Void)?
