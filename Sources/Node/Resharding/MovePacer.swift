@@ -1,0 +1,77 @@
+import Base
+import Database
+
+/// Decides when a leader takes the next step of a move, and how large it is.
+///
+/// A client's command waits for the step that its node is executing. So a step's size follows the time between steps:
+/// where commits are fast, steps are short, and they take a similar share of the time on any disk.
+struct MovePacer {
+    private static let intervalMin: Nanoseconds = .milliseconds(1)
+    /// The time that must pass for each key that a step looks at. Removing a key costs more than copying it.
+    private static let copyingNanoseconds: UInt64 = 2_000
+    private static let cleaningNanoseconds: UInt64 = 5_000
+    /// With a rate limit, a step waits until it may send this much, but no longer than this.
+    private static let limitedStep: (bytes: UInt64, time: Nanoseconds) = (4096, .milliseconds(50))
+    private static let messagesInFlightMax: UInt64 = 8
+
+    /// What the move had sent before a step.
+    private struct Progress {
+        let message: UInt64
+        let bytes: UInt64
+    }
+
+    private let limit: MoveBudget
+    private var id: UInt64 = 0
+    private var lastStep: Instant = Instant(nanoseconds: 0)
+    /// The time between steps. It rises slowly, so that a stall is not followed by a long step.
+    private var interval: Nanoseconds = MovePacer.intervalMin
+    /// When the rate limit allows for all that was sent before the last step.
+    private var paidUntil: Instant = Instant(nanoseconds: 0)
+    /// For the last few steps, oldest first.
+    private var recent: [Progress] = []
+
+    init(limit: MoveBudget) { self.limit = limit }
+
+    /// - Parameter applied: the last message that the target has applied.
+    func nextStep(of move: SlotMove, applied: UInt64, now: Instant) -> Instant {
+        if move.phase == .cleaning { return lastStep + MovePacer.intervalMin }
+        guard move.phase == .copying, move.id == id else { return applied < move.lastMessage ? .never : now }
+        if applied < move.lastMessage {
+            // Whatever is in flight when the source freezes adds to the pause.
+            guard move.lastMessage - applied < MovePacer.messagesInFlightMax,
+                let arrived = recent.last(where: { $0.message <= applied }), move.byteCount - arrived.bytes < limit.bytes
+            else { return .never }
+        }
+        let credit: Nanoseconds = min(time(toSend: MovePacer.limitedStep.bytes, in: move), MovePacer.limitedStep.time)
+        return max(lastStep + MovePacer.intervalMin, paidUntil + timeForLastStep(of: move) + credit)
+    }
+
+    private func time(toSend bytes: UInt64, in move: SlotMove) -> Nanoseconds {
+        Nanoseconds(move.rate > 0 ? min(bytes, 1 << 32) * 1_000_000_000 / move.rate : 0)
+    }
+
+    private func timeForLastStep(of move: SlotMove) -> Nanoseconds {
+        time(toSend: move.byteCount - (recent.last?.bytes ?? move.byteCount), in: move)
+    }
+
+    /// Returns the budget of a step that is proposed now.
+    mutating func step(_ move: SlotMove, now: Instant) -> MoveBudget {
+        if move.id != id { (id, recent, paidUntil) = (move.id, [], now) }
+        // Unused credit is not saved up for a burst.
+        paidUntil = max(paidUntil + timeForLastStep(of: move), lastStep)
+        if recent.last?.message != move.lastMessage { recent.append(Progress(message: move.lastMessage, bytes: move.byteCount)) }
+        if recent.count > MovePacer.messagesInFlightMax { recent.removeFirst() }
+        let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)
+        interval = min(elapsed, Nanoseconds(interval.rawValue + interval.rawValue / 32))
+        var budget: MoveBudget = limit
+        // The later phases must outrun the clients' writes.
+        if move.phase != .copying && move.phase != .cleaning { return budget }
+        let perKey: UInt64 = move.phase == .copying ? MovePacer.copyingNanoseconds : MovePacer.cleaningNanoseconds
+        budget.visits = min(budget.visits, Int(interval.rawValue / perKey))
+        if move.phase == .copying && move.rate > 0 {
+            let microseconds: UInt64 = min((now - paidUntil).rawValue / 1000, 1_000_000)
+            budget.bytes = min(budget.bytes, Int(min(move.rate, 1 << 40) * microseconds / 1_000_000))
+        }
+        return budget
+    }
+}
