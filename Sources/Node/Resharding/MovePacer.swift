@@ -21,6 +21,7 @@ struct MovePacer {
     }
 
     private let limit: MoveBudget
+    /// The last move that this shard has sent. Only a move's source makes its id unique.
     private var id: UInt64 = 0
     private var lastStep: Instant = Instant(nanoseconds: 0)
     /// The time between steps. It rises slowly, so that a stall is not followed by a long step.
@@ -56,11 +57,7 @@ struct MovePacer {
 
     /// Returns the budget of a step that is proposed now.
     mutating func step(_ move: SlotMove, now: Instant) -> MoveBudget {
-        if move.id != id { (id, recent, paidUntil) = (move.id, [], now) }
-        // Unused credit is not saved up for a burst.
-        paidUntil = max(paidUntil + timeForLastStep(of: move), lastStep)
-        if recent.last?.message != move.lastMessage { recent.append(Progress(message: move.lastMessage, bytes: move.byteCount)) }
-        if recent.count > MovePacer.messagesInFlightMax { recent.removeFirst() }
+        if move.phase == .copying { noteProgress(of: move, now: now) }
         let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)
         interval = min(elapsed, Nanoseconds(interval.rawValue + interval.rawValue / 32))
         var budget: MoveBudget = limit
@@ -73,5 +70,13 @@ struct MovePacer {
             budget.bytes = min(budget.bytes, Int(min(move.rate, 1 << 40) * microseconds / 1_000_000))
         }
         return budget
+    }
+
+    private mutating func noteProgress(of move: SlotMove, now: Instant) {
+        if move.id != id { (id, recent, paidUntil) = (move.id, [], now) }
+        // Unused credit is not saved up for a burst.
+        paidUntil = max(paidUntil + timeForLastStep(of: move), lastStep)
+        if recent.last?.message != move.lastMessage { recent.append(Progress(message: move.lastMessage, bytes: move.byteCount)) }
+        if recent.count > MovePacer.messagesInFlightMax { recent.removeFirst() }
     }
 }

@@ -61,6 +61,15 @@ import Testing
         #expect(source.step()?.visits == 515 && source.step()?.visits == 500)
     }
 
+    @Test func anotherSourcesMoveMayHaveTheSameID() {
+        var source = Source()
+        let own = source.move
+        source.move = SlotMove(phase: .cleaning, id: own.id, byteCount: 1000)
+        _ = source.step()
+        source.move = own
+        #expect(source.step()?.visits == 500)
+    }
+
     @Test func catchingUpWaitsForTheTarget() {
         var source = Source()
         _ = source.step()
