@@ -78,7 +78,7 @@ package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertibl
         case .tooManyParticipants(let limit): "a snapshot can include at most \(limit) nodes"
         case .tooManyMembers(let limit):
             "this node knows \(limit) current and former nodes, which is the limit; stop all nodes and start them again"
-        case .noParticipants: "a snapshot needs participants"
+        case .noParticipants: "this node has no link to any node that the snapshot would include; retry, or use another node"
         case .timeLimitOutOfRange: "the time limit is zero or over the node's limit"
         case .nodeNumberTooLarge(let limit): "only nodes with ids up to \(limit) can start a snapshot"
         case .idsExhausted: "snapshot ids are exhausted: this node has seen an id far in the future"

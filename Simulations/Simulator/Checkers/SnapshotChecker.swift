@@ -159,6 +159,8 @@ final class SnapshotChecker: Component {
         // Nor does a node of a new sharded cluster know the other shards at once.
         case .error where reply.isError("LOADING a new shard serves clients once"): return
         case .error where reply.isError("LOADING this node does not know the members of all shards"): return
+        // A joining node is not a participant before it has applied its own addition.
+        case .error where reply.isError("ERR this node has no link to any node") && options.changesMembers: return
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         default: break
