@@ -17,7 +17,7 @@ package final class FileSteps: Sendable {
     /// The suffix of a file that is still being written. Such files are removed at start-up.
     static let unfinishedSuffix = ".unfinished"
     /// Zeros are written in chunks of this size. A log write and its flush each wait for a chunk, so it is small. It is no smaller
-    /// than the log writes for which segments are zeroed (`DiskQueue.zeroesSegments`), so the zeros keep up with the log.
+    /// than the average log write for which segments are zeroed (`DiskQueue.zeroesSegments`).
     private static let chunkBytes: Int = 128 << 10
 
     /// For tests: called after each step.

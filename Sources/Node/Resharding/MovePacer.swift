@@ -10,7 +10,7 @@ struct MovePacer {
     /// The time that must pass for each key that a step looks at. Removing a key costs more than copying it.
     private static let copyingNanoseconds: UInt64 = 2_000
     private static let cleaningNanoseconds: UInt64 = 5_000
-    /// With a rate limit, a step waits until it may send this much, but no longer than this.
+    /// With a rate limit, a step waits until it may send `bytes`, but for at most `time`.
     private static let limitedStep: (bytes: UInt64, time: Nanoseconds) = (4096, .milliseconds(50))
     private static let messagesInFlightMax: UInt64 = 8
 
@@ -26,7 +26,7 @@ struct MovePacer {
     private var lastStep: Instant = Instant(nanoseconds: 0)
     /// The time between steps. It rises slowly, so that a stall is not followed by a long step.
     private var interval: Nanoseconds = MovePacer.intervalMin
-    /// When the rate limit allows for all that was sent before the last step.
+    /// The time up to which the bytes sent before the last step have used up the rate limit.
     private var paidUntil: Instant = Instant(nanoseconds: 0)
     /// For the last few steps, oldest first.
     private var recent: [Progress] = []
