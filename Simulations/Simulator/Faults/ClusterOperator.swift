@@ -19,7 +19,8 @@ final class ClusterOperator: Component {
     private func configuration(of shard: ShardID) -> Configuration { groups[shard.rawValue].members.membership.configuration }
 
     func sendTransfer(_ client: Client, _ buffer: ByteBuffer) {
-        if let command = operatorPlan.takeMemberCommand() {
+        let shard: ShardID = machines[client.link?.machines[1] ?? 0].shard
+        if let command = operatorPlan.takeMemberCommand(for: shard) {
             client.send(command, .any, to: buffer)
             return
         }
@@ -28,8 +29,7 @@ final class ClusterOperator: Component {
         } else if client.random.chance(1, in: 2) {
             client.send(["KV.TRANSFER-LEADER"], .any, to: buffer)
         } else {
-            let group: [Machine] = world.group(machines[client.link?.machines[1] ?? 0].shard)
-            client.send(["KV.TRANSFER-LEADER", "\(client.random.choice(of: group).id)"], .any, to: buffer)
+            client.send(["KV.TRANSFER-LEADER", "\(client.random.choice(of: world.group(shard)).id)"], .any, to: buffer)
         }
     }
 
@@ -72,14 +72,11 @@ final class ClusterOperator: Component {
         // While a deposed leader is down (`FaultKind.deposeLeader`), replace the members that it knows.
         let old = members.filter { activeFaults.deposedLeader?.known.contains($0) ?? false }
         if canAdd && (members.count == 1 || old == members || world.faultRandom.chance(1, in: 2)) {
-            operatorPlan.plan(memberCommand: [
-                "KV.MEMBER", "ADD",
-                "machine\(max(configuration(of: shard).newestID, shard.node(options.nodeCount)).rawValue + 1):7100",
-            ])
+            let newest: NodeID = max(configuration(of: shard).newestID, shard.node(options.nodeCount))
+            operatorPlan.plan(memberCommand: ["KV.MEMBER", "ADD", "machine\(newest.rawValue + 1):7100"], in: shard)
         } else {
-            operatorPlan.plan(memberCommand: [
-                "KV.MEMBER", "REMOVE", "\(world.faultRandom.choice(of: old.isEmpty ? members : old))",
-            ])
+            let leaving: NodeID = world.faultRandom.choice(of: old.isEmpty ? members : old)
+            operatorPlan.plan(memberCommand: ["KV.MEMBER", "REMOVE", "\(leaving)"], in: shard)
         }
         connections.connect(client, to: (world.leader(of: shard) ?? world.group(shard).first(where: \.isUp))?.index)
     }
