@@ -97,12 +97,10 @@ struct WaiterHeader {
             self.user = user
         }
         if flags & WaiterHeader.onceFlag == 0 { return }
-        guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), let length = reader.variable(),
-            length <= UInt64(reader.remaining)
+        guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self),
+            let id = StoredArguments.read(&reader)
         else { return nil }
-        let id = reader.view.slice(reader.offset, Int(length)).array
-        once = OnceID(id: id, digest: Digest(high: high, low: low), user: user)
-        reader.offset += Int(length)
+        once = OnceID(id: id.array, digest: Digest(high: high, low: low), user: user)
     }
 
     init(
@@ -128,6 +126,12 @@ enum StoredArguments {
     static func append(_ word: ByteView, to buffer: ByteBuffer) {
         buffer.append(variable: UInt64(word.count))
         buffer.append(word)
+    }
+
+    /// Reads one argument; nil if it is truncated.
+    static func read(_ reader: inout ByteReader) -> ByteView? {
+        guard let length = reader.variable(), length <= UInt64(reader.remaining) else { return nil }
+        return reader.bytes(Int(length))
     }
 
     /// Reads the next arguments, which point into the reader's view. Returns false if they are malformed.

@@ -4,10 +4,10 @@ import Base
 ///
 /// The history does not move, so a subscriber that may lack a message of the source gets a gap message first.
 ///
-/// Each subscriber is encoded as that flag (UInt8), and then the channel and the client's name, each with its length (UInt16).
+/// Each subscriber is encoded as that flag (UInt8), and then the channel and the client's name (`StoredArguments`).
 struct MovedSubscribers {
     /// The limit for the encoding, which is sent while writes are paused. Subscribers beyond it don't resume.
-    private static let bytesMax: Int = 4 << 20
+    static let bytesMax: Int = 4 << 20
 
     private var positions: [NamedSubscribers.Position] = []
 
@@ -19,9 +19,8 @@ struct MovedSubscribers {
     init?(_ encoded: ByteView) {
         var reader: ByteReader = ByteReader(encoded)
         while reader.remaining > 0 {
-            guard let flag = reader.integer(UInt8.self), let channelBytes = reader.integer(UInt16.self),
-                let channel = reader.bytes(Int(channelBytes)), let nameBytes = reader.integer(UInt16.self),
-                let name = reader.bytes(Int(nameBytes)), channel.count <= Execution.topicBytesMax,
+            guard let flag = reader.integer(UInt8.self), let channel = StoredArguments.read(&reader),
+                let name = StoredArguments.read(&reader), channel.count <= Execution.topicBytesMax,
                 name.count <= HistoryLimits.nameBytesMax
             else { return nil }
             positions.append(NamedSubscribers.Position(channel: channel.array, name: name.array, hasGap: flag != 0))
@@ -32,10 +31,7 @@ struct MovedSubscribers {
         let limit: Int = buffer.count + MovedSubscribers.bytesMax
         for position in positions where buffer.count < limit {
             buffer.append(byte: position.hasGap ? 1 : 0)
-            for field in [position.channel, position.name] {
-                buffer.append(integer: UInt16(field.count))
-                buffer.append(field)
-            }
+            for field in [position.channel, position.name] { field.withView { StoredArguments.append($0, to: buffer) } }
         }
     }
 

@@ -60,6 +60,17 @@ import Testing
         #expect(["kv.once id incr {a}n", "kv.once id2 incr {a}n", "get {a}n"].map { target.run($0) } == [":1", ":2", "$1|2"])
     }
 
+    @Test func movedSubscribersEndAtTheirLimit() throws {
+        let (all, sent) = (ByteBuffer(), ByteBuffer())
+        while all.count < 2 * MovedSubscribers.bytesMax {
+            all.append(byte: 0)
+            for count in [1_000, 100] { [UInt8](repeating: 97, count: count).withView { StoredArguments.append($0, to: all) } }
+        }
+        try #require(MovedSubscribers(all.view)).append(to: sent)
+        #expect((0..<1_104).contains(sent.count - MovedSubscribers.bytesMax))
+        #expect(MovedSubscribers(sent.view) != nil && MovedSubscribers(sent.view.slice(0, sent.count - 1)) == nil)
+    }
+
     @Test func laterCommandsFollowABounce() {
         let guest = ShardID(1).node(1)
         #expect(ask(.move(SlotSet([15_495..<15_496]), to: .first, rate: 0, pauseLimit: 1_000), source).hasPrefix(":"))

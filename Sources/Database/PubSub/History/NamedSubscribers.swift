@@ -186,8 +186,7 @@ final class NamedSubscribers {
         _ execution: Execution
     ) {
         guard let own = member(kind, topic, client, execution) else { unreachable("a subscription has a system key") }
-        // If the client failed before it received its replay, its position is still the one that it resumed from.
-        let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
+        let sequence: UInt64 = own.position(having: seen)
         var others = index.cohorts(beside: own)
         // Subscribers on unreachable nodes may or may not be gone, so both they and the next new client resume from here.
         let certain = others.filter { deliveredIfUnreachable($0, execution) == nil }
@@ -290,7 +289,7 @@ final class NamedSubscribers {
                     guard let name = names.name(of: client), let own = member(.shard, topic, client, execution) else { continue }
                     let reported: UInt64 =
                         progress[client.owner].map { $0.incarnation == client.incarnation ? $0.sequence : 0 } ?? 0
-                    found.append((channel, name, reported <= own.sent ?? own.since ? own.since : reported))
+                    found.append((channel, name, own.position(having: reported)))
                 }
             }
         }

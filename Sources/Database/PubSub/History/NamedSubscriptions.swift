@@ -32,6 +32,10 @@ struct NamedSubscriptions {
             ClientReference(owner: cohort.owner, incarnation: cohort.incarnation, connection: connection)
         }
 
+        /// Where the client must resume if it has received everything that was sent up to `seen`. Before it has its replay, that
+        /// is still the position that it resumed from.
+        func position(having seen: UInt64) -> UInt64 { seen <= sent ?? 0 ? since : seen }
+
         static func < (a: Member, b: Member) -> Bool {
             if a.cohort != b.cohort { return a.cohort < b.cohort }
             return a.since != b.since ? a.since < b.since : a.connection < b.connection
