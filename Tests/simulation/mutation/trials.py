@@ -72,14 +72,16 @@ class Seeds:
     # Many mutants change every trace, and would only split the groups. These first runs find them.
     CPU_SECONDS_BEFORE_GROUPS = 2
 
-    def __init__(self, program: Path, count: int) -> None:
-        self.program, self.count = program, count
+    def __init__(self, program: Path, count: int, sharded: int = 0) -> None:
+        """The last `sharded` of the `count` seeds run a sharded cluster."""
+        self.program, self.count, self.sharded = program, count, sharded
 
     def names(self) -> list[str]:
-        return [str(seed) for seed in range(1, self.count + 1)]
+        """The arguments of kvsim for each seed."""
+        return [f"{seed} --sharded" if seed > self.count - self.sharded else str(seed) for seed in range(1, self.count + 1)]
 
     def run(self, seed: str, variables: dict[str, str], cpu_max: int) -> dict:
-        run = execute([self.program, seed, "--json"], variables, cpu_max)
+        run = execute([self.program, *seed.split(), "--json"], variables, cpu_max)
         line = re.search(r'^\{"ok".*', run.output, re.MULTILINE)
         if not line:
             sys.exit(f"kvsim {seed} printed no result with {variables}:\n{run.output[-2000:]}")
