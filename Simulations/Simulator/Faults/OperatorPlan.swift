@@ -1,4 +1,5 @@
 import Base
+import Database
 
 /// The leadership transfers and the membership change that the simulated operator will ask for next.
 struct OperatorPlan {
