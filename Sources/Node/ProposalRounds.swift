@@ -52,7 +52,7 @@ final class ProposalRounds: NodeComponent {
             raft.drain()
             dispatcher.resumeClients()
         } while count < ProposalRounds.roundsMax && hasWork
-        context.isTurnWanted = hasWork || applier.canApply
+        if hasWork || applier.canApply { context.isTurnWanted = true }
     }
 
     /// Whether commands could be proposed or requested at once.

@@ -35,6 +35,8 @@ final class MiniCluster {
         /// HTTP responses, by request.
         var answers: [HTTPRequestID: HTTPResponse] = [:]
         var exit: Int32?
+        /// When the node needs its next turn; nil if it has had an event since its last one.
+        fileprivate var wakeTime: Instant?
         /// How far its wall clock is ahead, in milliseconds.
         var clockError: Int64 = 0
         /// Free disk space for state files and snapshot parts, in bytes.
@@ -108,6 +110,11 @@ final class MiniCluster {
         Now(instant: now.instant, wall: WallTime(microseconds: now.wall.microseconds + machine.clockError * 1000))
     }
 
+    private func deliver(_ event: NodeEvent, to machine: Machine) {
+        machine.wakeTime = nil
+        machine.node?.handle(event, now: clocks(machine), into: &machine.effects)
+    }
+
     func start(_ machine: Machine) throws {
         machine.exit = nil
         var options = NodeOptions(
@@ -115,7 +122,7 @@ final class MiniCluster {
             // A node that joined later lists all nodes that existed when it joined.
             members: machines.filter { $0.id.rawValue <= max(first, machine.id.rawValue) }.map {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
-            }, commands: .standard)
+            }, commands: .standard, release: .current)
         if let slots {
             let all = machines.map { NodeOptions.Member(id: $0.id, address: "10.0.\($0.id.shard).\($0.id.rawValue % 100):7000") }
             options.slots = slots
@@ -153,23 +160,23 @@ final class MiniCluster {
         let id = ConnectionID(nextClient)
         nextClient += 1
         let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000", listener: listener)
-        machine.node?.handle(opened, now: clocks(machine), into: &machine.effects)
+        deliver(opened, to: machine)
         if !confirmsLogins { machine.node?.confirmUsers(for: id) }
         return id
     }
 
     func send(_ text: String, _ client: ConnectionID, _ machine: Machine) {
-        Array(text.utf8).withView { machine.node?.handle(.clientBytes(client, $0), now: clocks(machine), into: &machine.effects) }
+        Array(text.utf8).withView { deliver(.clientBytes(client, $0), to: machine) }
     }
 
     func disconnect(_ client: ConnectionID, _ machine: Machine) {
-        machine.node?.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
+        deliver(.clientClosed(client), to: machine)
     }
 
     /// The client closes its connection gracefully, before it has received the last `unacknowledged` bytes of output.
     func closeInOrder(_ client: ConnectionID, _ machine: Machine, unacknowledged: Int = 0) {
         for event in [NodeEvent.clientAcknowledged(client, unacknowledged: unacknowledged), .clientInputEnded(client)] {
-            machine.node?.handle(event, now: clocks(machine), into: &machine.effects)
+            deliver(event, to: machine)
         }
     }
 
@@ -189,12 +196,18 @@ final class MiniCluster {
     // MARK: running
 
     /// Runs turns until the cluster is idle, without advancing time.
-    func settle(rounds: Int = 200) {
+    func settle(rounds: Int = 200) { settle(rounds: rounds, wakingAll: true) }
+
+    private func settle(rounds: Int = 200, wakingAll: Bool) {
         for _ in 0..<rounds {
             var moved = false
-            for index in machines.indices { if step(index) { moved = true } }
+            for index in machines.indices where wakingAll || isAwake(machines[index]) { if step(index) { moved = true } }
             if !moved { return }
         }
+    }
+
+    private func isAwake(_ machine: Machine) -> Bool {
+        machine.wakeTime ?? now.instant <= now.instant || !machine.operations.isEmpty
     }
 
     /// Runs one machine and its disk in isolation. No network output is delivered.
@@ -204,7 +217,7 @@ final class MiniCluster {
             guard let node = machine.node, !isDone(node) else { return }
             now.instant = now.instant + .microseconds(500)
             now.wall.microseconds += 500
-            node.handle(.turnEnded, now: clocks(machine), into: &machine.effects)
+            deliver(.turnEnded, to: machine)
             let operations = machine.operations + machine.effects.disk
             machine.operations = []
             machine.effects.disk = []
@@ -213,21 +226,25 @@ final class MiniCluster {
     }
 
     /// Advances time in steps of one millisecond, and settles after each.
-    func run(milliseconds: Int) {
-        for _ in 0..<milliseconds {
+    ///
+    /// As in the server, an idle node sleeps until its deadline. All nodes run in the first step, because the test may have
+    /// changed anything, and in the last, so that they know the time.
+    func run(milliseconds: Int, until isDone: () -> Bool = { false }) {
+        for millisecond in 0..<milliseconds {
+            if isDone() { return }
             now.instant = now.instant + .milliseconds(1)
             now.wall.microseconds += 1000
-            settle()
+            settle(wakingAll: millisecond == 0 || millisecond == milliseconds - 1)
         }
     }
 
     private func step(_ index: Int) -> Bool {
         let machine = machines[index]
         guard let node = machine.node, machine.exit == nil, !paused.contains(index) else { return false }
-        node.handle(.turnEnded, now: clocks(machine), into: &machine.effects)
-        let hasMoved = carryOut(index)
+        deliver(.turnEnded, to: machine)
+        machine.wakeTime = node.nextDeadline
         // A node that asks for its next turn at once has not settled.
-        return hasMoved || node.nextDeadline <= now.instant
+        return carryOut(index) || (machine.wakeTime ?? node.nextDeadline) <= now.instant
     }
 
     /// Delivers bytes to the other end of a machine's link.
@@ -236,7 +253,7 @@ final class MiniCluster {
             return
         }
         let machine = machines[other.machine]
-        bytes.withView { machine.node?.handle(.peerBytes(other.link, $0), now: clocks(machine), into: &machine.effects) }
+        bytes.withView { deliver(.peerBytes(other.link, $0), to: machine) }
     }
 
     private func carryOut(_ index: Int) -> Bool {
@@ -266,7 +283,7 @@ final class MiniCluster {
             moved = true
         }
         for client in effects.awaitArrival where gone.contains(client.rawValue) {
-            node.handle(.clientOutputLost(client), now: clocks(machine), into: &machine.effects)
+            deliver(.clientOutputLost(client), to: machine)
             machine.awaited.removeAll { $0.connection == client }
         }
         let awaited = machine.awaited
@@ -275,7 +292,7 @@ final class MiniCluster {
         }
         machine.awaited = awaited.filter { hasLeft($0) == false }
         for one in awaited where hasLeft(one) == true {
-            node.handle(.clientOutputSent(one.connection), now: clocks(machine), into: &machine.effects)
+            deliver(.clientOutputSent(one.connection), to: machine)
             moved = true
         }
         machine.operations += effects.disk
@@ -293,7 +310,7 @@ final class MiniCluster {
         }
         for (client, _) in effects.closeClients {
             machine.closed.insert(client.rawValue)
-            node.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
+            deliver(.clientClosed(client), to: machine)
         }
         for link in effects.closePeers { cut(index, link) }
         for peer in effects.dial {
@@ -319,7 +336,7 @@ final class MiniCluster {
             machine.reads.append((name, offset))
             let bytes = machine.disk.files[name].map { Array($0[offset..<min($0.count, offset + count)]) } ?? []
             bytes.withView {
-                machine.node?.handle(.diskRead(number: operation.number, $0), now: clocks(machine), into: &machine.effects)
+                deliver(.diskRead(number: operation.number, $0), to: machine)
             }
             return
         case .extend where refusesGrowingFiles, .publish where refusesGrowingFiles:
@@ -345,39 +362,35 @@ final class MiniCluster {
             machine.disk.files[name] = nil
             machine.disk.files[name.temporary] = nil
         }
-        machine.node?.handle(.diskCompleted(number: operation.number), now: clocks(machine), into: &machine.effects)
+        deliver(.diskCompleted(number: operation.number), to: machine)
     }
 
     private func refuse(_ operation: DiskOperation, _ machine: Machine, _ reason: String = "the disk is full") {
-        machine.node?.handle(.diskRefused(number: operation.number, reason: reason), now: clocks(machine), into: &machine.effects)
+        deliver(.diskRefused(number: operation.number, reason: reason), to: machine)
     }
 
     private func dial(_ index: Int, _ peer: NodeID) {
         let target = machines.firstIndex { $0.id == peer } ?? Int(peer.rawValue) - 1
         let isSevered = severed.contains { $0 == (min(index, target), max(index, target)) }
-        guard let other = machines[target].node, !isSevered, !silent.contains(index), !silent.contains(target) else {
-            machines[index].node?.handle(
-                .peerDialFailed(to: peer, reason: "refused"), now: clocks(machines[index]), into: &machines[index].effects)
+        guard machines[target].node != nil, !isSevered, !silent.contains(index), !silent.contains(target) else {
+            deliver(.peerDialFailed(to: peer, reason: "refused"), to: machines[index])
             return
         }
         let (mine, theirs) = (PeerLinkID(nextLink), PeerLinkID(nextLink + 1))
         nextLink += 2
         wires["\(index)/\(mine.rawValue)"] = (target, theirs)
         wires["\(target)/\(theirs.rawValue)"] = (index, mine)
-        other.handle(
-            .peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), now: clocks(machines[target]),
-            into: &machines[target].effects)
-        machines[index].node?.handle(.peerDialled(mine, to: peer), now: clocks(machines[index]), into: &machines[index].effects)
+        deliver(.peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), to: machines[target])
+        deliver(.peerDialled(mine, to: peer), to: machines[index])
     }
 
     /// Closes a link and notifies both sides.
     private func cut(_ index: Int, _ link: PeerLinkID) {
-        machines[index].node?.handle(.peerClosed(link), now: clocks(machines[index]), into: &machines[index].effects)
+        deliver(.peerClosed(link), to: machines[index])
         if let other = wires.removeValue(forKey: "\(index)/\(link.rawValue)") {
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
             if silent.contains(index) || silent.contains(other.machine) { return }
-            machines[other.machine].node?.handle(
-                .peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
+            deliver(.peerClosed(other.link), to: machines[other.machine])
         }
     }
 
@@ -404,8 +417,7 @@ final class MiniCluster {
         for (key, other) in wires.sorted(by: { $0.key < $1.key }) where key.hasPrefix("\(index)/") {
             wires[key] = nil
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
-            machines[other.machine].node?.handle(
-                .peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
+            deliver(.peerClosed(other.link), to: machines[other.machine])
         }
     }
 
@@ -413,10 +425,7 @@ final class MiniCluster {
 
     /// Runs until a leader can serve.
     func elect() -> Int {
-        for _ in 0..<5000 {
-            if let leader { return leader }
-            run(milliseconds: 1)
-        }
-        return -1
+        run(milliseconds: 5000) { leader != nil }
+        return leader ?? -1
     }
 }

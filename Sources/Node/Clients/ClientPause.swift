@@ -87,10 +87,7 @@ final class ClientPause: NodeComponent {
 
     private func resumeDelayed() {
         let now: Instant = context.now.instant
-        for one in delayed where one.until <= now && clients[one.id] != nil {
-            clients.resume(one.id)
-            context.isTurnWanted = true
-        }
+        for one in delayed where one.until <= now && clients[one.id] != nil { clients.resume(one.id) }
         delayed.removeAll { $0.until <= now || clients[$0.id] == nil }
     }
 
@@ -104,7 +101,6 @@ final class ClientPause: NodeComponent {
             clients.resume(id)
         }
         paused.removeAll()
-        if clients.hasResumable { context.isTurnWanted = true }
     }
 
     /// Returns whether the connection no longer sleeps.

@@ -292,7 +292,7 @@ final class ClientTable: NodeComponent {
 
     // MARK: waiting
 
-    /// Lets a stalled connection continue at the end of this round.
+    /// Lets a stalled connection continue at the end of this round, or in the next turn.
     func resume(_ id: ConnectionID) { resumable.append(id) }
 
     @inline(__always)
@@ -323,7 +323,8 @@ final class ClientTable: NodeComponent {
         waitingForCapacity.removeAll(keepingCapacity: true)
     }
 
-    var hasResumable: Bool { !resumable.isEmpty }
+    var hasResumable: Bool { !resumable.isEmpty && !context.lifecycle.isStopping }
+    var activeDeadline: Instant { hasResumable ? context.now.instant : .never }
 
     func takeResumable() -> [ConnectionID] {
         defer { resumable.removeAll(keepingCapacity: true) }

@@ -96,7 +96,7 @@ final class Dispatcher {
 
     /// Continues the stalled connections whose wait is over.
     func resumeClients() {
-        if !clients.hasResumable || context.lifecycle.isStopping { return }
+        if !clients.hasResumable { return }
         for id in clients.takeResumable() {
             guard let connection = clients[id], connection.isStalled, !connection.isClosing,
                 !writes.isSendingLargeCommand(of: connection)

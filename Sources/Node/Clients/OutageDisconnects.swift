@@ -25,9 +25,7 @@ final class OutageDisconnects: NodeComponent {
         if disconnectedAt != replica.roundsWithLeader { disconnect() }
         // The proposal queue can't drain now. Retry the commands that wait for capacity, so that they are refused. Those that wait
         // for another shard go on waiting, so a retry in every turn would be a busy loop.
-        if wasRefusing { return }
-        clients.capacityIsFree()
-        if clients.hasResumable { context.isTurnWanted = true }
+        if !wasRefusing { clients.capacityIsFree() }
     }
 
     private func disconnect() {

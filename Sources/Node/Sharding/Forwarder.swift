@@ -254,7 +254,6 @@ final class Forwarder: NodeComponent {
             // Commands that wait for capacity are refused while the shard has no leader. Giving up may have emptied the queue.
             clients.capacityIsFree()
         }
-        if clients.hasResumable && !clients.isDispatchSuspended { context.isTurnWanted = true }
     }
 
     /// A removed shard hears of no more changes, so it could check clients only against old users.

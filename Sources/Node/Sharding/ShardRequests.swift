@@ -160,7 +160,6 @@ final class ShardRequests: NodeComponent {
         if !ownWrites.isEmpty && replica.isRefusingCommands {
             for write in orderedWrites { ownWrites.removeValue(forKey: write.number)?.completion(nil) }
         }
-        if clients.hasResumable && !clients.isDispatchSuspended { context.isTurnWanted = true }
     }
 
     // MARK: finishing

@@ -191,8 +191,10 @@ final class SnapshotPartWriter {
     private func verifyManifests() {
         for stored in manifests where stored.isPublished {
             do throws(StorageError) {
-                disk.readMore(stored.file)
-                guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .complete else { continue }
+                guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .complete else {
+                    disk.readMore(stored.file)
+                    continue
+                }
                 guard SnapshotManifest(decoding: stored.file.section(.manifest)) == stored.manifest else {
                     throw stored.file.invalidContent("it contains a different manifest")
                 }

@@ -204,6 +204,8 @@ final class StateFileSaver: NodeComponent {
         answerClients(error: nil)
         compactor.trim()
         verifier.beginIfReady()
+        // The next file may be due already.
+        context.isTurnWanted = true
     }
 
     /// - Parameter isCorrupt: the file was written but failed verification. The cause may persist and every attempt writes the
