@@ -43,8 +43,11 @@ struct MovePacer {
                 let arrived = recent.last(where: { $0.message <= applied }), move.byteCount - arrived.bytes < limit.bytes
             else { return .never }
         }
-        let credit: Nanoseconds = min(time(toSend: MovePacer.limitedStep.bytes, in: move), MovePacer.limitedStep.time)
-        return max(lastStep + MovePacer.intervalMin, paidUntil + timeForLastStep(of: move) + credit)
+        return max(lastStep + MovePacer.intervalMin, paidUntil + timeForLastStep(of: move) + credit(forStepOf: move))
+    }
+
+    private func credit(forStepOf move: SlotMove) -> Nanoseconds {
+        min(time(toSend: MovePacer.limitedStep.bytes, in: move), MovePacer.limitedStep.time)
     }
 
     private func time(toSend bytes: UInt64, in move: SlotMove) -> Nanoseconds {
@@ -74,8 +77,9 @@ struct MovePacer {
 
     private mutating func noteProgress(of move: SlotMove, now: Instant) {
         if move.id != id { (id, recent, paidUntil) = (move.id, [], now) }
-        // Unused credit is not saved up for a burst.
-        paidUntil = max(paidUntil + timeForLastStep(of: move), lastStep)
+        // Unused credit is kept for one step, so that steps that find no moving key don't wait. More would allow a burst.
+        let saved: UInt64 = min(credit(forStepOf: move).rawValue, now.nanoseconds)
+        paidUntil = max(paidUntil + timeForLastStep(of: move), min(lastStep, Instant(nanoseconds: now.nanoseconds - saved)))
         if recent.last?.message != move.lastMessage { recent.append(Progress(message: move.lastMessage, bytes: move.byteCount)) }
         if recent.count > MovePacer.messagesInFlightMax { recent.removeFirst() }
     }

@@ -46,6 +46,17 @@ import Testing
         #expect((rate * 19...rate * 21).contains(source.move.byteCount))
     }
 
+    @Test func rateDoesNotDelayStepsThatSendNothing() {
+        var source = Source()
+        source.move.rate = 100_000
+        let start = source.now
+        for _ in 0..<1000 {
+            _ = source.step()
+            source.move.byteCount = 0
+        }
+        #expect(source.now - start < .milliseconds(1100))
+    }
+
     @Test(arguments: [(1, 8), (100, 6), (1 << 20, 1)]) func dataInFlightIsLimited(keyBytes: Int, steps: UInt64) {
         var source = Source(keyBytes: keyBytes)
         #expect(source.step(applied: 0) == nil)
