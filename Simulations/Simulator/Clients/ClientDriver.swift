@@ -140,6 +140,7 @@ final class ClientDriver: Component, ClientEndpoint {
         if let name = client.subscriberName { client.send(["CLIENT", "SETNAME", name], .setup, to: buffer) }
         if client.random.chance(1, in: 4), client.link?.use != .subscribes {
             client.send(["CLIENT", "SETNAME", "client\(client.index)"], .setup, to: buffer)
+            client.link?.isNamed = true
         }
         if case .generator = client.role { client.send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, to: buffer) }
         switch client.role {

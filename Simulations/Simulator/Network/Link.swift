@@ -65,6 +65,8 @@ final class Link {
     var listener: ClientListener = .ordinary
     /// The client of an `Application` has blocked or subscribed, so its node closes it if it may have missed something.
     var awaitsPushes: Bool = false
+    /// The client has sent CLIENT SETNAME, so its subscriptions resume.
+    var isNamed: Bool = false
 
     /// The client has sent a subscription command; it has sent such a command or CLIENT TRACKING.
     var hasSubscribed = false

@@ -115,8 +115,18 @@ final class ChannelApplication: Application {
         let all: [String] = isPlain ? plainMessages : world.finalList(subscription.channel)
         // A plain PUBLISH with an unknown outcome may be executed at any time.
         let acknowledged: Set<String> = isPlain ? Set(all) : []
-        let received: [String] = subscription.received.filter { !isPlain || acknowledged.contains($0) }
+        var received: [String] = subscription.received.filter { !isPlain || acknowledged.contains($0) }
+        if subscription.link.isNamed { received = withReplayFirst(received, of: all) }
         return (received, all.drop { $0 != received.first && numbers[$0] ?? 0 < subscription.since })
+    }
+
+    /// A named client that subscribes before its departure is logged gets its replay after newer messages
+    /// (docs/internals/pubsub.md). The replay must still be in one piece, and lead up to them.
+    private func withReplayFirst(_ received: [String], of all: [String]) -> [String] {
+        let earlier: Set<String> = Set(all.prefix { $0 != received.first })
+        let newer: ArraySlice<String> = received.prefix { !earlier.contains($0) }
+        let replay: ArraySlice<String> = received.dropFirst(newer.count).prefix { earlier.contains($0) }
+        return Array(replay + newer + received.dropFirst(newer.count + replay.count))
     }
 
     override var missing: String? {
