@@ -25,6 +25,8 @@ extension StateMachine {
     package func resetSessions() {
         check(open == nil && openViews == 0, "sessions are reset between entries, with no view open")
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
+        // A move must send the keys again that have just got elements back, and no entry ends to store their names.
+        execution.shard?.moves.changed.save()
         sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()
     }

@@ -175,6 +175,17 @@ import Testing
         #expect(target.run("lrange a 0 -1") == "*2|$1|x|$1|y" && source.execution.keyspaces[0].count == 0)
     }
 
+    @Test func elementThatARestoreRequeuesIsCopiedAgain() throws {
+        source.run("rpush a x y")
+        source.run("blpop a 0", connection: 7)
+        begin()
+        copy()
+        source.machine.resetSessions()
+        try source.reload()
+        finish()
+        #expect(target.run("lrange a 0 -1") == "*2|$1|x|$1|y")
+    }
+
     @Test func gatheredCommandKeepsTheHiddenCopy() {
         source.run("sadd a x")
         begin()
