@@ -14,6 +14,19 @@ import Testing
         #expect(Array(key.utf8).withView { KeySlot.of($0) } == slot)
     }
 
+    @Test func slotsMatchTheBitwiseCRCAtEveryLength() {
+        var random = RandomGenerator(seed: 1)
+        for length in 0..<100 {
+            let key = (0..<length).map { _ in UInt8(truncatingIfNeeded: random.next()) }.filter { $0 != UInt8(ascii: "{") }
+            var crc: UInt16 = 0
+            for byte in key {
+                crc ^= UInt16(byte) << 8
+                for _ in 0..<8 { crc = crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
+            }
+            #expect(key.withView { KeySlot.of($0) } == Int(crc) % KeySlot.count)
+        }
+    }
+
     @Test func keysInASlotAreCountedAndListed() {
         let clients = TestMachine()
         clients.run("mset {a}1 x {a}2 x {b}1 x")

@@ -35,6 +35,15 @@ import Testing
         #expect(!matches("[\\A]", "A", ignoringCase: true), "Redis does not fold an escaped byte in a class")
     }
 
+    @Test(arguments: [false, true]) func keysWithAdjacentHashesAreFound(isReversed: Bool) {
+        let store = TestMachine()
+        let keyspace = store.machine.execution.keyspaces[0]
+        let hashed = (0..<20_000).map { number in (Array("\(number)".utf8).withView { keyspace.hashOf($0) }, number) }
+        let keys = hashed.sorted { $0 < $1 }[5000..<5600].map(\.1)
+        for key in isReversed ? keys.reversed() : keys where key % 2 == 0 { store.run("set \(key) v") }
+        for key in keys.reversed() { #expect(store.run("del \(key)") == ":\(1 - key % 2)\r\n") }
+    }
+
     @Test func expiryQueriesAgreeWithAScan() {
         let driver: LogDriver = LogDriver("debug set-active-expire 0")
         var (random, times) = (RandomGenerator(seed: 1), [Int: Int64]())

@@ -5,6 +5,8 @@ struct DetachedValue {
     enum Content {
         case integer(Int64)
         case string([UInt8], isRaw: Bool)
+        /// A string that is still in the message that brought it.
+        case borrowedString(ByteView, isRaw: Bool)
         case collection(CollectionValue)
     }
 
@@ -21,6 +23,12 @@ extension DetachedValue {
             ? .collection(entry.collection.copy())
             : entry.integer.map(Content.integer) ?? .string(entry.bytes.array, isRaw: entry.flags.contains(.raw))
     }
+
+    /// The same value, independent of any message.
+    var owned: DetachedValue {
+        guard case .borrowedString(let bytes, let isRaw) = content else { return self }
+        return DetachedValue(content: .string(bytes.array, isRaw: isRaw), expiryTime: expiryTime)
+    }
 }
 
 extension Execution {
@@ -32,6 +40,8 @@ extension Execution {
         case .integer(let integer): keyspace.setInteger(key, integer, expiryTime: expiry, stamp: stamp)
         case .string(let bytes, let isRaw):
             bytes.withView { _ = keyspace.setString(key, $0, form: isRaw ? .raw : .plain, expiryTime: expiry, stamp: stamp) }
+        case .borrowedString(let bytes, let isRaw):
+            _ = keyspace.setString(key, bytes, form: isRaw ? .raw : .plain, expiryTime: expiry, stamp: stamp)
         case .collection(let collection): keyspace.setCollection(key, collection, expiryTime: expiry, stamp: stamp)
         }
         services.endCommand()
@@ -42,9 +52,11 @@ extension Execution {
 ///
 ///     UInt8 database | varint length, key | UInt8 0 for a removed key, or an entry's code (`StateFormat`) | Int64 expiry time, if any | value
 enum ShippedValues {
-    struct Record {
+    typealias Record = Decoded<[UInt8]>
+
+    struct Decoded<Key> {
         let database: Int
-        let key: [UInt8]
+        let key: Key
         /// Nil for a removed key.
         let value: DetachedValue?
         let byteCount: Int
@@ -82,11 +94,14 @@ enum ShippedValues {
     /// Nil if the bytes are malformed.
     static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
         var records: [Record] = []
-        return forEachRecord(in: bytes, seed: seed, databases: Execution.databases) { records.append($0) } ? records : nil
+        let isValid: Bool = forEachRecord(in: bytes, seed: seed, databases: Execution.databases) {
+            records.append(Record(database: $0.database, key: $0.key.array, value: $0.value?.owned, byteCount: $0.byteCount))
+        }
+        return isValid ? records : nil
     }
 
-    /// Returns false at the first malformed record.
-    static func forEachRecord(in bytes: ByteView, seed: UInt64, databases: Int, _ body: (Record) -> Void) -> Bool {
+    /// Returns false at the first malformed record. Keys and strings point into `bytes`.
+    static func forEachRecord(in bytes: ByteView, seed: UInt64, databases: Int, _ body: (Decoded<ByteView>) -> Void) -> Bool {
         var reader: StateReader = StateReader(bytes)
         while !reader.isAtEnd {
             guard let record = try? record(&reader, seed: seed), record.database < databases else { return false }
@@ -96,10 +111,10 @@ enum ShippedValues {
         return true
     }
 
-    private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Record {
-        let (database, key, code): (Int, [UInt8], UInt8) = (Int(try reader.byte()), try reader.bytes().array, try reader.byte())
+    private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Decoded<ByteView> {
+        let (database, key, code): (Int, ByteView, UInt8) = (Int(try reader.byte()), try reader.bytes(), try reader.byte())
         let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed)
-        return Record(database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start)
+        return Decoded(database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start)
     }
 
     private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> DetachedValue {
@@ -109,7 +124,7 @@ enum ShippedValues {
         if type == .string {
             let content: DetachedValue.Content =
                 form == StateForm.integer
-                ? .integer(try reader.integer(Int64.self)) : .string(try reader.bytes().array, isRaw: form == StateForm.raw)
+                ? .integer(try reader.integer(Int64.self)) : .borrowedString(try reader.bytes(), isRaw: form == StateForm.raw)
             return DetachedValue(content: content, expiryTime: expiryTime)
         }
         let builder: ValueBuilder = try ValueBuilder.make(type, form: form, seed: seed)

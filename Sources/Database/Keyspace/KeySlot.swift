@@ -18,12 +18,23 @@ package enum KeySlot {
     private static func checksum(_ bytes: ByteView) -> Int {
         var crc: UInt16 = 0
         table.withUnsafeBufferPointer { table in
-            for byte in bytes.rawBuffer { crc = crc << 8 ^ table[Int(crc >> 8 ^ UInt16(byte))] }
+            // The four lookups of a step don't depend on each other, so the CPU overlaps them.
+            var offset: Int = 0
+            while offset + 4 <= bytes.count {
+                let word: Int = Int(bytes.integer(at: offset, as: UInt32.self) ^ UInt32(crc.byteSwapped))
+                crc = table[768 + word & 255] ^ table[512 + (word >> 8) & 255]
+                crc ^= table[256 + (word >> 16) & 255] ^ table[word >> 24]
+                offset += 4
+            }
+            for byte in bytes.dropFirst(offset).rawBuffer { crc = crc << 8 ^ table[Int(crc >> 8 ^ UInt16(byte))] }
         }
         return Int(crc) % count
     }
 
-    private static let table: [UInt16] = (0..<256).map { byte in
-        (0..<8).reduce(UInt16(byte) << 8) { crc, _ in crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
+    /// At `256 * zeros + byte`: the CRC of the byte followed by that many zero bytes.
+    private static let table: [UInt16] = (0..<1024).map { (index: Int) -> UInt16 in
+        var crc: UInt16 = UInt16(index % 256) << 8
+        for _ in 0..<8 * (index / 256 + 1) { crc = crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
+        return crc
     }
 }

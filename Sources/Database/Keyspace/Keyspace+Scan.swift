@@ -13,15 +13,23 @@ extension Keyspace {
     ///
     /// - Returns: the next cursor, or 0 at the end.
     package func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
-        if cursor >= Keyspace.positionEnd { return 0 }
-        var position = cursor
-        var seen = 0
+        var seen: Int = 0
         // As in Redis, a call also ends after visiting 10 * `count` buckets (here subtables) of a sparse table.
-        var subtablesLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
+        return scan(from: cursor, subtablesMax: count.multipliedReportingOverflow(by: 10).overflow ? .max : count * 10) { entry in
+            body(entry)
+            seen += 1
+            return seen < count
+        }
+    }
+
+    /// The same until `body` returns false. It still gets the other keys of that position.
+    func scan(from cursor: UInt64, subtablesMax: Int = .max, while body: (StoredKey) -> Bool) -> UInt64 {
+        if cursor >= Keyspace.positionEnd { return 0 }
+        var (position, subtablesLeft): (UInt64, Int) = (cursor, subtablesMax)
         while subtablesLeft > 0 {
             let index = directoryDepth == 0 ? 0 : Int(position >> UInt64(48 - directoryDepth))
             let subtable = Keyspace.subtable(directory[index])
-            if let next = scan(subtable, from: position, limit: count, &seen, body) { return next % Keyspace.positionEnd }
+            if let next = scan(subtable, from: position, body) { return next % Keyspace.positionEnd }
             subtablesLeft -= 1
             let span: UInt64 = 1 << UInt64(48 - subtable.depth)
             position = (position / span + 1) * span
@@ -41,11 +49,10 @@ extension Keyspace {
         return end % Keyspace.positionEnd
     }
 
-    /// Scans one subtable. Returns the next position once `seen` reaches the limit, or nil at the subtable's end.
-    private func scan(
-        _ subtable: Subtable, from position: UInt64, limit: Int, _ seen: inout Int, _ body: (StoredKey) -> Void
-    ) -> UInt64? {
+    /// Scans one subtable. Returns the next position once `body` has returned false, or nil at the subtable's end.
+    private func scan(_ subtable: Subtable, from position: UInt64, _ body: (StoredKey) -> Bool) -> UInt64? {
         if subtable.count == 0 { return nil }
+        var wantsMore: Bool = true
         var slot = Subtable.home(Subtable.tag(position << 16, depth: subtable.depth))
         while slot < Subtable.slots {
             // Entries are scattered over the heap, so without this each one is a cache miss.
@@ -58,14 +65,13 @@ extension Keyspace {
             slot += 1
             var last = hashOf(entry.key)
             if slot < Subtable.slots, subtable.entry(at: slot) != nil, subtable.tag(at: slot) == tag {
-                last = scanTied(subtable, &slot, tag, position, first: (last, entry), limit: limit, &seen, body)
+                last = scanTied(subtable, &slot, tag, position, first: (last, entry), &wantsMore, body)
                 if Keyspace.position(last) < position { continue }
             } else {
                 if Keyspace.position(last) < position { continue }
-                seen += 1
-                body(entry)
+                wantsMore = body(entry)
             }
-            if seen >= limit { return Keyspace.position(last) + 1 }
+            if !wantsMore { return Keyspace.position(last) + 1 }
         }
         return nil
     }
@@ -74,8 +80,8 @@ extension Keyspace {
     /// `body`, or a hash below `position` if there was none.
     @inline(never)
     private func scanTied(
-        _ subtable: Subtable, _ slot: inout Int, _ tag: UInt64, _ position: UInt64, first: (UInt64, StoredKey), limit: Int,
-        _ seen: inout Int, _ body: (StoredKey) -> Void
+        _ subtable: Subtable, _ slot: inout Int, _ tag: UInt64, _ position: UInt64, first: (UInt64, StoredKey),
+        _ wantsMore: inout Bool, _ body: (StoredKey) -> Bool
     ) -> UInt64 {
         var tied: [(hash: UInt64, entry: StoredKey)] = [(first.0, first.1)]
         while slot < Subtable.slots, let entry = subtable.entry(at: slot), subtable.tag(at: slot) == tag {
@@ -86,9 +92,8 @@ extension Keyspace {
         var last = first.0
         for (hash, entry) in tied {
             if Keyspace.position(hash) >= position {
-                if seen >= limit, Keyspace.position(hash) != Keyspace.position(last) { return last }
-                seen += 1
-                body(entry)
+                if !wantsMore, Keyspace.position(hash) != Keyspace.position(last) { return last }
+                if !body(entry) { wantsMore = false }
             }
             last = hash
         }

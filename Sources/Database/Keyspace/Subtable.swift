@@ -15,6 +15,8 @@ struct Subtable {
     static let entriesMax = 410
     /// Two siblings with at most this many entries together are merged.
     static let mergedEntriesMax = 160
+    /// A search that is this far from its home slot continues as a binary search.
+    private static let linearProbesMax: Int = 16
     static let headerBytes = 16
     static let byteCount = headerBytes + slots * 8
 
@@ -101,9 +103,27 @@ struct Subtable {
             {
                 return index
             }
-            index += 1
+            index = probe(after: index, tag: tag)
         }
         return -1
+    }
+
+    /// The next slot that a search for `tag` must look at.
+    @inline(__always)
+    private func probe(after index: Int, tag: UInt64) -> Int {
+        index == Subtable.home(tag) &+ Subtable.linearProbesMax ? skipTags(below: tag, from: index &+ 1) : index &+ 1
+    }
+
+    /// Keys that arrive in hash order, as in a move, fill hundreds of slots in a row. From a tag's home slot on, the smaller tags
+    /// have no gap between them, so a binary search finds their end.
+    @inline(never)
+    private func skipTags(below tag: UInt64, from first: Int) -> Int {
+        var (low, high): (Int, Int) = (first, Subtable.slots)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if base[middle] != 0 && base[middle] >> 48 < tag { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 
     /// Adds a new entry after those with the same tag. Returns false if probing reaches the end; the subtable must then be split.
@@ -111,7 +131,7 @@ struct Subtable {
         let address = UInt64(UInt(bitPattern: entry.pointer))
         check(address >> 48 == 0 && tag < 1 << 16, "an address has 48 bits, a tag 16")
         var index = Subtable.home(tag)
-        while index < Subtable.slots, base[index] != 0, base[index] >> 48 <= tag { index += 1 }
+        while index < Subtable.slots, base[index] != 0, base[index] >> 48 <= tag { index = probe(after: index, tag: tag) }
         var free = index
         while free < Subtable.slots, base[free] != 0 { free += 1 }
         if free >= Subtable.slots { return false }

@@ -19,7 +19,10 @@ package struct KeyCursor: Equatable, Sendable {
         while wantsMore && self != .end {
             let current: Int = database
             // Keys with equal positions come together, and none of them may be left out.
-            position = execution.keyspaces[current].scan(from: position, count: 1) { if !body($0, current) { wantsMore = false } }
+            position = execution.keyspaces[current].scan(from: position) { entry in
+                if !body(entry, current) { wantsMore = false }
+                return wantsMore
+            }
             if position == 0 { database += 1 }
         }
     }

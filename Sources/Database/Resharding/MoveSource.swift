@@ -68,7 +68,7 @@ final class MoveSource {
 
     private func copy(into chunk: Chunk) {
         var cursor: KeyCursor = store.move.cursor
-        let slots: SlotSet = store.move.slots
+        let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
             if isUserKey ? slots.contains(key: entry.key) : OnceReplyStore.travels(entry, with: slots) {

@@ -56,20 +56,19 @@ final class MoveTarget {
     }
 
     private func storeKeys(_ payload: ByteView) {
+        // Each use of the unowned property would retain and release it.
+        let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
         if execution.budget.isExhausted {
             return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)")
         }
-        let slots: SlotSet = store.move.slots
         var count: UInt64 = 0
         let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: Execution.databases + 1) {
             record in
             count += 1
-            record.key.withView { key in
-                if record.database == Execution.databases {
-                    execution.indexes.onceReplies.adopt(key, record.value, execution)
-                } else if slots.contains(key: key) {
-                    execution.replaceHidden(key, in: record.database, with: record.value)
-                }
+            if record.database == Execution.databases {
+                execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
+            } else if slots.contains(key: record.key) {
+                execution.replaceHidden(record.key, in: record.database, with: record.value)
             }
             // Not the allocated bytes, which differ between replicas.
             execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
