@@ -4,7 +4,7 @@ import Base
 ///
 /// A commit needs only a quorum. The other replicas matter only when a member fails, but in a healthy group each costs as much as
 /// a needed one: a frame, a wake-up and an fsync per batch. So the leader prefers just enough voters for a quorum, and batches
-/// entries for the others, for up to `thriftyBatchFrames` frames or `thriftyDelay`. When a preferred voter is slower than usual,
+/// entries for the others, for up to `thriftyBatchFrames` frames or `thriftyDelayMax`. When a preferred voter is unusually slow,
 /// silent or disconnected, it moves to the end of the list. The next voter takes its place and gets its batched entries in the
 /// same turn. A commit still requires a quorum of disks; this only chooses which quorum responds first.
 extension Raft {
@@ -49,6 +49,7 @@ extension Raft {
         if let target = transfer?.target, let position = position(of: target) { progress[position].isNeeded = true }
     }
 
+    @inline(__always)
     private func arePreferredHealthy(_ count: Int) -> Bool {
         check(count <= preference.count, "a quorum is no larger than the set of voters")
         for rank in 0..<count where !isHealthy(preference[rank]) { return false }
@@ -64,6 +65,7 @@ extension Raft {
         preference = healthy + others
     }
 
+    @inline(__always)
     private func isHealthy(_ position: Int) -> Bool {
         progress[position].isHealthy(
             now: clock, silenceMax: Nanoseconds(options.heartbeatInterval.rawValue * 3))
@@ -83,16 +85,17 @@ extension Raft {
 
     /// Counts a frame with entries that was sent to a peer.
     mutating func noteFrame(to position: Int) {
-        if progress[position].isNeeded { framesToNeeded += 1 }
+        if progress[position].isNeeded { (framesToNeeded, lastFrameToNeededAt) = (framesToNeeded + 1, clock) }
         if progress[position].nextIndex > log.lastIndex { progress[position].unsentSince = nil }
     }
 
     /// Whether a peer's unsent entries must be sent in this turn, if its window allows.
+    @inline(__always)
     func mustSendNow(_ position: Int) -> Bool {
         if progress[position].isNeeded || progress[position].wantsCommit { return true }
         guard let since = progress[position].unsentSince else { return true }
         let frames = framesToNeeded - progress[position].framesBefore
-        return clock - since >= options.thriftyDelay
+        return clock >= batchDeadline(since: since)
             || frames >= UInt64(options.thriftyBatchFrames * max(configuration.voters.count / 2, 1))
     }
 
@@ -102,6 +105,13 @@ extension Raft {
         guard let since = progress[position].unsentSince, !progress[position].isNeeded, progress[position].state == .replicate,
             !progress[position].isLoading, progress[position].inFlight.count < options.inFlightMax
         else { return nil }
-        return since + options.thriftyDelay
+        return batchDeadline(since: since)
+    }
+
+    /// A batch grows only while appends keep flowing. If they stop, the clients may be waiting for this peer: the leader's own disk
+    /// may be slow, or a client has sent WAIT.
+    @inline(__always)
+    private func batchDeadline(since: Instant) -> Instant {
+        min(max(since, lastFrameToNeededAt) + options.thriftyDelay, since + options.thriftyDelayMax)
     }
 }

@@ -94,6 +94,8 @@ package struct Raft: Sendable {
     var preference: [Int] = []
     /// The number of appends with entries that were sent to needed peers (`Progress.isNeeded`).
     var framesToNeeded: UInt64 = 0
+    /// When the last of them was sent.
+    var lastFrameToNeededAt: Instant = Instant(nanoseconds: 0)
     /// The leadership transfer in progress.
     var transfer: Transfer?
 
@@ -278,7 +280,7 @@ package struct Raft: Sendable {
     /// Emits the newly committed entries. Those above `durableIndex` are durable on a quorum of other members.
     private mutating func emitCommitted() {
         guard emittedIndex < commitIndex else { return }
-        guard let entries = log.entries(from: emittedIndex.next, through: commitIndex) else {
+        guard let entries = log.cached(from: emittedIndex.next, through: commitIndex) else {
             unreachable("unapplied entries stay in memory")
         }
         check(

@@ -79,9 +79,14 @@ package struct RaftLog: Sendable {
 
     /// The entries `first ... last`, nil when they are not all in memory.
     package func entries(from first: LogIndex, through last: LogIndex) -> [Entry]? {
+        cached(from: first, through: last).map { Array($0) }
+    }
+
+    /// The same without a copy. While the slice is alive, a change to the log copies the whole cache.
+    func cached(from first: LogIndex, through last: LogIndex) -> ArraySlice<Entry>? {
         guard first >= firstCachedIndex, last <= lastIndex else { return nil }
         guard first <= last else { return [] }
-        return Array(storage[position(of: first)...position(of: last)])
+        return storage[position(of: first)...position(of: last)]
     }
 
     /// Checks the newest `count` cached entries, and returns the first whose index or term disagrees with the log.

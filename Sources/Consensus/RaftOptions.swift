@@ -24,9 +24,11 @@ package struct RaftOptions: Sendable {
     /// Whether voters that a quorum does not need get their entries in larger batches (`Raft+Thrift`).
     package var thrifty = true
     /// Such a batch is sent once this many frames have gone to the needed voters.
-    package var thriftyBatchFrames = 4
-    /// Such a batch is sent at most this long after its oldest entry was appended.
+    package var thriftyBatchFrames = 16
+    /// Such a batch is also sent once the needed voters have got no frame for this long.
     package var thriftyDelay: Nanoseconds = .microseconds(1500)
+    /// Such a batch is sent at most this long after its oldest entry was appended.
+    package var thriftyDelayMax: Nanoseconds { Nanoseconds(thriftyDelay.rawValue * 4) }
     /// If a read round is not confirmed within this time, the leader also asks the peers that it skipped.
     package var readRoundTimeout: Nanoseconds = .milliseconds(4)
     /// The most read requests that this member may have pending. Further ones fail immediately.

@@ -42,13 +42,27 @@ import Testing
         #expect(member.raft.nextDeadline > member.now.instant + .milliseconds(10))
     }
 
-    @Test func theDelayedBatchIsSentWithTheFourthAppend() {
+    @Test func theDelayedBatchIsSentWithTheSixteenthAppend() {
         var member = serving()
-        for _ in 0..<3 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
+        for _ in 0..<15 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
         _ = member.propose("x")
         member.drain()
         #expect(member.appends(to: 2).map(\.entries.count) == [1])
-        #expect(member.appends(to: 3).map(\.entries.count) == [4])
+        #expect(member.appends(to: 3).map(\.entries.count) == [16])
+    }
+
+    @Test(arguments: [(2, 2500), (5, 5500), (6, 6000)] as [(Int, UInt64)])
+    func theDelayedBatchWaitsOnlyWhileAppendsFlow(appends: Int, microseconds: UInt64) {
+        var member = serving()
+        let due = member.now.instant + .microseconds(microseconds)
+        for number in 0..<appends {
+            if number > 0 { member.pass(.milliseconds(1)) }
+            #expect(member.appends(to: 3).isEmpty)
+            #expect(!commitOne(&member).contains { $0.to == NodeID(3) })
+        }
+        #expect(member.raft.nextDeadline == due)
+        member.pass(due - member.now.instant)
+        #expect(member.appends(to: 3).map(\.entries.count) == [appends])
     }
 
     @Test func nonThriftyReplicationSendsEachAppendToEveryVoter() {
