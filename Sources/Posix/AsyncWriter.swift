@@ -44,10 +44,12 @@ final class AsyncWriter {
         return true
     }
 
+    /// Whether `takeFinished` may have a result. This needs no system call.
+    var hasFinished: Bool { coracle_aio_has_ended(context) != 0 }
+
     /// The completed write and its result: the bytes written, or a negative error number.
     func takeFinished(waits: Bool = false) -> (write: InFlightWrite, result: Int)? {
         guard let write = inFlight else { return nil }
-        if !waits && coracle_aio_has_ended(context) == 0 { return nil }
         var result: Int64 = 0
         while true {
             let count = coracle_aio_take(context, waits ? 1 : 0, &result)

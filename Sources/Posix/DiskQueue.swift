@@ -159,7 +159,7 @@ package final class DiskQueue {
 
     /// Returns all completed operations, in the order of completion.
     package func takeFinished() throws(DiskFailure) -> [Finished] {
-        if let asyncWriter, let (write, result) = asyncWriter.takeFinished() { try take(write, result) }
+        if let asyncWriter, asyncWriter.hasFinished, let (write, result) = asyncWriter.takeFinished() { try take(write, result) }
         for report in reports.takeAll() { try take(report) }
         if finished.isEmpty { return [] }
         let result = finished

@@ -16,7 +16,7 @@ extension Server {
         }
         if outputAhead.isEmpty { return }
         for link in outputAhead.keys { sendOutput(of: link) }
-        outputAhead = outputAhead.filter { peers[$0.key] != nil && !$0.value.isEmpty }
+        outputAhead = outputAhead.filter { peers[$0.key.rawValue] != nil && !$0.value.isEmpty }
     }
 
     /// Reads everything that arrived during a long turn. One wait reports only a few hundred sockets; if the peers' sockets come
@@ -43,7 +43,7 @@ extension Server {
         }
         busyKeepaliveTimer?.begin(since: now.instant) { [self] in
             for link in request.links {
-                guard let socket = peers[link] else { continue }
+                guard let socket = peers[link.rawValue] else { continue }
                 let output = ahead(of: link)
                 if output.isEmpty { output.append(request.frame) }
                 backend.sendImmediately(socket, from: output)

@@ -99,14 +99,14 @@ extension Server {
     }
 
     func sendOutput(of link: PeerLinkID) {
-        guard let socket = peers[link], let buffer = handler.output(of: link) else { return }
+        guard let socket = peers[link.rawValue], let buffer = handler.output(of: link) else { return }
         var outcome = SendOutcome.sent
         if let ahead = outputAhead[link] { outcome = backend.send(socket, from: ahead) }
         if case .sent = outcome { outcome = backend.send(socket, from: buffer) }
         if case .broken(let reason) = outcome {
             logger.log(.debug, "peer link \(link.rawValue) closed: \(reason)")
             setOwner(of: socket, .none)
-            peers[link] = nil
+            peers[link.rawValue] = nil
             deferredEvents.append(.peerClosed(link))
         }
     }
@@ -156,10 +156,10 @@ extension Server {
     }
 
     private func closePeer(_ link: PeerLinkID) {
-        guard let socket = peers[link] else { return }
+        guard let socket = peers[link.rawValue] else { return }
         backend.close(socket)
         setOwner(of: socket, .none)
-        peers[link] = nil
+        peers[link.rawValue] = nil
         deferredEvents.append(.peerClosed(link))
     }
 }

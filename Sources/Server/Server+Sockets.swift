@@ -77,7 +77,7 @@ extension Server {
         lastPeer += 1
         let link = PeerLinkID(lastPeer)
         setOwner(of: socket, .peer(link))
-        peers[link] = socket
+        peers[link.rawValue] = socket
         return link
     }
 
@@ -130,7 +130,7 @@ extension Server {
             deliver(.clientClosed(connection))
         case .peer(let link):
             logger.log(.debug, "peer link \(link.rawValue) closed: \(reason ?? "end of stream")")
-            peers[link] = nil
+            peers[link.rawValue] = nil
             deliver(.peerClosed(link))
         case .web(let request): web[request] = nil
         case .dial(let node): connectingEnded(node, reason ?? "the connection was closed")

@@ -46,7 +46,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// The owner of each socket, by its slot in the backend.
     var owners: [SocketOwner] = []
     var clients = NumberMap<SocketID>()
-    var peers: [PeerLinkID: SocketID] = [:]
+    var peers: NumberMap<SocketID> = NumberMap()
     /// The counter from which client connection ids are made. `lastPeer` and `lastWeb` do the same for links and HTTP.
     var lastClient: UInt64 = 0
     var lastPeer: UInt64 = 0
@@ -341,8 +341,9 @@ package struct ServerOptions: Sendable {
     package var drainTime = Nanoseconds.milliseconds(1000)
     /// Timeout of a graceful shutdown.
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
-    /// The longest time that client polling is deferred while the node allows it.
-    package var pollDeferralTime = Nanoseconds.milliseconds(1)
+    /// The longest time that client polling is deferred while the node allows it. After a longer time, reading the
+    /// backlog would delay the next entry.
+    package var pollDeferralTime = Nanoseconds.microseconds(100)
     /// The interval and maximum duration of busy keepalives. A node whose turn takes longer may be hung and should be replaced as
     /// leader.
     package var busyKeepaliveInterval = Nanoseconds.milliseconds(25)

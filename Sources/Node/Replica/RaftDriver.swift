@@ -15,8 +15,8 @@ final class RaftDriver: NodeComponent {
     private let fetcher: StateFileFetcher
     private let membership: Membership
     private let rejoin: RejoinGuard
-    /// Reused by every drain.
-    private var effects: RaftEffects = RaftEffects()
+    /// Kept for the capacity of its arrays. Nil during a drain, because serving a read can cause a nested one.
+    private var spareEffects: RaftEffects?
     /// Nodes whose clients wait for what was just committed.
     private var waitingNodes: [NodeID] = []
     /// Reads of old entries for lagging peers.
@@ -51,10 +51,8 @@ final class RaftDriver: NodeComponent {
     }
 
     private func drainOnce() {
-        replica.drain(into: &effects)
-        // Move the effects out of the property, because serving a read can cause a nested drain.
-        var drained = RaftEffects()
-        swap(&drained, &effects)
+        var drained: RaftEffects = spareEffects.take() ?? RaftEffects()
+        replica.drain(into: &drained)
         if let index = drained.conflictingCommit { return rejoin.exitForConflictingCommit(at: index) }
         if let persist = drained.persist {
             disk.log.append(persist, group: replica.id)
@@ -77,7 +75,7 @@ final class RaftDriver: NodeComponent {
         reads.serveConfirmed()
         for load in drained.loads { requestEntries(load) }
         for install in drained.installs { fetcher.fetch(install) }
-        swap(&drained, &effects)
+        spareEffects = consume drained
     }
 
     /// Without a link the message is lost, which Raft tolerates.

@@ -47,7 +47,7 @@ final class LogWriter: NodeComponent {
 
     /// Without a seal, damage to the last frame of an idle log would look like a torn write (docs/internals/log-format.md).
     private func sealIfIdle() {
-        guard let since = disk.appendedAt, disk.log.isIdle, context.now.instant - since > .milliseconds(1000) else { return }
+        guard let since = disk.appendedAt, context.now.instant - since > .milliseconds(1000), disk.log.isIdle else { return }
         disk.seal(commitIndex: replica.raft.commitIndex)
     }
 

@@ -192,7 +192,7 @@ final class SnapshotCoordinator: NodeComponent {
     @inline(__always)
     private func update<Result>(_ body: (inout SnapshotParticipant) -> Result) -> Result {
         let result: Result = body(&participant)
-        if participant.hasEffects { executeEffects() }
+        if inPlace(&participant, { $0.hasEffects }) { executeEffects() }
         return result
     }
 

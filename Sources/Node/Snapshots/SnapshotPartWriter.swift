@@ -66,7 +66,7 @@ final class SnapshotPartWriter {
         archive.jobs.contains { $0.id == id } || manifests.contains { $0.manifest.id == id }
     }
     var isIdle: Bool { archive.jobs.isEmpty && manifests.isEmpty }
-    var canAdvance: Bool { archive.jobs.contains { canAdvance($0) } }
+    var canAdvance: Bool { !archive.jobs.isEmpty && archive.jobs.contains { canAdvance($0) } }
 
     /// Whether a part is starting and needs a fresh disk measurement. An older one may predate the operator freeing space, and
     /// refuse the part.

@@ -110,10 +110,11 @@ final class StateFileSaver: NodeComponent {
         {
             return false
         }
-        guard store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
-        if store.isDiscardPending(from: replica.machine.appliedIndex) || store.wouldReplaceOnlyFile { return false }
-        return store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
+        let isNeeded: Bool =
+            store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
             || disk.log.writtenBytes - store.logMark > store.logBytesMax
+        guard isNeeded, store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
+        return !store.isDiscardPending(from: replica.machine.appliedIndex) && !store.wouldReplaceOnlyFile
     }
 
     private func begin() {
