@@ -17,6 +17,8 @@ let settings: [SwiftSetting] = [
             "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only",
             "-Xllvm", "-sil-disable-pass=send-non-sendable", "-Xllvm", "-sil-disable-pass=mandatory-redundant-load-elimination",
         ], .when(configuration: .release)),
+    // Lets the linker place each function by itself (`server`).
+    .unsafeFlags(["-Xfrontend", "-function-sections"], .when(configuration: .release)),
 ]
 
 /// With CORACLE_STATIC=1 (`make archive`), the system libraries are linked statically too.
@@ -44,6 +46,20 @@ func program(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
     .executableTarget(
         name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings,
         linkerSettings: [linking] + own)
+}
+
+/// The functions that every request runs are linked next to each other (docs/decisions/0065-function-order.md).
+func server() -> Target {
+    let list: String = "hot-functions.txt"
+    let order: LinkerSetting = .unsafeFlags(
+        [
+            "-use-ld=lld", "-Xlinker", "--symbol-ordering-file=\(Context.packageDirectory)/Sources/kvd/\(list)",
+            "-Xlinker", "--no-warn-symbol-ordering",
+        ], .when(configuration: .release))
+    let target: Target = program(
+        "kvd", ["ArgumentParsing", "Base", "Storage", "Database", "Commands", "Node", "Posix", "Server"], [order])
+    target.exclude = [list]
+    return target
 }
 
 /// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Tests/fuzz/sanitize --short`), kvfuzz leaves out the targets that need the largest modules.
@@ -105,7 +121,7 @@ let package = Package(
         library(
             "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
         library("Server", ["Base", "CLinux", "HTTP", "Storage", "Node", "Posix"]),
-        program("kvd", ["ArgumentParsing", "Base", "Storage", "Database", "Commands", "Node", "Posix", "Server"]),
+        server(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
         library("Transfer", ["Base", "RESP", "Database", "Client"]),
