@@ -14,8 +14,8 @@ enum ClusterShardResize {
         if shard.rawValue == ShardID.countMax { throw .usage("a cluster has at most \(ShardID.countMax) shards") }
         let service: ShardService = try ShardService(values)
         if !before.isLastShardPending, case let count = try service.progress(of: .first).shardCount, count != shard.rawValue {
-            throw Failure(
-                "the cluster has \(counted(count, "shard")), but its cluster.json lists \(shard); use 'kvctl shard add'")
+            let advice: String = count < shard.rawValue ? "run 'kvctl cluster remove-shard' first" : "use 'kvctl shard add'"
+            throw Failure("the cluster has \(counted(count, "shard")), but its cluster.json lists \(shard); \(advice)")
         }
         // Find free ports before the cluster changes for good.
         let grown: ClusterFile = before.isLastShardPending ? before : try grown(before, in: directory, values)

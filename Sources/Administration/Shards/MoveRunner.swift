@@ -18,10 +18,12 @@ struct MoveRunner {
     let service: ShardService
     let isShown: Bool
     private let isDryRun: Bool
+    private let checksMemory: Bool
     private let options: [String]
 
     init(_ service: ShardService, _ values: Values) {
         (self.service, isShown, isDryRun) = (service, !values[Tool.json], values[ShardOptions.dryRun])
+        checksMemory = !values[ShardOptions.ignoreMaxmemory]
         options = ["RATE", "\(values[ifGiven: ShardOptions.rate]?.bytes ?? 0)", "MAXPAUSE", "\(values[ShardOptions.maxPause])"]
     }
 
@@ -31,7 +33,9 @@ struct MoveRunner {
             () throws(Failure) -> [ShardProgress]? in
             var all: [ShardProgress] = try service.progress()
             while let busy = all.first(where: { !$0.isIdle }) {
-                if isShown { Console.output("waiting for the move of \(busy.move.title)…\n") }
+                if isShown {
+                    Console.output("waiting for the move of \(busy.move.title), at its own rate; 'kvctl shard abort' stops it…\n")
+                }
                 _ = try waitUntilIdle(busy.shard)
                 all = try service.progress()
             }
@@ -51,6 +55,7 @@ struct MoveRunner {
             }
             Console.output(TextTable(["FROM", "TO", "SLOTS", "KEYS", "DATA", "RANGES"], rows).text)
         }
+        if checksMemory && !moves.isEmpty { try requireMemory(for: moves, sizes: sizes) }
         if isShown && !isDryRun && !moves.isEmpty {
             Console.output("a move that has begun continues if you interrupt kvctl; 'kvctl shard abort' stops it\n")
         }
@@ -71,6 +76,20 @@ struct MoveRunner {
         return [("dryRun", "\(isDryRun)"), ("moves", JSON.list(list))]
     }
 
+    private func requireMemory(for moves: [PlannedMove], sizes: SlotSizes) throws(Failure) {
+        let limit: String? = try service.ask(.first, ["CONFIG", "GET", "maxmemory"]).value(named: "maxmemory")?.text
+        let excess: String? = MoveCapacity.excess(
+            of: moves, slotBytes: sizes.bytes, shardBytes: try service.progress().map(\.bytes),
+            limit: limit.flatMap { Int($0) } ?? 0)
+        if let excess { throw Failure("\(excess); nothing was moved. Raise maxmemory, delete keys, or pass --ignore-maxmemory") }
+    }
+
+    private static func advice(after failure: String) -> String {
+        if failure.contains("longer pause") { return "run the command again, with a larger --max-pause if the cause remains" }
+        if failure.contains("limit for a move") { return "split or delete that key, and run the command again" }
+        return failure.contains("out of memory") ? "free memory, and run the command again" : "run the command again to continue"
+    }
+
     private func execute(_ move: PlannedMove) throws(Failure) {
         var attempts: Int = 0
         var failure: String = ""
@@ -79,8 +98,8 @@ struct MoveRunner {
             let reason: String = failure.isEmpty ? "shard \(move.source) did not confirm it" : failure
             if attempts == MoveRunner.attemptsMax || !isPassing {
                 throw Failure(
-                    "the move from shard \(move.source) to \(move.target) failed after \(counted(attempts, "attempt")): \(reason). "
-                        + "Its slots stay in shard \(move.source); run the command again to continue")
+                    "the move from shard \(move.source) to \(move.target) failed after \(counted(attempts, "attempt")): \(reason)\n"
+                        + "Its slots stay in shard \(move.source); \(MoveRunner.advice(after: failure))")
             }
             if attempts > 0 {
                 Console.error("the move from shard \(move.source) to \(move.target) is started again, because \(reason)\n")

@@ -38,6 +38,8 @@ enum ShardOptions {
         "observe", default: 5, placeholder: "seconds", help: "How long to watch the clients' scripts with MONITOR; 0 skips that.",
         problem: Tool.between(0, 3600))
     static let force: Flag = Flag("force", help: "Add the second shard even if the check has findings.")
+    static let ignoreMaxmemory: Flag = Flag(
+        "ignore-maxmemory", help: "Move slots even if their target then exceeds maxmemory, and evicts keys or refuses writes.")
     static let nodes: Option<Int> = Option(
         "nodes", help: "Number of nodes in the new shard. (default: as many as shard 0 has)", problem: Tool.between(1, 9))
     static let number: Argument<Int> = Argument(
@@ -48,7 +50,7 @@ enum ShardOptions {
     static let abortedShard: Option<Int> = Option(
         "shard", help: "Abort only the move that this shard is in.", problem: Tool.between(0, ShardID.countMax - 1))
 
-    private static let moveOptions: [any Declaration] = [dryRun, rate, maxPause, Tool.wait]
+    private static let moveOptions: [any Declaration] = [dryRun, rate, maxPause, ignoreMaxmemory, Tool.wait]
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "shard", abstract: "Adds and removes shards, and moves slots between them, while the cluster serves clients.",

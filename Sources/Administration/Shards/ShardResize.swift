@@ -16,6 +16,7 @@ struct ShardResize {
         // ENABLE is permanent, so don't begin what a missing node would keep from finishing.
         if !first.isSharded { try waitForMembers(isSharded: false) }
         try service.ask(.first, ["KV.SHARD", "ENABLE"])
+        if !first.isSharded && !values[Tool.json] { Console.output("the cluster is sharded now; this is permanent\n") }
         try waitForMembers(isSharded: true)
     }
 

@@ -1,3 +1,4 @@
+import Base
 import Client
 import Database
 import RESP
@@ -10,12 +11,16 @@ struct SlotSizes {
         let bytes: Int
     }
 
+    /// The limit for a move applies to a key's encoding, for which its size in RAM is an estimate.
+    private static let movableBytesMax: Int = 64 << 20
     private static let largeKeysMax: Int = 20
 
     private(set) var keys: [Int] = Array(repeating: 0, count: KeySlot.count)
     private(set) var bytes: [Int] = Array(repeating: 0, count: KeySlot.count)
     /// The largest of the keys above 1 MiB, in descending order.
     private(set) var largeKeys: [LargeKey] = []
+    /// The slots of the keys that are too large to move.
+    private(set) var pinned: SlotSet = SlotSet()
 
     init(of shards: [ShardProgress], _ service: ShardService, isShown: Bool) throws(Failure) {
         var bar: ProgressBar = ProgressBar("measuring", isWanted: isShown)
@@ -57,6 +62,9 @@ struct SlotSizes {
             guard case .bulk(let name) = found[index + 1] else { throw SlotSizes.unexpected }
             let (database, size): (Int, Int) = (try SlotSizes.number(found[index]), try SlotSizes.number(found[index + 2]))
             largeKeys.append(LargeKey(database: database, name: ReplyText.quoted(name), bytes: size))
+            if size > SlotSizes.movableBytesMax, case let slot = name.withView(KeySlot.of) {
+                pinned = pinned.union(SlotSet([slot..<slot + 1]))
+            }
         }
         largeKeys = Array(largeKeys.sorted { $0.bytes > $1.bytes }.prefix(SlotSizes.largeKeysMax))
     }
