@@ -124,9 +124,10 @@ final class NodeComponents {
         users = UserDirectory(context, replica, proposer)
         let denials = DenialRecorder(context, replica, clients, describer)
         authenticator = Authenticator(context, replica, readIndex, clients, subscribers, users, denials)
-        let bounced: BouncedCommands = BouncedCommands(context, proposer, clients, blocked, subscribers)
+        let bounced: BouncedCommands = BouncedCommands(context, proposer, clients, blocked)
+        let channels: SubscriptionEvents = SubscriptionEvents(context, clients, subscribers)
         let deliveries = DeliveryRouter(
-            context, replica, clients, recorder, subscribers, blocked, tracker, denials, authenticator, bounced)
+            context, replica, clients, recorder, subscribers, blocked, tracker, denials, authenticator, bounced, channels)
         let volatileChannels = VolatileChannels(context, transport, replica, clients, recorder, deliveries)
         announcer = LeaderAnnouncer(context, transport, replica, clients, subscribers, deliveries)
         outage = OutageDisconnects(context, replica, clients, subscribers)
@@ -134,7 +135,7 @@ final class NodeComponents {
         let misses = MissedKeys(context: context, replica: replica, proposer: proposer)
         sharding = ShardComponents(
             context, shardLinks, replica, entries, proposer, readIndex, absentNodes, membership, space, clients, recorder,
-            subscribers, blocked, bounced, deliveries, misses, writes, scripts, raft, snapshots, tracker)
+            subscribers, blocked, bounced, channels, deliveries, misses, writes, scripts, raft, snapshots, tracker)
         transactions = Transactions(
             context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding.router)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions, sharding)

@@ -51,6 +51,19 @@ def queue(home: Address, _nodes: Callable[[], list[Address]], name: str) -> Iter
             yield
 
 
+def channels(home: Address, _nodes: Callable[[], list[Address]], name: str) -> Iterator[None]:
+    """One connection stays subscribed to shard channels all over the slots."""
+    with contextlib.closing(Wire(home, SECONDS_MAX)) as publisher, contextlib.closing(Wire(home, SECONDS_MAX)) as subscriber:
+        names, count = sorted(f"{name}:{number}" for number in range(12)), 0
+        subscriber.socket.sendall(f"SSUBSCRIBE {' '.join(names)}\r\n".encode())
+        expect([subscriber.read() for _ in names], [["ssubscribe", channel, number] for number, channel in enumerate(names, 1)])
+        while True:
+            count += 1
+            publisher.ask_all([("SPUBLISH", channel, count) for channel in names])
+            expect(sorted(subscriber.read() for _ in names), [["smessage", channel, str(count)] for channel in names])
+            yield
+
+
 def scan(home: Address, _nodes: Callable[[], list[Address]], _name: str) -> Iterator[None]:
     with contextlib.closing(Wire(home, SECONDS_MAX)) as wire:
         while True:
@@ -93,7 +106,7 @@ class Load:
         self.failures: list[str] = []
         self.is_done = threading.Event()
         self.threads = [threading.Thread(target=self.run, args=(client, home, nodes), daemon=True)
-                        for client in (pipeline, queue, scan, retries)]
+                        for client in (pipeline, queue, channels, scan, retries)]
 
     def run(self, client, home: Address, nodes: Callable[[], list[Address]]) -> None:
         name, last = client.__name__, None

@@ -76,6 +76,8 @@ final class Machine {
     var logLineCount: UInt64 = 0
     /// The log lines that are warnings or errors.
     var warningCount: Int = 0
+    /// The logged addresses of the subscribers that were closed because the node learned of a move too late.
+    var laggingSubscribers: [Substring] = []
     var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)

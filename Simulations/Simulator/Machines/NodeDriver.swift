@@ -303,6 +303,11 @@ final class NodeDriver: Component {
         for line in effects.log where line.level >= .warning {
             machine.warningCount += 1
             if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
+            if line.message.hasSuffix("overtaken the subscription")
+                || line.message.hasSuffix("changed while this node was lagging")
+            {
+                machine.laggingSubscribers.append(line.message.split(separator: " ")[2])
+            }
             // The network never damages data. A new link would hide the wrong encoding.
             if line.message.hasPrefix("closed the"), line.message.hasSuffix("malformed") || line.message.hasSuffix("unexpected") {
                 throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")

@@ -137,6 +137,7 @@ final class PhaseController: Component {
     private func overdue() -> Violation {
         let states = machines.compactMap(\.node).map {
             "node \($0.id) has applied \($0.raft.appliedIndex) of \($0.raft.lastIndex) in term \($0.raft.term)"
+                + ($0.leak.map { " and holds " + $0 } ?? "")
         }
         if phase == .settling {
             let reasons = world.unsettledReason.isEmpty ? states : [world.unsettledReason] + states

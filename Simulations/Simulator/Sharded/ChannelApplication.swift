@@ -49,7 +49,7 @@ final class ChannelApplication: Application {
         }
         link.awaitsPushes = true
         var commands: [[String]] = ([Self.plainChannel] + tags.map { "news" + $0 }).map { ["SUBSCRIBE", $0] }
-        commands.append(["SSUBSCRIBE", "local" + client.random.choice(of: tags)])
+        commands += tags.map { ["SSUBSCRIBE", "local" + $0] }
         client.random.permute(&commands)
         for words in commands.prefix(1 + client.random.index(below: commands.count)) {
             send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in

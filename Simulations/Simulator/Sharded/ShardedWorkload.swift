@@ -114,8 +114,7 @@ final class ShardedWorkload: Component {
     /// Call when a node closes a client's connection.
     func checkClose(of link: Link, by machine: Machine) throws(Violation) {
         guard options.availabilityCheck == .failovers, !machine.isStopping, !link.hasQuit else { return }
-        // The slot of its shard channel may have moved.
-        if options.movesSlots && link.awaitsPushes { return }
+        if options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number):") { return }
         throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
     }
 

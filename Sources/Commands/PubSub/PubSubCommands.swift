@@ -162,34 +162,11 @@ enum PubSubCommands {
 
     /// Replies with an error if subscribing to these arguments would exceed a limit.
     private static func refuses(_ execution: Execution, _ kind: TopicKind, _ names: Range<Int>) -> Bool {
-        let (client, arguments) = (execution.item.client, execution.arguments)
-        for index in names where arguments[index].count > Execution.topicBytesMax {
-            execution.reply.error(
-                text:
-                    "ERR a channel or pattern to listen to has \(arguments[index].count) bytes, over the limit of \(Execution.topicBytesMax)"
-            )
-            return true
+        guard let error = execution.refusal(ofSubscribing: kind, execution.arguments, names, by: execution.item.client) else {
+            return false
         }
-        let bytes = names.reduce(execution.subscriptions.byteCount) { $0 + arguments[$1].count }
-        if bytes > Execution.subscriptionBytesMax && execution.clusterVersion >= .second {
-            let limit = Execution.subscriptionBytesMax
-            execution.reply.error(text: "ERR the names of all subscriptions may have \(limit) bytes, and would have \(bytes)")
-            return true
-        }
-        let counts = execution.subscriptions.counts(of: client)
-        let (own, all) = (counts.channels + counts.patterns + counts.shards, execution.subscriptions.count)
-        let (ownMax, allMax) = (Execution.subscriptionsOfClientMax, Execution.subscriptionsMax)
-        if own + names.count <= ownMax && all + names.count <= allMax { return false }
-        let new = names.reduce(0) { $0 + (execution.subscriptions.find(kind, arguments[$1])?.has(client) == true ? 0 : 1) }
-        if new > 0 && own + new > ownMax {
-            execution.reply.error(text: "ERR a client may have \(ownMax) subscriptions, and this one has \(own)")
-            return true
-        }
-        if new > 0 && all + new > allMax {
-            execution.reply.error(text: "ERR the clients of a cluster may have \(allMax) subscriptions, and they have \(all)")
-            return true
-        }
-        return false
+        execution.reply.error(text: error)
+        return true
     }
 
     private static func removeSubscription(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {

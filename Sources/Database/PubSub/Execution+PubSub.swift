@@ -78,6 +78,42 @@ extension Execution {
         waiters.absent.reduce(topic.subscribers.count) { $0 - topic.count(of: $1) }
     }
 
+    /// The error if one of these arguments is too long to subscribe to.
+    package static func refusal(ofTopics arguments: Arguments.Views, _ names: Range<Int>) -> String? {
+        names.first { arguments[$0].count > topicBytesMax }.map {
+            "ERR a channel or pattern to listen to has \(arguments[$0].count) bytes, over the limit of \(topicBytesMax)"
+        }
+    }
+
+    /// The error if a client with `own` subscriptions can't have `new` more.
+    package static func refusal(ofSubscriptions new: Int, beside own: Int) -> String? {
+        if new == 0 || own + new <= subscriptionsOfClientMax { return nil }
+        return "ERR a client may have \(subscriptionsOfClientMax) subscriptions, and this one has \(own)"
+    }
+
+    /// The error if subscribing to these arguments would exceed a limit.
+    package func refusal(
+        ofSubscribing kind: TopicKind, _ arguments: Arguments.Views, _ names: Range<Int>, by client: ClientReference
+    )
+        -> String?
+    {
+        if let error = Execution.refusal(ofTopics: arguments, names) { return error }
+        let bytes: Int = names.reduce(subscriptions.byteCount) { $0 + arguments[$1].count }
+        if bytes > Execution.subscriptionBytesMax && clusterVersion >= .second {
+            return "ERR the names of all subscriptions may have \(Execution.subscriptionBytesMax) bytes, and would have \(bytes)"
+        }
+        let counts: SubscriptionCounts = subscriptions.counts(of: client)
+        let (own, all): (Int, Int) = (counts.channels + counts.patterns + counts.shards, subscriptions.count)
+        let (ownMax, allMax): (Int, Int) = (Execution.subscriptionsOfClientMax, Execution.subscriptionsMax)
+        if own + names.count <= ownMax && all + names.count <= allMax { return nil }
+        let new: Int = names.count { subscriptions.find(kind, arguments[$0])?.has(client) != true }
+        if let error = Execution.refusal(ofSubscriptions: new, beside: own) { return error }
+        if new > 0 && all + new > allMax {
+            return "ERR the clients of a cluster may have \(allMax) subscriptions, and they have \(all)"
+        }
+        return nil
+    }
+
     /// Subscribes a client; false if it is already subscribed.
     package func addSubscription(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !pubSub.subscriptions.add(kind, name, client) { return false }
@@ -123,6 +159,10 @@ extension StateMachine {
     /// A client's subscription counts.
     package func subscriptionCounts(of client: ClientReference) -> SubscriptionCounts {
         execution.pubSub.subscriptions.counts(of: client)
+    }
+
+    package func shardChannels(of client: ClientReference) -> [[UInt8]] {
+        execution.pubSub.subscriptions.names(of: client, .shard)
     }
 
     /// The number of channels, patterns and shard channels with a subscriber anywhere in the cluster.

@@ -75,26 +75,6 @@ final class Bounces {
         execution.observersChanged()
     }
 
-    /// Ends the subscriptions to the slots' shard channels.
-    func endSubscriptions(in slots: SlotSet) {
-        let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter {
-            $0.withView(slots.contains(key:))
-        }
-        for name in names.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
-            name.withView { channel in
-                for client in execution.pubSub.subscriptions.find(.shard, channel).map({ Array($0.subscribers) }) ?? [] {
-                    execution.removeSubscription(.shard, channel, client)
-                    execution.deliveries.channelMoved(for: client) { writer in
-                        writer.push(3)
-                        writer.bulk("sunsubscribe")
-                        writer.bulk(channel)
-                        writer.integer(execution.pubSub.subscriptions.counts(of: client).shards)
-                    }
-                }
-            }
-        }
-    }
-
     func load() {
         execution.forEachSystemKey(.bouncedClient) { key, _, _ in
             var reader: ByteReader = ByteReader(key)

@@ -167,7 +167,7 @@ final class MoveSource {
             })
         store.beginCleaning()
         execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)
-        shard.bounces.endSubscriptions(in: store.move.slots)
+        ShardChannelHost(execution: execution).endSubscriptions(in: store.move.slots, epoch: store.move.epoch)
         if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
         shard.transactions.deferred.retry()
     }

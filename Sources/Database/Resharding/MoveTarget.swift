@@ -86,6 +86,7 @@ final class MoveTarget {
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
         store.save()
         subscribers.arrive(in: store.move.slots, execution)
+        SlotArrivals.add(store.move.slots, epoch: epoch, to: execution)
         advance()
     }
 

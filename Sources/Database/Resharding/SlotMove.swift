@@ -114,6 +114,7 @@ struct SlotMoveSystemTable: SystemTable {
     static let kind: SystemKeyKind = .slotMove
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        if key.equals(ByteView(SlotArrivals.key)) { return state.shard != nil && SlotArrivals(value) != nil }
         guard key.isEmpty, let record = state.shard, let move = SlotMove(value) else { return false }
         if move.phase == .finished || move.phase == .cleaning { return true }
         let own: SlotSet = record.slots.slots(of: record.shard)

@@ -24,8 +24,8 @@ package struct FeedRecord {
         case parked = 8
         /// The command numbered `subject`, of the connection `detail`, was not executed. The bytes are a `Bounce`.
         case bounced = 9
-        /// The connection `subject` has lost a subscription, because the slot of the shard channel has moved.
-        case channelMoved = 10
+        /// The bytes are a `SubscriptionEvent` for the connection `subject`.
+        case subscriptionEvent = 10
     }
 
     static let headerBytes: Int = 21

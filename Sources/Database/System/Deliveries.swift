@@ -14,8 +14,8 @@ package final class Deliveries {
         case claimed(connection: UInt64, Bool)
         /// The item with this number was not executed. The range of `bytes` is a `Bounce`.
         case bounced(number: UInt64, Range<Int>)
-        /// A shard channel's slot has moved. The range of `bytes` is the message that ends the subscription, in RESP2.
-        case channelMoved(connection: UInt64, Range<Int>)
+        /// The range of `bytes` is a `SubscriptionEvent`.
+        case subscriptionEvent(connection: UInt64, Range<Int>)
         /// A `redis.log` message for the node's log, as a range of `bytes`.
         case log(level: Int, Range<Int>)
         /// A local client's script called a command. The range of `bytes` is the MONITOR line, empty if there are no monitors.
@@ -138,13 +138,13 @@ package final class Deliveries {
         list.append(.bounced(number: item.number, start..<bytes.count))
     }
 
-    func channelMoved(for client: ClientReference, _ body: (ReplyWriter) -> Void) {
+    func notify(_ client: ClientReference, of event: SubscriptionEvent) {
         note(nodeToNotify: client.owner)
-        feeds?.append(.channelMoved, client.connection, 0, to: client) { _ in }
+        feeds?.append(.subscriptionEvent, client.connection, 0, to: client, event.append)
         if !isLocal(client) { return }
         let start: Int = bytes.count
-        body(ReplyWriter(bytes, version: .two))
-        list.append(.channelMoved(connection: client.connection, start..<bytes.count))
+        event.append(to: bytes)
+        list.append(.subscriptionEvent(connection: client.connection, start..<bytes.count))
     }
 
     /// Queues a line for the node's log if a local client or a guest runs the script. `owner` is nil for a read.

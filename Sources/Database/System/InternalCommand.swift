@@ -91,6 +91,8 @@ package enum InternalCommand: UInt8, Sendable {
     case moveStep = 202
     /// The sender has all bounced commands of a connection back. Argument: its id.
     case clientResumed = 203
+    /// Changes the subscriptions to shard channels of one of the sender's clients (`SubscriptionRequest`).
+    case subscriptionRequest = 204
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
     var listedName: String {
@@ -134,6 +136,9 @@ extension StateMachine {
         if internalCommand == .transactionMessage { return shard?.transactions.receive(arguments, from: item.owner) ?? () }
         if internalCommand == .shardRequest { return executeShardRequest(reply) }
         if internalCommand == .shardMessage { return receiveShardMessage() }
+        if internalCommand == .subscriptionRequest {
+            return ShardChannelHost(execution: execution).execute(arguments, users: users)
+        }
         if internalCommand == .shardMembers && arguments.count == 2 { return execution.storeShardMembers(arguments[1]) }
         var numbers: [UInt64] = []
         for index in 1..<arguments.count {
@@ -195,7 +200,7 @@ extension StateMachine {
             .contactLost,
             .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict,
             .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed, .transactionRequested,
-            .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed:
+            .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed, .subscriptionRequest:
             return
         }
     }

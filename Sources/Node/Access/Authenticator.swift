@@ -175,7 +175,8 @@ final class Authenticator: NodeComponent {
     private func mayRemainLoggedIn(_ connection: ClientConnection, as user: User) -> Bool {
         if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.areAllowed(for: user) }
-        // This node doesn't know the names of the subscriptions in other shards, so any change of the rules ends them.
+        if connection.routing?.channels?.areAllowed(for: user) == false { return false }
+        // This node doesn't know the channels and patterns in other shards, so any change of the rules ends them.
         if connection.maySubscribeInOtherShards && connection.routing?.subscriberRules != user.line { return false }
         return !subscribers.isSubscribed(connection)
             || replica.machine.allows(user, subscriptionsOf: context.reference(to: connection))

@@ -236,7 +236,9 @@ final class ClientReplies: ReplySink {
     private func closeSubscribersOfMovedChannels(_ old: StateMachine, _ machine: StateMachine) {
         for connection in clients.ordered where connection.maySubscribe && !connection.isClosing {
             let client: ClientReference = context.reference(to: connection)
-            if machine.subscriptionCounts(of: client).shards < old.subscriptionCounts(of: client).shards {
+            if machine.shardChannels(of: client) != old.shardChannels(of: client) {
+                context.log(
+                    .warning, "closed subscriber \(connection.address): its shard channels changed while this node was lagging")
                 clients.close(connection, .afterOutput)
             }
         }

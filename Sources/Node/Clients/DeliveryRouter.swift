@@ -15,11 +15,12 @@ final class DeliveryRouter {
     private let denials: DenialRecorder
     private let authenticator: Authenticator
     private let bounced: BouncedCommands
+    private let channels: SubscriptionEvents
 
     init(
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker, _ denials: DenialRecorder,
-        _ authenticator: Authenticator, _ bounced: BouncedCommands
+        _ authenticator: Authenticator, _ bounced: BouncedCommands, _ channels: SubscriptionEvents
     ) {
         self.context = context
         self.replica = replica
@@ -31,6 +32,7 @@ final class DeliveryRouter {
         self.denials = denials
         self.authenticator = authenticator
         self.bounced = bounced
+        self.channels = channels
     }
 
     /// Invalidations come last, so that a client gets a value before it is told that the value is stale.
@@ -48,7 +50,7 @@ final class DeliveryRouter {
             case .reply(let number, let range, let delivery): blocked.answer(number, bytes(range), delivery: delivery)
             case .claimed(let number, let isGranted): blocked.claimAnswered(number, isGranted: isGranted)
             case .bounced(let number, let range): bounced.takeOwn(bytes(range), number: number)
-            case .channelMoved(let number, let range): bounced.channelMoved(number, bytes(range))
+            case .subscriptionEvent(let number, let range): channels.take(bytes(range), for: number, from: context.id.shard)
             case .changedKey, .changedAll: hasChanges = true
             case .accessChanged:
                 authenticator.applyUserChanges()

@@ -41,7 +41,10 @@ final class Subscribers: NodeComponent {
 
     func counts(of connection: ClientConnection) -> SubscriptionCounts {
         if !connection.maySubscribe { return SubscriptionCounts() }
-        let elsewhere: SubscriptionCounts = connection.routing?.subscriptions ?? SubscriptionCounts()
+        var elsewhere: SubscriptionCounts = connection.routing?.subscriptions ?? SubscriptionCounts()
+        if let channels = connection.routing?.channels {
+            elsewhere.shards = channels.count - channels.count(in: context.id.shard)
+        }
         if isMuted(connection) { return elsewhere }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.counts }
         return replica.machine.subscriptionCounts(of: context.reference(to: connection)) + elsewhere
@@ -52,7 +55,11 @@ final class Subscribers: NodeComponent {
     /// Call before a command is proposed or queued.
     @inline(__always)
     func noteCommand(_ command: Command, of connection: ClientConnection) {
-        if !command.changesSubscriptions { return }
+        if command.changesSubscriptions { noteSubscriber(connection) }
+    }
+
+    /// Call before proposing a change of the connection's subscriptions.
+    func noteSubscriber(_ connection: ClientConnection) {
         connection.maySubscribe = true
         connection.hasReplicatedState = true
         registerName(of: connection)
@@ -89,7 +96,8 @@ final class Subscribers: NodeComponent {
         connection.mutedThrough = proposer.lastNumber
     }
 
-    private func isMuted(_ connection: ClientConnection) -> Bool {
+    /// Whether the state machine still has the subscriptions that a RESET has ended.
+    func isMuted(_ connection: ClientConnection) -> Bool {
         if connection.mutedThrough == 0 { return false }
         guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation,
             last.number >= connection.mutedThrough

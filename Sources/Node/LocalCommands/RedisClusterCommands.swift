@@ -56,7 +56,8 @@ struct RedisClusterCommands: LocalCommandFamily {
         let fields: [(String, String)] = [
             ("cluster_state", slots == 0 ? "fail" : "ok"), ("cluster_slots_assigned", "\(KeySlot.count)"),
             ("cluster_slots_ok", "\(slots)"), ("cluster_slots_pfail", "0"), ("cluster_slots_fail", "\(KeySlot.count - slots)"),
-            ("cluster_known_nodes", "\(shards.reduce(0) { $0 + $1.members.count })"), ("cluster_size", "\(shards.count)"),
+            ("cluster_known_nodes", "\(shards.reduce(0) { $0 + $1.members.count })"),
+            ("cluster_size", "\(shards.count { !$0.slots.isEmpty })"),
             ("cluster_current_epoch", "\(shards.reduce(UInt64(0)) { max($0, node.epoch(of: $1.shard)) })"),
             ("cluster_my_epoch", "\(node.epoch(of: node.ownShard))"),
             ("cluster_stats_messages_sent", "\(context.statistics.peerFramesOut)"),
@@ -127,7 +128,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         let role: String = member.id != master ? "slave" : group.hasFailed ? "master,fail" : "master"
         let silence = transport.openLink(to: member.id).map { (context.now.instant - $0.heardAt).rawValue / 1_000_000 }
         let heard: Int64 = silence.map { max(0, context.now.wall.milliseconds - Int64($0)) } ?? 0
-        let slots: [String] = member.id == master ? group.slots.map { "\($0.lowerBound)-\($0.upperBound - 1)" } : []
+        let slots: [String] = member.id == master ? group.slots.map { "\(SlotSet([$0]))" } : []
         let fields: [String] = [
             node.name(of: member.id), "\(member.address.host):\(member.address.port)@\(peerPort)",
             member.id == node.id ? "myself," + role : role, member.id == master ? "-" : node.name(of: master), "0", "\(heard)",

@@ -73,6 +73,7 @@ final class HTTPEndpoints: NodeComponent {
 
     private var reasonNotReady: String? {
         if context.lifecycle.isStopping { return "it is stopping" }
+        if replica.shardState?.record.status == .left { return "its shard was removed" }
         if !context.lifecycle.isActive || replica.raft.isResyncing || replica.resync != nil {
             return "it is starting or resyncing"
         }

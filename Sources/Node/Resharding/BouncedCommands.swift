@@ -41,17 +41,11 @@ final class BouncedCommands {
     private let proposer: Proposer
     private let clients: ClientTable
     private let blocked: BlockedClients
-    private let subscribers: Subscribers
     /// The connections that have bounced commands, in the order of their first.
     var connections: [(id: ConnectionID, queue: BounceQueue)] = []
 
-    init(
-        _ context: NodeContext, _ proposer: Proposer, _ clients: ClientTable, _ blocked: BlockedClients,
-        _ subscribers: Subscribers
-    ) {
-        (self.context, self.proposer, self.clients, self.blocked, self.subscribers) = (
-            context, proposer, clients, blocked, subscribers
-        )
+    init(_ context: NodeContext, _ proposer: Proposer, _ clients: ClientTable, _ blocked: BlockedClients) {
+        (self.context, self.proposer, self.clients, self.blocked) = (context, proposer, clients, blocked)
     }
 
     /// Takes a bounce from this node's own shard.
@@ -104,13 +98,5 @@ final class BouncedCommands {
         routing.readsForLog = connection.readsInFlight
         context.isTurnWanted = true
         return queue
-    }
-
-    /// A shard has ended a subscription to a shard channel. Only a Cluster client knows to subscribe again when it is told so.
-    func channelMoved(_ number: UInt64, _ message: ByteView) {
-        guard let connection = clients.open(number) else { return }
-        if connection.listener == .cluster { return subscribers.push(message, to: number) }
-        context.log(.notice, "closed subscriber \(connection.address): the slot of one of its shard channels has moved")
-        clients.close(connection, .afterOutput)
     }
 }

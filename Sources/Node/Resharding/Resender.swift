@@ -31,18 +31,19 @@ final class Resender: NodeComponent {
     private let crossShard: CrossShardCommands
     private let watches: ShardWatches
     private let sources: ScriptSources
+    private let channels: SubscriptionRequests
     private let arguments: Arguments = Arguments()
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ space: DiskSpace, _ clients: ClientTable,
         _ recorder: CommandRecorder, _ subscribers: Subscribers, _ writes: WriteSubmitter, _ bounced: BouncedCommands,
         _ destinations: Destinations, _ forwarder: Forwarder, _ requests: ShardRequests, _ clusterWide: ClusterWideCommands,
-        _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources
+        _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources, _ channels: SubscriptionRequests
     ) {
         (self.context, self.replica, self.proposer, self.space, self.clients) = (context, replica, proposer, space, clients)
         (self.recorder, self.subscribers, self.writes, self.bounced) = (recorder, subscribers, writes, bounced)
         (self.destinations, self.forwarder, self.requests, self.clusterWide) = (destinations, forwarder, requests, clusterWide)
-        (self.crossShard, self.watches, self.sources) = (crossShard, watches, sources)
+        (self.crossShard, self.watches, self.sources, self.channels) = (crossShard, watches, sources, channels)
     }
 
     func beforeProposing() {
@@ -101,14 +102,22 @@ final class Resender: NodeComponent {
     }
 
     private var timeoutError: String {
-        "CLUSTERDOWN a slot is moving, and no shard has served it for \(replica.machine.execution.crossShard.timeoutMilliseconds) ms "
+        Resender.timeoutError(milliseconds: replica.machine.execution.crossShard.timeoutMilliseconds)
+    }
+
+    static func timeoutError(milliseconds: Int) -> String {
+        "CLUSTERDOWN a slot is moving, and no shard has served it for \(milliseconds) ms "
             + "(cross-shard-timeout-ms); the command was not executed. Check that all shards are available"
     }
 
-    /// Waits for 1 ms at first, and for 32 ms at most. Each attempt goes through a log, so a large command adds 1 ms per 16 KiB.
+    /// 1 ms at first, and 32 ms at most.
+    static func pause(afterAttempts attempts: Int) -> Nanoseconds { .milliseconds(1 << min(attempts / 3, 5)) }
+
+    /// Each attempt goes through a log, so a large command adds 1 ms per 16 KiB.
     private func pause(_ queue: BounceQueue) {
         let bytes: Int = queue.waiting.first?.bounce.words.reduce(0) { $0 + $1.count } ?? 0
-        queue.notBefore = context.now.instant + .milliseconds(1 << min(queue.attempts / 3, 5) + UInt64(min(bytes >> 14, 1000)))
+        queue.notBefore =
+            context.now.instant + Resender.pause(afterAttempts: queue.attempts) + .milliseconds(UInt64(min(bytes >> 14, 1000)))
         queue.attempts += 1
     }
 
@@ -147,6 +156,7 @@ final class Resender: NodeComponent {
         }
     }
 
+    static let stoppingError: String = "CLUSTERDOWN this node is stopping; the command was not executed"
     private static let settingError: String = "TRYAGAIN the cluster has just been sharded; the command was not executed"
 
     // MARK: routes
@@ -154,24 +164,20 @@ final class Resender: NodeComponent {
     private func route(_ command: Command, _ entry: BounceQueue.Entry, _ connection: ClientConnection, _ scripts: inout [[UInt8]])
         -> Route
     {
-        let (own, routing): (ShardID, ConnectionRouting) = (context.id.shard, connection.shardRouting)
-        let earlier: ShardID = destinations.exists(entry.shard) ? entry.shard : own
+        if SubscriptionRequests.handles(command, of: connection) {
+            return .deferred { [self] in channels.start(command, arguments, for: connection) }
+        }
+        let earlier: ShardID = destinations.exists(entry.shard) ? entry.shard : context.id.shard
         // The connection's other watches are there. If the key has moved, the watch is broken.
         if command.placement == .watch || command.placement == .unwatch { return route(to: earlier, command) }
-        if command.name == "sunsubscribe" { return route(to: routing.shardChannelOwner ?? earlier, command) }
+        if command.name == "sunsubscribe" { return route(to: earlier, command) }
         // Another shard may pop no more elements for a node that is stopping.
         if context.lifecycle.hasEndedIncarnation && command.flags.contains(.blocking) {
-            return .refused("CLUSTERDOWN this node is stopping; the command was not executed")
+            return .refused(Resender.stoppingError)
         }
         scripts = destinations.scriptHash(command, arguments).map { [$0] } ?? []
         switch destinations.of(command, arguments, from: connection) {
         case .anyShard: return route(to: earlier, command)
-        case .shard(let shard) where command.placement == .shardChannels:
-            if routing.shardChannelOwner != shard && subscribers.counts(of: connection).shards > 0 {
-                return .refused(Destinations.shardChannelsError)
-            }
-            routing.shardChannelOwner = shard
-            return route(to: shard, command)
         case .shard(let shard): return route(to: shard, command)
         case let destination where destination.lacksClusterPort && forwarder.isStarting: return .later
         case .refused(let error): return .refused(error)

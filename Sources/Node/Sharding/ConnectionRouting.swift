@@ -16,8 +16,7 @@ final class ConnectionRouting {
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
     /// The shards of the watched keys. Valid while `ClientConnection.isWatching`.
     var watched: [ShardID] = []
-    /// The owner of the shard channels that it has last subscribed to.
-    var shardChannelOwner: ShardID?
+    var channels: ShardChannels?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
     /// What `ClientConnection.answeredCount` will be once its last forwarded change of subscriptions is answered.
@@ -40,21 +39,23 @@ final class ConnectionRouting {
         if !hosts.contains(where: { $0.session === session }) { hosts.append((session, SubscriptionCounts())) }
     }
 
-    /// The subscriptions in all other shards.
+    /// The subscriptions in all other shards, without shard channels.
     var subscriptions: SubscriptionCounts { hosts.reduce(SubscriptionCounts()) { $0 + $1.subscriptions } }
 
-    func subscriptions(in session: ShardSession) -> SubscriptionCounts {
-        hosts.first { $0.session === session }?.subscriptions ?? SubscriptionCounts()
+    func isSubscribed(in session: ShardSession) -> Bool {
+        channels?.count(in: session.shard) ?? 0 > 0 || hosts.contains { $0.session === session && !$0.subscriptions.isEmpty }
     }
 
     func setSubscriptions(_ counts: SubscriptionCounts, in session: ShardSession) {
-        if let position = hosts.firstIndex(where: { $0.session === session }) { hosts[position].subscriptions = counts }
+        guard let position = hosts.firstIndex(where: { $0.session === session }) else { return }
+        (hosts[position].subscriptions.channels, hosts[position].subscriptions.patterns) = (counts.channels, counts.patterns)
     }
 
     /// Removes the state of a closed or reset connection from the other shards.
     func disconnect(_ id: ConnectionID) {
         for host in hosts { host.session.propose(.clientDisconnected, [id.rawValue]) }
         hosts.removeAll()
+        channels = nil
     }
 }
 
@@ -73,7 +74,7 @@ extension ClientConnection {
     /// Whether it has an unanswered command that ends without any action by a client.
     var awaitsShards: Bool { !isClosing && (waiting == .shards || proposalsInFlight > 0 && !isBlocked) }
 
-    /// Whether it has subscriptions in other shards, or may get some from a command in flight.
+    /// Whether it has channels or patterns in other shards, or may get some from a command in flight.
     var maySubscribeInOtherShards: Bool {
         routing.map { !$0.subscriptions.isEmpty || answeredCount < $0.subscribesThrough } ?? false
     }

@@ -19,7 +19,8 @@ enum Destination: Equatable {
 
 /// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.
 final class Destinations {
-    static let shardChannelsError: String = "CROSSSLOT the shard channels of one connection must belong to one shard"
+    static let shardChannelsError: String =
+        "CROSSSLOT on the cluster port, the shard channels of a command must belong to one shard"
     static let wrappedError: String =
         "CROSSSLOT a change of users, functions, scripts or parameters can't be in a transaction or in KV.ONCE; it was not executed"
 
@@ -57,7 +58,7 @@ final class Destinations {
         case .keys, .watch: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
         case .shardChannels:
             let destination: Destination = ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
-            if case .acrossShards = destination { return .refused(Destinations.shardChannelsError) }
+            if isClusterPort, case .acrossShards = destination { return .refused(Destinations.shardChannelsError) }
             return destination
         case .anyShard: return command.scope == .local ? ofLocal(command, arguments, connection) : .anyShard
         case .slot:

@@ -10,6 +10,7 @@ final class ForwardedReplies {
     private let subscribers: Subscribers
     private let blocked: BlockedClients
     private let bounced: BouncedCommands
+    private let channels: SubscriptionEvents
     /// The item of the command that is being answered, if the slow log needs it; otherwise empty.
     private let item: ByteBuffer = ByteBuffer(capacity: 16)
     private let itemArguments: Arguments = Arguments()
@@ -19,9 +20,9 @@ final class ForwardedReplies {
 
     init(
         _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers,
-        _ blocked: BlockedClients, _ bounced: BouncedCommands
+        _ blocked: BlockedClients, _ bounced: BouncedCommands, _ channels: SubscriptionEvents
     ) {
-        self.bounced = bounced
+        (self.bounced, self.channels) = (bounced, channels)
         (self.context, self.clients, self.recorder, self.subscribers, self.blocked) = (
             context, clients, recorder, subscribers, blocked
         )
@@ -73,7 +74,7 @@ final class ForwardedReplies {
             else { return }
             bounced.take(
                 bounce, of: ConnectionID(record.detail), number: record.subject, by: session, in: session.shard, discards: false)
-        case .channelMoved: bounced.channelMoved(record.subject, .empty)
+        case .subscriptionEvent: channels.take(record.bytes, for: record.subject, from: session.shard)
         case .reply, .blocked, .parked, .bounced:
             if !session.parked.isEmpty, let request = session.parked.removeValue(forKey: record.subject) {
                 return take(record, for: request, of: session)
@@ -96,7 +97,7 @@ final class ForwardedReplies {
             for position in 0..<Int(record.subject) {
                 // After RESET, a connection has no subscriptions here although the shard may not know that yet.
                 guard let connection = clients.open(record.bytes.integer(at: position * 8, as: UInt64.self)),
-                    connection.routing?.subscriptions(in: session).isEmpty == false
+                    connection.routing?.isSubscribed(in: session) == true
                 else { continue }
                 subscribers.pushUnmuted(message, to: connection)
             }
@@ -251,7 +252,7 @@ final class ForwardedReplies {
         for connection in clients.ordered where !connection.isClosing {
             if isWaiting(connection.id.rawValue, in: session) {
                 clients.closeForUnknownOutcome(connection)
-            } else if connection.routing?.subscriptions(in: session).isEmpty == false {
+            } else if connection.routing?.isSubscribed(in: session) == true {
                 clients.close(connection, .afterOutput)
             } else {
                 continue

@@ -12,6 +12,7 @@ final class ShardComponents {
     let outbox: OutboxSender
     let requests: ShardRequests
     let clusterWide: ClusterWideCommands
+    let channels: SubscriptionRequests
     let killSender: ScriptKillSender
     let killReceiver: ScriptKillReceiver
     let router: ShardRouter
@@ -26,19 +27,20 @@ final class ShardComponents {
         _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
         _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
         _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
-        _ bounced: BouncedCommands,
+        _ bounced: BouncedCommands, _ events: SubscriptionEvents,
         _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor,
         _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ tracker: KeyTracker
     ) {
         (topology, self.links) = (context.topology, links)
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
-        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked, bounced)
+        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked, bounced, events)
         forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
         reads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
         requests = ShardRequests(context, replica, proposer, space, clients, recorder, writes, forwarder, reads)
         clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests, bounced)
+        channels = SubscriptionRequests(context, replica, proposer, clients, subscribers, events, forwarder, requests)
         let sources: ScriptSources = ScriptSources(context, replica, proposer, forwarder)
         let watches: ShardWatches = ShardWatches(context, replica, proposer, clients, writes, forwarder, requests)
         guestInterests = GuestInterests(context, replica, links, tracker)
@@ -51,10 +53,10 @@ final class ShardComponents {
         let destinations: Destinations = Destinations(context, replica, clients, links)
         resender = Resender(
             context, replica, proposer, space, clients, recorder, subscribers, writes, bounced, destinations, forwarder, requests,
-            clusterWide, crossShard, watches, sources)
+            clusterWide, crossShard, watches, sources, channels)
         mover = SlotMover(context, replica, proposer, directory, forwarder)
         router = ShardRouter(
-            context, replica, clients, recorder, subscribers, writes, destinations, forwarder,
+            context, replica, clients, recorder, channels, writes, destinations, forwarder,
             clusterWide, crossShard, watches, sources, killSender, waits, remoteInterests)
         frames = ShardFrameRouter(
             context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots, guestInterests, remoteInterests
@@ -84,6 +86,7 @@ final class ShardComponents {
         visitor.visit(guestInterests)
         visitor.visit(waits)
         visitor.visit(resender)
+        visitor.visit(channels)
         visitor.visit(mover)
         visitor.visit(remoteInterests)
         visitor.visit(forwarder)

@@ -18,7 +18,7 @@ final class ShardRouter {
     private let replica: Replica
     private let clients: ClientTable
     private let recorder: CommandRecorder
-    private let subscribers: Subscribers
+    private let channels: SubscriptionRequests
     private let writes: WriteSubmitter
     private let destinations: Destinations
     private let forwarder: Forwarder
@@ -33,14 +33,14 @@ final class ShardRouter {
 
     init(
         _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ subscribers: Subscribers,
+        _ channels: SubscriptionRequests,
         _ writes: WriteSubmitter, _ destinations: Destinations, _ forwarder: Forwarder, _ clusterWide: ClusterWideCommands,
         _ crossShard: CrossShardCommands, _ watches: ShardWatches, _ sources: ScriptSources, _ kills: ScriptKillSender,
         _ waits: CrossShardWaits, _ interests: RemoteInterests
     ) {
         (self.waits, self.interests) = (waits, interests)
         (self.context, self.replica, self.clients, self.recorder) = (context, replica, clients, recorder)
-        (self.subscribers, self.writes, self.destinations, self.forwarder) = (subscribers, writes, destinations, forwarder)
+        (self.channels, self.writes, self.destinations, self.forwarder) = (channels, writes, destinations, forwarder)
         (self.clusterWide, self.sources, self.kills, own) = (clusterWide, sources, kills, context.id.shard)
         (self.crossShard, self.watches) = (crossShard, watches)
     }
@@ -48,12 +48,7 @@ final class ShardRouter {
     /// Brings what the connections have in shards up to date.
     func followTopology(hasBecomeSharded: Bool, hasLostShard: Bool) {
         if !context.topology.isSharded || !hasBecomeSharded && !hasLostShard { return }
-        for connection in clients.ordered {
-            if hasBecomeSharded && connection.maySubscribe { connection.shardRouting.shardChannelOwner = own }
-            if connection.routing?.shardChannelOwner.map(destinations.exists) == false {
-                connection.routing?.shardChannelOwner = nil
-            }
-            if !connection.isWatching { continue }
+        for connection in clients.ordered where connection.isWatching {
             connection.hasReplicatedState = true
             connection.shardRouting.watched =
                 hasBecomeSharded ? [own] : watches.replacingRemoved(connection.watchedShards, of: connection)
@@ -64,6 +59,7 @@ final class ShardRouter {
 
     /// Nil if the command is for this shard or this node, and may proceed.
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        if SubscriptionRequests.handles(command, of: connection) { return channels.take(command, arguments, from: connection) }
         var shard: ShardID = own
         if command.placement == .unwatch && !prepareUnwatch(connection) { return .mustWait }
         if command.placement == .blockedClient, let outcome = waits.unblock(command, arguments, from: connection) {
@@ -79,9 +75,6 @@ final class ShardRouter {
             // A Cluster client sends these to every shard itself.
             if command.kind == .scriptKill || command.kind == .functionKill, connection.listener != .cluster {
                 return kills.take(command, arguments, from: connection)
-            }
-            if command.placement == .shardChannels && (!connection.isIdle || subscribers.counts(of: connection).shards > 0) {
-                shard = connection.shardRouting.shardChannelOwner ?? own
             }
         }
         let session: ShardSession? = forwarder[shard]
@@ -169,8 +162,6 @@ final class ShardRouter {
         switch command.placement {
         case .watch:
             watches.note(shard, of: connection)
-        case .shardChannels:
-            if let outcome = moveShardChannels(command, of: connection, to: shard) { return outcome }
         default:
             // Cluster clients keep track of each shard's scripts themselves.
             guard connection.listener != .cluster, let (inner, words) = destinations.unwrapped(command, arguments),
@@ -183,18 +174,6 @@ final class ShardRouter {
                 return writes.take(command, arguments, from: connection)
             }
         }
-        return nil
-    }
-
-    /// A connection's shard channels are all in one shard, because each reply counts them.
-    private func moveShardChannels(_ command: Command, of connection: ClientConnection, to shard: ShardID) -> Dispatch? {
-        if let owner = connection.shardRouting.shardChannelOwner, owner != shard {
-            if !connection.isIdle { return .mustWait }
-            if subscribers.counts(of: connection).shards > 0 {
-                return refuse(command, connection, Destinations.shardChannelsError)
-            }
-        }
-        connection.shardRouting.shardChannelOwner = shard
         return nil
     }
 

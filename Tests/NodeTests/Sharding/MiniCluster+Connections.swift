@@ -55,3 +55,17 @@ extension MiniCluster {
         try #require(isAttached())
     }
 }
+
+extension MiniCluster {
+    /// A connection whose commands and replies are written as for `call`.
+    func client(on index: Int, to listener: ClientListener = .ordinary) -> (String...) -> String {
+        let machine = machines[index]
+        let client = connect(machine, to: listener)
+        return { [self] (commands: String...) in
+            if !commands.isEmpty { send(commands.map { $0 + "\r\n" }.joined(), client, machine) }
+            run(milliseconds: 10)
+            let text = take(client, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }
+            return (text + (machine.closed.contains(client.rawValue) ? ["closed"] : [])).joined(separator: " ")
+        }
+    }
+}

@@ -1,5 +1,6 @@
 import Base
 import Commands
+import HTTP
 import RESP
 import Testing
 
@@ -8,18 +9,6 @@ import Testing
 
 /// What clients see while slots move and shards come and go. The key `a` is in slot 15495, and `b` in slot 3300.
 @Suite struct ReshardingTests {
-    /// A connection whose commands and replies are written as for `MiniCluster.call`.
-    private func connect(_ cluster: MiniCluster, _ index: Int, to listener: ClientListener = .ordinary) -> (String...) -> String {
-        let machine = cluster.machines[index]
-        let client = cluster.connect(machine, to: listener)
-        return { (commands: String...) in
-            if !commands.isEmpty { cluster.send(commands.map { $0 + "\r\n" }.joined(), client, machine) }
-            cluster.run(milliseconds: 10)
-            let text = cluster.take(client, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }
-            return (text + (machine.closed.contains(client.rawValue) ? ["closed"] : [])).joined(separator: " ")
-        }
-    }
-
     /// Leaves the slot of `a` frozen in shard 2, on its way to shard 1, which does not run.
     private func freeze(_ cluster: MiniCluster) throws {
         cluster.paused = [1]
@@ -33,7 +22,7 @@ import Testing
 
     @Test(arguments: [0, 2]) func pipelineKeepsItsOrder(origin: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        let client = connect(cluster, origin)
+        let client = cluster.client(on: origin)
         #expect(client("SET a 1") == "+OK")
         try freeze(cluster)
         let pipeline =
@@ -64,7 +53,7 @@ import Testing
         weak var replica: Replica?
         do {
             let cluster = try MiniCluster.serving(shards: 3)
-            #expect(connect(cluster, 0)("MSET a 1 b 2") == "+OK")
+            #expect(cluster.client(on: 0)("MSET a 1 b 2") == "+OK")
             replica = cluster.machines[0].node?.components.replica
             #expect(replica != nil)
         }
@@ -77,7 +66,7 @@ import Testing
         cluster.paused = [1]
         try cluster.start(cluster.machines[0])
         cluster.skip(milliseconds: 1_000)
-        let client = connect(cluster, 0, to: .cluster)
+        let client = cluster.client(on: 0, to: .cluster)
         #expect(client("GET b", "GET a") == "$-1")
         cluster.paused = []
         cluster.skip(milliseconds: 2_000)
@@ -87,7 +76,7 @@ import Testing
     @Test func clusterClientIsRedirected() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let (client, subscriber, plain) = (
-            connect(cluster, 2, to: .cluster), connect(cluster, 2, to: .cluster), connect(cluster, 0)
+            cluster.client(on: 2, to: .cluster), cluster.client(on: 2, to: .cluster), cluster.client(on: 0)
         )
         #expect(subscriber("SSUBSCRIBE a") == "*3 ssubscribe a :1" && plain("SSUBSCRIBE a") == "*3 ssubscribe a :1")
         try freeze(cluster)
@@ -95,8 +84,9 @@ import Testing
         cluster.paused = []
         cluster.run(milliseconds: 40)
         #expect(client() == "-MOVED 15495 10.0.1.1:7200")
-        #expect(subscriber() == "*3 sunsubscribe a :0" && plain() == "closed")
+        #expect(subscriber() == "*3 sunsubscribe a :0" && plain() == "")
         #expect(client("CLUSTER SLOTS").contains(":15495 :15495"))
+        #expect(client("CLUSTER NODES").contains(" 15495\n"))
     }
 
     private func move(_ cluster: MiniCluster, from source: Int, to target: Int) {
@@ -106,17 +96,17 @@ import Testing
 
     @Test func namedSubscriberResumesAtTheNewOwner() throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        let first = connect(cluster, 2)
+        let first = cluster.client(on: 2, to: .cluster)
         #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1")
         move(cluster, from: 2, to: 1)
-        #expect(first() == "closed" && cluster.call("SPUBLISH a one") == ":0")
-        let replies = connect(cluster, 1)("CLIENT SETNAME app", "SSUBSCRIBE a")
+        #expect(first() == "*3 sunsubscribe a :0" && cluster.call("SPUBLISH a one") == ":0")
+        let replies = cluster.client(on: 1)("CLIENT SETNAME app", "SSUBSCRIBE a")
         #expect(replies == "+OK *3 ssubscribe a :1 *3 smessage a one")
     }
 
     @Test(arguments: [1, 2]) func namedSubscriberIsToldOfMessagesInAnEarlierOwner(moves: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        let first = connect(cluster, 2)
+        let first = cluster.client(on: 2)
         #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1" && first("QUIT") == "+OK closed")
         #expect(cluster.call("SPUBLISH a one") == ":0")
         move(cluster, from: 2, to: 1)
@@ -125,13 +115,13 @@ import Testing
             move(cluster, from: 1, to: 2)
         }
         #expect(cluster.call("SPUBLISH a last") == ":0")
-        let replies = connect(cluster, moves)("CLIENT SETNAME app", "SSUBSCRIBE a")
+        let replies = cluster.client(on: moves)("CLIENT SETNAME app", "SSUBSCRIBE a")
         #expect(replies.wholeMatch(of: #/\+OK \*3 ssubscribe a :1 \*3 message __kv__:gap \d+ a \*3 smessage a last/#) != nil)
     }
 
     @Test(arguments: [0, 1, 2]) func blockedClientFollowsItsKey(origin: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        let (worker, waiter, watcher) = (connect(cluster, origin), connect(cluster, origin), connect(cluster, origin))
+        let (worker, waiter, watcher) = (cluster.client(on: origin), cluster.client(on: origin), cluster.client(on: origin))
         #expect(worker("BLPOP a 0") == "" && waiter("BLPOP {a}other 1") == "" && watcher("WATCH a") == "+OK")
         cluster.skip(milliseconds: 600)
         #expect(cluster.call("KV.SHARD MOVE 15495 1", on: 2).hasPrefix(":"))
@@ -146,7 +136,7 @@ import Testing
         let cluster = try MiniCluster.serving(shards: 3)
         #expect(cluster.call("CONFIG SET cross-shard-timeout-ms 100") == "+OK")
         try freeze(cluster)
-        let client = connect(cluster, 0)
+        let client = cluster.client(on: 0)
         #expect(client("SET a 1", "SET d 1") == "")
         cluster.run(milliseconds: 150)
         let reply = client()
@@ -160,27 +150,36 @@ import Testing
             if !isNew { options.otherShards = [] }
         }
         cluster.skip(milliseconds: 1_500)
-        let (client, worker, open) = (connect(cluster, 0), connect(cluster, 0), connect(cluster, 0))
+        let (client, worker, open) = (cluster.client(on: 0), cluster.client(on: 0), cluster.client(on: 0))
         let library = "\"#!lua name=lib\\nredis.register_function('get', function(keys) return redis.call('get', keys[1]) end)\""
         #expect(
             client("MSET a 1 b 2", "KV.ONCE id INCR a", "ACL SETUSER app on >secret +@all ~*", "FUNCTION LOAD \(library)")
                 == "+OK :2 +OK lib")
         #expect(client("CONFIG SET set-max-intset-entries 7", "KV.SHARD ADD 1").hasPrefix("+OK -ERR the cluster is not sharded"))
         #expect(worker("BLPOP {a}jobs 0") == "" && open("MULTI", "INCR a", "INCR b") == "+OK +QUEUED +QUEUED")
+        let subscriber = cluster.client(on: 0)
+        #expect(subscriber("SSUBSCRIBE a b") == "*3 ssubscribe a :1 *3 ssubscribe b :2")
         #expect(client("KV.SHARD ENABLE") == "+OK")
         for _ in 0..<100 where client("KV.SHARD ADD 1") != "+OK" { cluster.skip(milliseconds: 100) }
         cluster.skip(milliseconds: 200)
+        #expect(cluster.client(on: 0, to: .cluster)("CLUSTER INFO").contains("cluster_known_nodes:2 cluster_size:1"))
         #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
-        let other = connect(cluster, 1)
+        let other = cluster.client(on: 1)
         #expect(other("KV.ONCE id INCR a", "AUTH app secret", "FCALL get 1 a", "DBSIZE") == ":2 +OK 2 :2")
         #expect(other("CONFIG GET set-max-intset-entries", "RPUSH {a}jobs x") == "*2 set-max-intset-entries 7 :1")
         #expect(worker() == "*2 {a}jobs x" && open("EXEC") == "*2 :3 :3")
         #expect(cluster.machines.map { $0.node?.machine.keyCount(0) } == [1, 1])
+        #expect(client("SPUBLISH a grown") == ":1" && subscriber() == "*3 smessage a grown")
 
         #expect(other("KV.SHARD MOVE 8192-16383 0").hasPrefix(":") && other("KV.SHARD REMOVE") == "+OK")
         cluster.skip(milliseconds: 500)
         #expect(cluster.machines[0].node?.shardCount == 1)
+        let removed = cluster.machines[1]
+        removed.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: cluster.now, into: &removed.effects)
+        #expect(removed.effects.answers.last?.response.body == "not ready: its shard was removed\n")
         cluster.crash(1)
+        #expect(client("SPUBLISH a shrunk") == ":1")
+        #expect(subscriber("SUNSUBSCRIBE") == "*3 smessage a shrunk *3 sunsubscribe a :1 *3 sunsubscribe b :0")
         #expect(client("MGET a b", "EVAL \"return redis.call('get', 'a')\" 0", "FLUSHALL", "DBSIZE") == "*2 3 3 3 +OK :0")
     }
 

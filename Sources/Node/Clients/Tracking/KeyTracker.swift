@@ -210,7 +210,7 @@ final class KeyTracker: NodeComponent {
                 if !observers.isEmpty { didChange(nil) }
             case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit,
                 .bounced,
-                .channelMoved:
+                .subscriptionEvent:
                 break
             }
         }

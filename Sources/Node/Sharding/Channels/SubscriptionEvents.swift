@@ -1,0 +1,88 @@
+import Base
+import Database
+import RESP
+
+/// Applies the shards' `SubscriptionEvent`s to the connections. It confirms a subscription at once, so that no message precedes that.
+final class SubscriptionEvents {
+    private let context: NodeContext
+    private let clients: ClientTable
+    private let subscribers: Subscribers
+    /// The connections for which `SubscriptionRequests` has work.
+    var busy: [ShardChannels] = []
+
+    init(_ context: NodeContext, _ clients: ClientTable, _ subscribers: Subscribers) {
+        (self.context, self.clients, self.subscribers) = (context, clients, subscribers)
+    }
+
+    /// Returns a connection's channels, and lists them as busy.
+    func activate(_ connection: ClientConnection) -> ShardChannels {
+        let channels: ShardChannels = connection.routing?.channels ?? ShardChannels(connection.id)
+        connection.shardRouting.channels = channels
+        if !exchange(&channels.isListed, with: true) { busy.append(channels) }
+        return channels
+    }
+
+    func take(_ encoded: ByteView, for number: UInt64, from shard: ShardID) {
+        guard let event = SubscriptionEvent(encoded), let connection = clients.open(number) else { return }
+        if event.kind == .moved { return takeMove(event, for: connection, from: shard) }
+        // RESET forgets the request in flight.
+        guard let channels = connection.routing?.channels, let sent = channels.sent, sent.shard == shard,
+            sent.number == event.number
+        else { return }
+        channels.sent = nil
+        if event.kind == .notOwner {
+            if channels.attempts == 0 { channels.since = context.now.instant }
+            channels.notBefore = context.now.instant + Resender.pause(afterAttempts: channels.attempts)
+            channels.attempts += 1
+            return
+        }
+        channels.attempts = 0
+        if event.kind == .refused {
+            return fail(sent.request.kind, of: connection, String(decoding: event.bytes, as: UTF8.self))
+        }
+        for channel in sent.request.channels {
+            channels[channel] = sent.request.kind == .unsubscribe ? nil : .shard(shard)
+            if sent.request.kind != .resume { confirmNext(of: channels, to: connection) }
+        }
+    }
+
+    private func takeMove(_ event: SubscriptionEvent, for connection: ClientConnection, from shard: ShardID) {
+        // A Cluster client subscribes again by itself.
+        if connection.listener == .cluster {
+            let message: ByteBuffer = ByteBuffer(capacity: 64)
+            SubscriptionEvents.write("sunsubscribe", event.bytes, count: event.count, to: ReplyWriter(message, version: .two))
+            return withExtendedLifetime(message) { subscribers.push(message.view, to: connection.id.rawValue) }
+        }
+        // A subscription that RESET has ended must not come back.
+        let isCurrent: Bool =
+            shard == context.id.shard
+            ? !subscribers.isMuted(connection) : connection.routing?.channels?[event.bytes] == .shard(shard)
+        if isCurrent { activate(connection)[event.bytes] = .moving(epoch: event.number) }
+    }
+
+    /// Confirms the first unconfirmed channel of the client's command, or that it has none. CLIENT REPLY does not turn this off.
+    func confirmNext(of channels: ShardChannels, to connection: ClientConnection) {
+        let word: StaticString = channels.change?.subscribes == true ? "ssubscribe" : "sunsubscribe"
+        SubscriptionEvents.write(
+            word, channels.change?.unconfirmed.popFirst(), count: channels.count,
+            to: ReplyWriter(connection.output, version: connection.version))
+        clients.didReply(connection)
+    }
+
+    private static func write(_ word: StaticString, _ channel: [UInt8]?, count: Int, to writer: ReplyWriter) {
+        writer.push(3)
+        writer.bulk(word)
+        if let channel { channel.withView { writer.bulk($0) } } else { writer.null() }
+        writer.integer(count)
+    }
+
+    /// A client's command gets the error. A subscriber that can't be resumed would miss messages unknowingly, so it is disconnected.
+    func fail(_ kind: SubscriptionRequest.Kind, of connection: ClientConnection, _ error: String) {
+        if kind == .resume {
+            context.log(.warning, "closed subscriber \(connection.address): it can't follow a moved shard channel: \(error)")
+            clients.close(connection, .afterOutput)
+        } else {
+            connection.routing?.channels?.change?.error = error
+        }
+    }
+}
