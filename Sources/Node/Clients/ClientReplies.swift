@@ -11,6 +11,8 @@ final class ClientReplies: ReplySink {
         /// Its partial reply (the first replies of a transaction), and the output offset at which that reply began.
         let reply: [UInt8]
         let start: Int
+        /// It has waited for a lock, and so is no longer in the proposal queue.
+        let wasParked: Bool
     }
 
     private let context: NodeContext
@@ -152,7 +154,8 @@ final class ClientReplies: ReplySink {
         connection.output.suspendLimit()
         let reply: [UInt8] = connection.output.view.dropFirst(start).array
         connection.output.truncate(to: start)
-        suspended = SuspendedCommand(connection: connection, discards: discards, reply: reply, start: start)
+        suspended = SuspendedCommand(
+            connection: connection, discards: discards, reply: reply, start: start, wasParked: replica.machine.isResumed)
     }
 
     func resumeItem(payload: ByteView) {
@@ -189,6 +192,10 @@ final class ClientReplies: ReplySink {
     func killRead() { reads.killScript() }
 
     func scriptWasDropped() {
+        // Nothing else remembers that this client waits for a reply.
+        if let own = suspended, own.wasParked, let connection = clients[own.connection.id] {
+            clients.closeForUnknownOutcome(connection)
+        }
         suspended = nil
         transaction.abandon()
         reads.restartScript()
@@ -258,8 +265,8 @@ final class ClientReplies: ReplySink {
         for number in Set(proposer.queue.connections(through: last.number) + served + waited).ordered() {
             // A bounce may be among the replies.
             if machine.shard != nil && number != 0 { proposer.propose(.clientResumed, number) }
-            guard let connection = clients.open(number) else { continue }
-            if blocked.isBlockedInState(connection) {
+            guard let connection = clients[number] else { continue }
+            if !connection.isClosing && blocked.isBlockedInState(connection) {
                 if !connection.isBlocked { blocked.block(connection) }
                 continue
             }

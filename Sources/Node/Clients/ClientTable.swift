@@ -78,9 +78,10 @@ final class ClientTable: NodeComponent {
 
     /// Closes a connection whose next command may have been executed, although its reply will never be known.
     func closeForUnknownOutcome(_ connection: ClientConnection) {
-        // The client would mistake later replies for the missing one.
+        // The client would mistake later replies for the missing one, also while its connection is closing.
         connection.repliesAreOff = true
         (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
+        if connection.isClosing { return }
         close(connection, .afterOutput)
         context.statistics.clientsClosedForUnknownOutcome += 1
     }

@@ -185,10 +185,7 @@ final class ForwardedReplies {
         // No correct leader blocks a command for all shards, or two commands of one connection.
         if let completion = request.completion { return completion(nil) }
         guard let connection = clients[request.connection] else { return }
-        if connection.isBlocked {
-            if !connection.isClosing { clients.closeForUnknownOutcome(connection) }
-            return
-        }
+        if connection.isBlocked { return clients.closeForUnknownOutcome(connection) }
         let command: Command = request.command.takeUnretainedValue()
         if request.discards { connection.skippedProposal = request.number }
         blocked.block(connection, command.index, arguments(of: command))
@@ -236,9 +233,9 @@ final class ForwardedReplies {
         for request in requests {
             if let completion = request.completion {
                 completion(nil)
-            } else if let connection = clients.open(request.connection.rawValue) {
+            } else if let connection = clients[request.connection] {
+                if !connection.isClosing { closed += 1 }
                 clients.closeForUnknownOutcome(connection)
-                closed += 1
             }
         }
         if closed == 0 { return }

@@ -81,6 +81,17 @@ import Testing
 
     private static let ok: [UInt8] = Array("+OK\r\n".utf8)
 
+    @Test func subscriberGetsNoReplyInPlaceOfOneLostInAGap() throws {
+        let sender: Sender = Sender(cluster: try .serving(shards: 2))
+        let client = sender.cluster.client(on: 0)
+        #expect(client("HELLO 3", "SSUBSCRIBE a").hasSuffix("ssubscribe a :1"))
+        sender.cluster.paused = [1]
+        #expect(client("INCR a", "SET a 5") == "")
+        let second: UInt64 = sender.session.writes[1].number
+        sender.send(sender.feed(Self.record(.reply, second, 0, Self.ok), applied: second) { $0.followsGap = true })
+        #expect(client() == "closed")
+    }
+
     @Test func malformedFrameClosesTheLinkAndLosesNoCommand() throws {
         let sender: Sender = Sender(cluster: try .serving(shards: 2))
         let reply: () -> [UInt8] = { Self.record(.reply, sender.session.writes.first?.number ?? 0, 0, Self.ok) }
