@@ -8,7 +8,8 @@ from dramatiq.results import Results
 from dramatiq.results.backends import RedisBackend
 
 PORT = int(os.environ.get("PORT") or sys.argv[1])
-broker = RedisBroker(port=PORT)
+# Its script derives all keys from the namespace, so a sharded cluster needs a hash tag there.
+broker = RedisBroker(port=PORT, namespace="{dramatiq}" if os.environ.get("SHARDED") else "dramatiq")
 broker.add_middleware(Results(backend=RedisBackend(port=PORT, db=1)))
 dramatiq.set_broker(broker)
 

@@ -1,11 +1,13 @@
-"""A local cluster of three shards, for `shards` and `sharded-snapshots`."""
+"""A local cluster of three shards, for `shards`, `rebalancing` and `sharded-snapshots`."""
 import binascii
 import contextlib
 import itertools
+import json
 import os
 import secrets
 import signal
 import subprocess
+import threading
 
 from servers import Servers, until
 from wire import ReplyError
@@ -84,6 +86,33 @@ class Shards(Servers):
     def close(self) -> None:
         with contextlib.suppress(RuntimeError):
             self.kvctl("cluster", "down")
+
+
+class Rebalancer(threading.Thread):
+    """Gathers all slots in each shard in turn, and divides them again. It ends with the division that the cluster began with."""
+
+    def __init__(self, cluster: Shards) -> None:
+        super().__init__(name="rebalancer", daemon=True)
+        self.cluster, self.is_wanted, self.cycles = cluster, True, 0
+        self.failure: str | None = None
+
+    def run(self) -> None:
+        try:
+            shards = json.loads(self.cluster.kvctl("shard", "list", "--json"))["shards"]
+            while self.is_wanted or self.cycles < len(SHARDS):
+                self.cluster.kvctl("shard", "move", "0-16383", self.cycles % len(SHARDS))
+                self.cluster.kvctl("shard", "rebalance")
+                self.cycles += 1
+            for shard in shards:
+                self.cluster.kvctl("shard", "move", shard["slots"], shard["shard"])
+        except (RuntimeError, subprocess.TimeoutExpired) as error:
+            self.failure = str(error)
+
+    def finish(self) -> None:
+        self.is_wanted = False
+        self.join()
+        if self.failure:
+            raise RuntimeError(self.failure)
 
 
 class HostedShards(Shards):
