@@ -143,6 +143,26 @@ import Testing
         #expect(client() == "*3 message __kv__:gap 2 a *3 smessage a two")
     }
 
+    @Test func randomRequestsAndEventsDoNotDisturbOtherClients() throws {
+        let (client, machine) = (cluster.client(on: 2), cluster.machines[2])
+        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        let victim = cluster.connect(machine).rawValue
+        var random = RandomGenerator(seed: 1)
+        func pick<Value>(_ values: [Value]) -> Value { values[random.index(below: values.count)] }
+        func bytes(_ count: Int) -> [UInt8] { (0..<count).map { _ in pick([0, 0, 1, 2, 3, 4, 255]) } }
+        for _ in 0..<300 {
+            let kind: SubscriptionRequest.Kind = pick([.subscribe, .unsubscribe, .resume])
+            let names = (0..<random.index(below: 3)).map { _ in bytes(pick([0, 1, 2, 4097])) }
+            var words = SubscriptionRequest(kind, names, connection: victim, user: 0, epoch: random.next()).words
+            if random.chance(1, in: 3) { words[1] = bytes(pick([0, 24, 25, 26])) }
+            machine.node?.components.proposer.propose(words: words)
+            let encoded = bytes(random.index(below: 40))
+            if let event = encoded.withView({ SubscriptionEvent($0) }) { #expect(ByteBuffer.bytes(event.append) == encoded) }
+            if (1...16).contains(encoded.count) { #expect(encoded.withView { SlotArrivals($0) == nil }) }
+        }
+        #expect(cluster.call("SPUBLISH a x", on: 2) == ":1" && client() == "*3 smessage a x")
+    }
+
     @Test func onlyALostPermissionEndsTheSubscription() {
         #expect(cluster.call("ACL SETUSER app on nopass +@all &a") == "+OK")
         let client = cluster.client(on: 1)
