@@ -56,6 +56,9 @@ final class ExpiryWorkload: Component {
             !expiries.name(number).withView(state.execution.keyspaces[0].hides),
             StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
         else { return }
+        // A node that has not applied a move yet may know the new owner already, and forward the read there.
+        let epoch: UInt64 = state.shard?.record.slots.epoch ?? .max
+        if machines.contains(where: { $0.node?.machine.shard?.record.slots.epoch ?? 0 > epoch }) { return }
         throw Violation(
             .expiry,
             "node \(machines[index].id) reported \(abbreviated(expiries.name(number))) as expired, but its state still has the key"
