@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import HTTP
 
 /// Identifies an HTTP request within an incarnation.
@@ -73,11 +74,13 @@ final class HTTPEndpoints: NodeComponent {
 
     private var reasonNotReady: String? {
         if context.lifecycle.isStopping { return "it is stopping" }
-        if replica.shardState?.record.status == .left { return "its shard was removed" }
+        let status: ShardRecord.Status = replica.shardState?.record.status ?? (context.options.isNewShard ? .candidate : .member)
+        if status == .left { return "its shard was removed" }
         if !context.lifecycle.isActive || replica.raft.isResyncing || replica.resync != nil {
             return "it is starting or resyncing"
         }
-        return replica.leader == nil ? "no leader is known" : disk.isStuck ? "its disk is full" : nil
+        if replica.leader == nil { return "no leader is known" }
+        return status == .candidate ? "its shard has not been added" : disk.isStuck ? "its disk is full" : nil
     }
 
     private func sampleHistory() {

@@ -159,9 +159,20 @@ import Testing
         #expect(worker("BLPOP {a}jobs 0") == "" && open("MULTI", "INCR a", "INCR b") == "+OK +QUEUED +QUEUED")
         let subscriber = cluster.client(on: 0)
         #expect(subscriber("SSUBSCRIBE a b") == "*3 ssubscribe a :1 *3 ssubscribe b :2")
+        let added = cluster.machines[1]
+        func readiness() -> String? {
+            added.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: cluster.now, into: &added.effects)
+            added.node?.handle(.turnEnded, now: cluster.now, into: &added.effects)
+            return added.effects.answers.popLast()?.response.body
+        }
+        #expect(readiness() == "not ready: its shard has not been added\n")
         #expect(client("KV.SHARD ENABLE") == "+OK")
+        for _ in 0..<100 where added.node?.machine.shard == nil { cluster.skip(milliseconds: 100) }
+        #expect(added.node?.machine.shard?.record.status == .candidate)
+        #expect(readiness() == "not ready: its shard has not been added\n")
         for _ in 0..<100 where client("KV.SHARD ADD 1") != "+OK" { cluster.skip(milliseconds: 100) }
         cluster.skip(milliseconds: 200)
+        #expect(readiness() == "ready\n")
         #expect(cluster.client(on: 0, to: .cluster)("CLUSTER INFO").contains("cluster_known_nodes:2 cluster_size:1"))
         #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
         let other = cluster.client(on: 1)
@@ -174,9 +185,7 @@ import Testing
         #expect(other("KV.SHARD MOVE 8192-16383 0").hasPrefix(":") && other("KV.SHARD REMOVE") == "+OK")
         cluster.skip(milliseconds: 500)
         #expect(cluster.machines[0].node?.shardCount == 1)
-        let removed = cluster.machines[1]
-        removed.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: cluster.now, into: &removed.effects)
-        #expect(removed.effects.answers.last?.response.body == "not ready: its shard was removed\n")
+        #expect(readiness() == "not ready: its shard was removed\n")
         cluster.crash(1)
         #expect(client("SPUBLISH a shrunk") == ":1")
         #expect(subscriber("SUNSUBSCRIBE") == "*3 smessage a shrunk *3 sunsubscribe a :1 *3 sunsubscribe b :0")
