@@ -7,6 +7,9 @@ package enum Role: UInt8, Sendable {
     case preCandidate = 1
     case candidate = 2
     case leader = 3
+
+    /// In other modules, the default operator would call generic code.
+    package static func == (a: Role, b: Role) -> Bool { a.rawValue == b.rawValue }
 }
 
 /// The result of a proposal.

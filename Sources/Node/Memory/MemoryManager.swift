@@ -118,7 +118,7 @@ final class MemoryManager: NodeComponent {
 
     /// On the leader: proposes a new budget and evictions if the applied state requires them.
     func beforeProposing() {
-        guard replica.isLeader else { return }
+        guard replica.raft.role == .leader else { return }
         let machine: StateMachine = replica.machine
         guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .fourth, !machine.isSuspended,
             proposer.queue.appliedThrough >= governor.proposedThrough, !context.lifecycle.isStopping

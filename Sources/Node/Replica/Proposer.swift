@@ -99,7 +99,7 @@ final class Proposer: NodeComponent, DeliveryHost {
     // MARK: sending
 
     /// Whether this node is the leader that its own commands go to.
-    var sendsToItself: Bool { replica.isLeader && sentTo?.leader == context.id && sentTo?.term == replica.raft.term }
+    var sendsToItself: Bool { replica.raft.role == .leader && sentTo?.leader == context.id && sentTo?.term == replica.raft.term }
 
     /// Closes this turn's batch and sends the unsent batches.
     func sendToLeader() {

@@ -50,11 +50,9 @@ final class Replica: NodeComponent {
 
     /// The leader that commands can be sent to. Nil if none is known, or while this node has lost data or diverged.
     var leader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
-    /// A pattern, because `==` on an enum of another module calls generic code.
-    var isLeader: Bool { if case .leader = raft.role { true } else { false } }
     /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
     var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
-    var leadsWithNewCommits: Bool { isLeader && inPlace(&raft) { $0.hasNewCommits } }
+    var leadsWithNewCommits: Bool { raft.role == .leader && inPlace(&raft) { $0.hasNewCommits } }
     var isDiverged: Bool { resync?.divergence != nil }
     /// Whether reads must wait, because a script is suspended or the state machine is being replaced.
     var holdsBackReads: Bool { machine.isSuspended || resync != nil }
