@@ -270,9 +270,9 @@ final class ClientReplies: ReplySink {
                 if !connection.isBlocked { blocked.block(connection) }
                 continue
             }
+            if !connection.isClosing { closed += 1 }
             clients.closeForUnknownOutcome(connection)
             markCoverage("repliesUnknown")
-            closed += 1
         }
         if closed == 0 { return }
         context.log(
