@@ -149,12 +149,6 @@ package struct Progress: Sendable {
             + Nanoseconds(min(max(smoothedLatency.rawValue * 4, Self.overdueMin.rawValue), Self.overdueMax.rawValue) + 1)
     }
 
-    /// Whether the peer can be expected to acknowledge the next append with its usual latency.
-    @inline(__always)
-    func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
-        isConnected && !isResyncing && state == .replicate && now - lastHeard < silenceMax && now < overdueAt
-    }
-
     private static let overdueMin = Nanoseconds.milliseconds(4)
     private static let overdueMax = Nanoseconds.milliseconds(20)
 }

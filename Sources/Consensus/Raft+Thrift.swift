@@ -65,10 +65,12 @@ extension Raft {
         preference = healthy + others
     }
 
+    /// Whether a peer can be expected to acknowledge the next append with its usual latency.
     @inline(__always)
     private func isHealthy(_ position: Int) -> Bool {
-        progress[position].isHealthy(
-            now: clock, silenceMax: Nanoseconds(options.heartbeatInterval.rawValue * 3))
+        progress[position].isConnected && !progress[position].isResyncing && progress[position].state == .replicate
+            && clock - progress[position].lastHeard < Nanoseconds(options.heartbeatInterval.rawValue * 3)
+            && clock < progress[position].overdueAt
     }
 
     /// Notes which peers have unsent entries, and since when.
@@ -85,7 +87,7 @@ extension Raft {
 
     /// Counts a frame with entries that was sent to a peer.
     mutating func noteFrame(to position: Int) {
-        if progress[position].isNeeded { (framesToNeeded, lastFrameToNeededAt) = (framesToNeeded + 1, clock) }
+        if progress[position].isNeeded { framesToNeeded += 1 }
         if progress[position].nextIndex > log.lastIndex { progress[position].unsentSince = nil }
     }
 
@@ -108,10 +110,14 @@ extension Raft {
         return batchDeadline(since: since)
     }
 
-    /// A batch grows only while appends keep flowing. If they stop, the clients may be waiting for this peer: the leader's own disk
-    /// may be slow, or a client has sent WAIT.
+    /// A batch grows only while entries keep committing. If they stop, the commit may be waiting for this peer, because the
+    /// leader's own disk is slow.
     @inline(__always)
     private func batchDeadline(since: Instant) -> Instant {
-        min(max(since, lastFrameToNeededAt) + options.thriftyDelay, since + options.thriftyDelayMax)
+        var delay: Nanoseconds = options.thriftyDelay
+        for position in progress.indices where progress[position].isNeeded && !progress[position].inFlight.isEmpty {
+            delay = Nanoseconds(options.thriftyDelay.rawValue * 4)
+        }
+        return min(max(since, lastCommitAt) + delay, since + options.thriftyDelayMax)
     }
 }

@@ -94,8 +94,8 @@ package struct Raft: Sendable {
     var preference: [Int] = []
     /// The number of appends with entries that were sent to needed peers (`Progress.isNeeded`).
     var framesToNeeded: UInt64 = 0
-    /// When the last of them was sent.
-    var lastFrameToNeededAt: Instant = Instant(nanoseconds: 0)
+    /// When this member last advanced the commit index as the leader.
+    var lastCommitAt: Instant = Instant(nanoseconds: 0)
     /// The leadership transfer in progress.
     var transfer: Transfer?
 
@@ -267,6 +267,7 @@ package struct Raft: Sendable {
         if role == .leader {
             checkSafety(index >= termStart, "a leader commits by an entry of its own term")
             if index >= termStart { canServe = true }
+            lastCommitAt = clock
             var next = commitIndex
             while next < index {
                 next = next.next

@@ -24,11 +24,12 @@ package struct RaftOptions: Sendable {
     /// Whether voters that a quorum does not need get their entries in larger batches (`Raft+Thrift`).
     package var thrifty = true
     /// Such a batch is sent once this many frames have gone to the needed voters.
-    package var thriftyBatchFrames = 16
-    /// Such a batch is also sent once the needed voters have got no frame for this long.
+    package var thriftyBatchFrames: Int = 64
+    /// Such a batch is also sent once nothing has been committed for this long, or four times as long while the needed voters
+    /// have an append in flight.
     package var thriftyDelay: Nanoseconds = .microseconds(1500)
     /// Such a batch is sent at most this long after its oldest entry was appended.
-    package var thriftyDelayMax: Nanoseconds { Nanoseconds(thriftyDelay.rawValue * 4) }
+    package var thriftyDelayMax: Nanoseconds { Nanoseconds(thriftyDelay.rawValue * 16) }
     /// If a read round is not confirmed within this time, the leader also asks the peers that it skipped.
     package var readRoundTimeout: Nanoseconds = .milliseconds(4)
     /// The most read requests that this member may have pending. Further ones fail immediately.

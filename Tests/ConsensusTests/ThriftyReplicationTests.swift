@@ -42,17 +42,17 @@ import Testing
         #expect(member.raft.nextDeadline > member.now.instant + .milliseconds(10))
     }
 
-    @Test func theDelayedBatchIsSentWithTheSixteenthAppend() {
+    @Test func theDelayedBatchIsSentWithTheSixtyFourthAppend() {
         var member = serving()
-        for _ in 0..<15 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
+        for _ in 0..<63 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
         _ = member.propose("x")
         member.drain()
         #expect(member.appends(to: 2).map(\.entries.count) == [1])
-        #expect(member.appends(to: 3).map(\.entries.count) == [16])
+        #expect(member.appends(to: 3).map(\.entries.count) == [64])
     }
 
-    @Test(arguments: [(2, 2500), (5, 5500), (6, 6000)] as [(Int, UInt64)])
-    func theDelayedBatchWaitsOnlyWhileAppendsFlow(appends: Int, microseconds: UInt64) {
+    @Test(arguments: [(2, 2500), (23, 23_500), (24, 24_000)] as [(Int, UInt64)])
+    func theDelayedBatchWaitsOnlyWhileEntriesCommit(appends: Int, microseconds: UInt64) {
         var member = serving()
         let due = member.now.instant + .microseconds(microseconds)
         for number in 0..<appends {
@@ -63,6 +63,23 @@ import Testing
         #expect(member.raft.nextDeadline == due)
         member.pass(due - member.now.instant)
         #expect(member.appends(to: 3).map(\.entries.count) == [appends])
+    }
+
+    /// The leader's disk is stuck, so a commit needs both followers.
+    @Test(arguments: [false, true]) func theDelayedBatchIsSentWhenCommitsStall(whileAppendsFlow: Bool) {
+        var member = serving()
+        let due = member.now.instant + .microseconds(whileAppendsFlow ? 6000 : 1500)
+        _ = member.propose("x")
+        member.drain()
+        for index in UInt64(2)...(whileAppendsFlow ? 6 : 2) {
+            member.pass(.milliseconds(1))
+            if whileAppendsFlow { _ = member.propose("x") }
+            member.accept(index, from: 2)
+            #expect(member.appends(to: 3).isEmpty)
+        }
+        #expect(member.raft.commitIndex == LogIndex(1) && member.raft.nextDeadline == due)
+        member.pass(due - member.now.instant)
+        #expect(member.appends(to: 3).map(\.entries.count) == [whileAppendsFlow ? 6 : 1])
     }
 
     @Test func nonThriftyReplicationSendsEachAppendToEveryVoter() {

@@ -20,6 +20,13 @@ import Testing
         #expect(cluster.ask("SET a 1\r\nWAIT 2 0\r\nWAITAOF 1 2 0", machine) == "+OK\r\n:2\r\n*2\r\n:1\r\n:2\r\n")
     }
 
+    @Test(arguments: [0, 1, 2]) func waitMakesTheLeaderSendItsDelayedBatch(offset: Int) throws {
+        let cluster = try MiniCluster(3) { $0.raft.thriftyDelay = .milliseconds(1000) }
+        let machine = cluster.machines[(cluster.elect() + offset) % 3]
+        cluster.run(milliseconds: 2000)
+        #expect(cluster.ask("SET a 1\r\nWAIT 2 0", machine, milliseconds: 2) == "+OK\r\n:2\r\n")
+    }
+
     @Test(arguments: [0, 1]) func waitBlocksUntilALaggingNodeHasTheWrite(offset: Int) {
         let machine = cluster.machines[(leader + offset) % 3]
         let lagging = cluster.machines[(leader + 2) % 3]

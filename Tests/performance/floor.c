@@ -3,7 +3,7 @@
 //     floor PORT DIRECTORY write|confirm|lease REQUEST_BYTES VALUE_BYTES
 //
 // It counts requests by their fixed size. It doesn't parse, copy, checksum or store them, and it has no timers.
-//   write    One batch is in flight. It goes to one follower at once, and to the other after 16 batches or 2 MiB. Each process
+//   write    One batch is in flight. It goes to one follower at once, and to the other after 64 batches or 2 MiB. Each process
 //            writes it as kvd does: whole blocks into a zeroed file, with O_DIRECT, O_DSYNC and io_submit. Two of three commit it.
 //   confirm  A batch of reads waits for a round trip to one follower.
 //   lease    Reads are answered at once.
@@ -166,7 +166,7 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
             if (is_writing_mode) end = (end + BLOCK - 1) / BLOCK * BLOCK;
             *(long *)AT(sealed) = due[0] = end;
             sealed = end, end += 8;
-            if (is_writing_mode && (++batches % 16 == 0 || sealed - due[1] >= RING / 8)) due[1] = sealed;
+            if (is_writing_mode && (++batches % 64 == 0 || sealed - due[1] >= RING / 8)) due[1] = sealed;
             in_flight = open, open = (struct batch){0};
         }
         for (int peer = 0; peer < 2; peer++) {

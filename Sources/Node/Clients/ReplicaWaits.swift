@@ -133,6 +133,8 @@ final class ReplicaWaits: NodeComponent {
             guard peers[place].confirmed < index, peers[place].probeAt <= now else { continue }
             peers[place].probeAt = now + ReplicaWaits.retryInterval
             send(LogProbe(isConfirmation: false, index: target, term: term), to: member)
+            // The leader would otherwise keep batching the entries for a peer outside its preferred quorum.
+            replica.announceCommit(to: member)
         }
     }
 
@@ -157,6 +159,7 @@ final class ReplicaWaits: NodeComponent {
             peers[place].probeAt = context.now.instant
         } else {
             peers[place].asked = probe
+            for other in transport.peers { replica.announceCommit(to: other.id) }
         }
     }
 
