@@ -145,7 +145,7 @@ static inline int coracle_aio_write(
 
 /// Whether a request has ended, seen without a system call: a context is the address of the ring that the kernel fills.
 static inline int coracle_aio_has_ended(aio_context_t context) {
-    // id, nr, head, tail, magic, ...: part of the kernel's interface, told by the magic number.
+    // The header has id, nr, head, tail, magic, compat_features, incompat_features and header_length (fs/aio.c).
     const unsigned *ring = (const unsigned *)(uintptr_t)context;
     if (ring[4] != 0xa10a10a1) return 1;
     return __atomic_load_n(&ring[2], __ATOMIC_ACQUIRE) != __atomic_load_n(&ring[3], __ATOMIC_ACQUIRE);
@@ -153,6 +153,13 @@ static inline int coracle_aio_has_ended(aio_context_t context) {
 
 /// Takes the result of one request that has ended: 1 and its result, 0 when none has, -1 with errno. Waits for one if `waits`.
 static inline int coracle_aio_take(aio_context_t context, int waits, long long *result) {
+    // The results follow the ring's header, which `coracle_aio_has_ended` describes. Taking one there saves the system call.
+    unsigned *ring = (unsigned *)(uintptr_t)context;
+    if (ring[4] == 0xa10a10a1 && ring[6] == 0 && coracle_aio_has_ended(context)) {
+        *result = ((const struct io_event *)((const char *)ring + ring[7]))[ring[2]].res;
+        __atomic_store_n(&ring[2], (ring[2] + 1) % ring[1], __ATOMIC_RELEASE);
+        return 1;
+    }
     struct io_event event;
     struct timespec none = {0, 0};
     int count = (int)syscall(SYS_io_getevents, context, waits ? 1L : 0L, 1L, &event, waits ? (struct timespec *)0 : &none);

@@ -192,6 +192,9 @@ package final class Node {
         components.entries.isHeldBack && context.now.instant - components.recorder.bypassedLogAt > .milliseconds(10)
     }
 
+    /// Whether the next turn would apply entries. The driver may then end that turn at once, without polling for events.
+    package var hasEntriesToApply: Bool { !components.applier.committed.isEmpty && !components.replica.holdsBackReads }
+
     /// The unsent frames for a peer; nil if the link is gone.
     package func output(of link: PeerLinkID) -> PeerOutput? { peerLink(link)?.output }
 

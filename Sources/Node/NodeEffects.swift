@@ -5,7 +5,8 @@ import Storage
 /// What a driver must do at the end of a turn, in this order:
 /// 1. send the peers' output (`peerOutput`), one write per link;
 /// 2. send the clients' output (`clientOutput`), one write per connection;
-/// 3. execute `disk` in order; a log write may run inline, and its completion is then the next turn's first event;
+/// 3. execute `disk` in order; a log write may run inline, and its completion is then the next turn's first event. A driver
+///    whose writes don't block may do this before step 2;
 /// 4. close, dial, log.
 ///
 /// Output stays in the node's buffers: the driver gets them from `Node.output(of:)` and consumes what the socket accepted.

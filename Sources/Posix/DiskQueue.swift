@@ -81,6 +81,9 @@ package final class DiskQueue {
     /// Nil if the kernel or the file system does not support it, or the mode does not use it.
     private var asyncWriter: AsyncWriter?
 
+    /// Whether `advance` starts log writes without waiting for them.
+    package var writesAsynchronously: Bool { asyncWriter != nil || !modeChooser.isInline }
+
     /// Signalled when a thread has a result or an async write has completed.
     package var descriptor: Int32 { reports.descriptor }
 
@@ -161,10 +164,7 @@ package final class DiskQueue {
     package func takeFinished() throws(DiskFailure) -> [Finished] {
         if let asyncWriter, asyncWriter.hasFinished, let (write, result) = asyncWriter.takeFinished() { try take(write, result) }
         for report in reports.takeAll() { try take(report) }
-        if finished.isEmpty { return [] }
-        let result = finished
-        finished.removeAll(keepingCapacity: true)
-        return result
+        return exchange(&finished, with: [])
     }
 
     private func canBegin(_ action: DiskOperation.Action) -> Bool {

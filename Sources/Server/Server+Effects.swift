@@ -9,6 +9,9 @@ extension Server {
         // Log first, so that a failure below does not lose the node's messages.
         for line in effects.log { logger.log(line) }
         for link in effects.peerOutput { sendOutput(of: link) }
+        disk.submit(effects.disk)
+        // The disk then works while the replies are sent.
+        if disk.writesAsynchronously { try disk.advance() }
         if effects.clientOutput.count > 1 { sendBatched() }
         for connection in effects.clientOutput { sendOutput(of: connection) }
         for connection in effects.awaitArrival {
@@ -21,7 +24,6 @@ extension Server {
             awaited[connection] = place
             notifyIfOutputSent(connection, buffer)
         }
-        disk.submit(effects.disk)
         try disk.advance()
         for (connection, afterOutput) in effects.closeClients { closeClient(connection, afterOutput: afterOutput) }
         for link in effects.closePeers { closePeer(link) }

@@ -18,9 +18,9 @@ import Storage
 /// 1. wait for events, at most until the node's next deadline;
 /// 2. deliver finished disk operations, then socket events, then `turnEnded`;
 /// 3. send the peers' output, then the clients' output, with one write each;
-/// 4. start disk operations; an inline log write completes here;
+/// 4. start disk operations, before the clients' output if none of them can block; an inline log write completes here;
 /// 5. close connections and dial peers;
-/// 6. if the log write has completed, deliver that immediately and repeat steps 3 to 5.
+/// 6. if the log write has completed or entries have committed, deliver `turnEnded` again and repeat steps 3 to 5.
 ///
 /// Single-threaded. Anything that blocks for longer than a log write on a fast disk runs on the threads of `DiskQueue` and
 /// `Resolver`.
@@ -168,9 +168,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             expire()
             endTurn()
             try executeEffects()
-            // Deliver a completed log write without waiting for the next turn. After a long turn, however, read from the peers
-            // first, so that no timeout fires spuriously.
-            if !didSendBusyKeepalives, try deliverFinished() {
+            // Deliver a completed log write and apply new commits without polling. After a long turn, however, read from the
+            // peers first, so that no timeout fires spuriously.
+            if !didSendBusyKeepalives, try deliverFinished() || end == nil && handler.hasEntriesToApply {
                 endTurn()
                 try executeEffects()
             }

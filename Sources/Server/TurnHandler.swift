@@ -9,6 +9,8 @@ package protocol TurnHandler: AnyObject {
     var nextDeadline: Instant { get }
     /// Whether client polling may be deferred for a moment.
     var canDeferClientPolling: Bool { get }
+    /// Whether another `turnEnded` would apply committed entries.
+    var hasEntriesToApply: Bool { get }
     /// Whether the free disk space must be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
     /// The number of shards in the cluster, which raises the limit for peer connections.
@@ -23,6 +25,7 @@ package protocol TurnHandler: AnyObject {
 }
 
 extension TurnHandler {
+    package var hasEntriesToApply: Bool { false }
     package var wantsDiskMeasurement: Bool { false }
     package var shardCount: Int { 1 }
 }

@@ -297,7 +297,7 @@ package final class WriteAheadLog {
             groups[slot(of: place.group)].locations.append(place.index, at: location)
         }
         durable.append(contentsOf: frame.durable)
-        retired.append(contentsOf: frame.retiredSegments)
+        if !frame.retiredSegments.isEmpty { retired.append(contentsOf: frame.retiredSegments) }
         frame.releasePayload()
         if pool.count < 3, frame.block.buffer.capacity <= PendingFrame.keptBytes { pool.append(frame) }
     }
