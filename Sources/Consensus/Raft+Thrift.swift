@@ -116,7 +116,7 @@ extension Raft {
     private func batchDeadline(since: Instant) -> Instant {
         var delay: Nanoseconds = options.thriftyDelay
         for position in progress.indices where progress[position].isNeeded && !progress[position].inFlight.isEmpty {
-            delay = Nanoseconds(options.thriftyDelay.rawValue * 4)
+            delay = Nanoseconds(options.thriftyDelay.rawValue * 2)
         }
         return min(max(since, lastCommitAt) + delay, since + options.thriftyDelayMax)
     }

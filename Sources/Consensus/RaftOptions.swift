@@ -25,7 +25,7 @@ package struct RaftOptions: Sendable {
     package var thrifty = true
     /// Such a batch is sent once this many frames have gone to the needed voters.
     package var thriftyBatchFrames: Int = 64
-    /// Such a batch is also sent once nothing has been committed for this long, or four times as long while the needed voters
+    /// Such a batch is also sent once nothing has been committed for this long, or twice as long while the needed voters
     /// have an append in flight.
     package var thriftyDelay: Nanoseconds = .microseconds(1500)
     /// Such a batch is sent at most this long after its oldest entry was appended.

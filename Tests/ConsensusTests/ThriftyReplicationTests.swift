@@ -68,10 +68,10 @@ import Testing
     /// The leader's disk is stuck, so a commit needs both followers.
     @Test(arguments: [false, true]) func theDelayedBatchIsSentWhenCommitsStall(whileAppendsFlow: Bool) {
         var member = serving()
-        let due = member.now.instant + .microseconds(whileAppendsFlow ? 6000 : 1500)
+        let due = member.now.instant + .microseconds(whileAppendsFlow ? 3000 : 1500)
         _ = member.propose("x")
         member.drain()
-        for index in UInt64(2)...(whileAppendsFlow ? 6 : 2) {
+        for index in UInt64(2)...(whileAppendsFlow ? 3 : 2) {
             member.pass(.milliseconds(1))
             if whileAppendsFlow { _ = member.propose("x") }
             member.accept(index, from: 2)
@@ -79,7 +79,7 @@ import Testing
         }
         #expect(member.raft.commitIndex == LogIndex(1) && member.raft.nextDeadline == due)
         member.pass(due - member.now.instant)
-        #expect(member.appends(to: 3).map(\.entries.count) == [whileAppendsFlow ? 6 : 1])
+        #expect(member.appends(to: 3).map(\.entries.count) == [whileAppendsFlow ? 3 : 1])
     }
 
     @Test func nonThriftyReplicationSendsEachAppendToEveryVoter() {
