@@ -8,9 +8,7 @@ import PackageDescription
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
-    .unsafeFlags(
-        ["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"],
-        .when(configuration: .release)),
+    .unsafeFlags(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
     // Release builds skip work that debug builds, and so all tests, already do (docs/decisions/0055-release-builds.md).
     .unsafeFlags(
         [
@@ -28,6 +26,9 @@ let linking: LinkerSetting =
 
 /// For command line code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+
+/// For small modules in which unoptimized tests would spend much of their time (docs/decisions/0055-release-builds.md).
+let optimized: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
 
 func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = [], _ own: [SwiftSetting] = []) -> Target
 {
@@ -99,16 +100,16 @@ let package = Package(
         .systemLibrary(name: "CIntrinsics", path: "Sources/CIntrinsics"),
 
         // Pure modules: no I/O, no clock, no randomness of their own. Dependencies point down only.
-        library("Base", ["CIntrinsics"]),
-        library("RESP", ["Base"]),
-        library("Consensus", ["Base"]),
+        library("Base", ["CIntrinsics"], optimized),
+        library("RESP", ["Base"], optimized),
+        library("Consensus", ["Base"], optimized),
         library("Lua", ["Base"]),
         library("Database", ["Base", "RESP"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
         library("Commands", ["Base", "RESP", "Database", "Scripting"]),
-        library("DistributedSnapshot", ["Base"]),
+        library("DistributedSnapshot", ["Base"], optimized),
         library("HTTP", ["Base"]),
-        library("Storage", ["Base", "Consensus"]),
+        library("Storage", ["Base", "Consensus"], optimized),
         library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
         library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
 
