@@ -40,6 +40,20 @@ package struct Model: Sendable {
 
     package init() {}
 
+    /// A model without a log, for `executeAlone`. Its clock stays at this time, in milliseconds.
+    package init(frozenAt time: Int) { data.now = time }
+
+    /// Executes an operation of the only client. It must not block.
+    package mutating func executeAlone(_ content: StoreOperation.Content, in database: Int, usesRESP3: Bool) -> Answer {
+        let operation: StoreOperation = StoreOperation(content: content, database: database, usesRESP3: usesRESP3)
+        guard let answer = execute(operation, by: ClientID(node: 1, incarnation: 1, connection: 1), userID: 0) else {
+            preconditionFailure("no other client could unblock \(content)")
+        }
+        data.removeExpired()
+        settle()
+        return answer
+    }
+
     /// Applies the next entry, and returns what the clients must receive, in order.
     package mutating func apply(_ entry: LogEntry) -> [(client: ClientID, output: Output)] {
         index = entry.index
@@ -81,6 +95,8 @@ package struct Model: Sendable {
         guard commands.allSatisfy(isReadOnly) else { return nil }
         var copy: Model = self
         copy.data.bypassesLog = true
+        // DISCARD and EXECABORT end a connection's watches at once, but the log removes them later.
+        copy.watches.remove { $0 == client }
         return copy.execute(operation, by: client, userID: userID)
     }
 
