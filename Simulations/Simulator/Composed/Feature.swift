@@ -31,8 +31,23 @@ extension Feature {
     func drawStep(_ draw: Draw) -> [Words] { drawCommand(draw).map { [$0] } ?? [] }
 }
 
+/// A client's random numbers, and the state that its commands are aimed at.
+protocol Drawing {
+    var client: Client { get }
+    var model: Model { get }
+    var database: Int { get }
+}
+
+extension Drawing {
+    func number(_ bounds: ClosedRange<Int>) -> Int { bounds.lowerBound + client.random.index(below: bounds.count) }
+
+    func oneIn(_ count: UInt64) -> Bool { client.random.chance(1, in: count) }
+
+    func choice<Element>(_ choices: [Element]) -> Element { client.random.choice(of: choices) }
+}
+
 /// What a feature needs to draw commands for one client.
-struct Draw {
+struct Draw: Drawing {
     let client: Client
     let conversation: Conversation
     /// The latest state, so that commands can be aimed at what exists.
@@ -42,11 +57,7 @@ struct Draw {
     /// The client is woken by an entry that has just been committed, and sends only an urgent step.
     var isReaction: Bool = false
 
-    func number(_ bounds: ClosedRange<Int>) -> Int { bounds.lowerBound + client.random.index(below: bounds.count) }
-
-    func oneIn(_ count: UInt64) -> Bool { client.random.chance(1, in: count) }
-
-    func choice<Element>(_ choices: [Element]) -> Element { client.random.choice(of: choices) }
+    var database: Int { conversation.session.database }
 
     /// For a feature that nests commands but can't be nested in itself.
     func without(_ feature: any Feature) -> Draw {

@@ -62,7 +62,7 @@ extension RunOptions {
         options.faultWeights.removeAll { $0.kind == .corruptReplica }
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
-            CacheApplication.name,
+            CacheApplication.name, ModelApplication.name,
         ]
         return options
     }

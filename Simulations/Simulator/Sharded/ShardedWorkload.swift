@@ -76,6 +76,7 @@ final class ShardedWorkload: Component {
             ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
+            ModelApplication.self,
         ]
     }
 
