@@ -9,7 +9,7 @@ let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
     .unsafeFlags(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
-    // Release builds skip work that debug builds, and so all tests, already do (docs/decisions/0055-release-builds.md).
+    // Release builds skip work that debug builds, and so most tests, already do (docs/decisions/0055-release-builds.md).
     .unsafeFlags(
         [
             "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only",
