@@ -38,6 +38,8 @@ struct Request {
     /// Whether the runs have several shards.
     var isSharded: Bool
     var shards: Int?
+    /// Runs only the drills whose names start with this.
+    var drill: String?
     /// The directory of the snapshot that each run starts from, and its contents.
     var directory: String?
     var cut: CutFiles?
@@ -66,6 +68,7 @@ struct Request {
         if statefulClients { text += " --stateful-clients" }
         if isQuiet { text += " --quiet-cluster" }
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
+        if let drill { text += " --drill '\(drill)'" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -78,6 +81,7 @@ struct Request {
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
+        (options.runsDrills, options.onlyDrills) = (drill != nil || !isQuiet && planted == nil && cut == nil, drill)
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
@@ -263,6 +267,12 @@ func main() -> Int32 {
     let shards = Option<Int>("shards", help: "Like --sharded, with this number of shards.") {
         (2...250).contains($0) ? nil : "a number from 2 to 250"
     }
+    let drill: Option<String> = Option(
+        "drill", placeholder: "name", help: "Run only the drills whose names start with this; '' for all of them."
+    ) { start in
+        let names: [String] = Exercise.all.map(\.name)
+        return names.contains { $0.hasPrefix(start) } ? nil : "the start of one of " + names.joined(separator: ", ")
+    }
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
@@ -298,7 +308,7 @@ func main() -> Int32 {
         version: Version.line(program: "kvsim"),
         declares: [
             seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, sharded, shards, from,
-            jobs,
+            drill, jobs,
             trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
@@ -315,7 +325,7 @@ func main() -> Int32 {
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
             statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet],
             isSharded: values[sharded] || values[ifGiven: shards] != nil || values[ifGiven: fault]?.isSharded == true,
-            shards: values[ifGiven: shards],
+            shards: values[ifGiven: shards], drill: values[ifGiven: drill],
             directory: values[ifGiven: from],
             isJSON: values[json],
             jobs: values[jobs],

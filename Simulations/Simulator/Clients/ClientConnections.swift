@@ -43,6 +43,10 @@ final class ClientConnections: Component {
         case .snapshots, .lastSnapshot: if options.isSharded { target = client.random.choice(of: world.group(.first)).index }
         default: break
         }
+        dial(target, from: client)
+    }
+
+    func dial(_ target: Int, from client: Client) {
         client.isConnecting = true
         client.epoch += 1
         let wait = network.drawRoundTrip()

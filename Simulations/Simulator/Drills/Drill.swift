@@ -1,25 +1,15 @@
 import Base
 import Consensus
+import Database
 import Node
 import Storage
 
 /// A small cluster with constant, short latencies, in which one thing happens at a time. Random faults show that nothing goes
 /// wrong. A drill shows that the right thing happens, on time and without waste: a missed send is not hidden by a timer or by the
 /// next command. Every bound comes from the options, and the checkers of an ordinary run are active too.
-final class Drill {
-    typealias Exercise = (name: String, run: (Drill) -> () throws(Violation) -> Void)
-
-    private static var exercises: [Exercise] {
-        [
-            ("idle", idle), ("traffic", traffic), ("slow follower", slowFollower), ("transfer", transfer),
-            ("leader crash", leaderCrash), ("isolated leader", isolatedLeader), ("link reset", linkReset),
-            ("broken link", brokenLink), ("shutdown", shutdown), ("wrong peer", wrongPeer), ("catch-up", catchUp),
-            ("compaction", compaction), ("full disks", fullDisks), ("snapshot files", snapshotFiles),
-            ("failed snapshots", failedSnapshots), ("log export", logExport), ("RDB download", rdbDownload),
-            ("membership", membership), ("damaged files", damagedFiles), ("replica waits", replicaWaits),
-        ]
-    }
-
+///
+/// Each `DrillSuite` is a subclass.
+class Drill {
     /// Enough for a few round trips and disk writes, and far less than a heartbeat interval.
     let promptly: Nanoseconds = .milliseconds(4)
     let keepaliveInterval: Nanoseconds = .milliseconds(250)
@@ -31,74 +21,52 @@ final class Drill {
     var data: [String: String] = [:]
     /// By machine and `Machine.generation`.
     private var clients: [[UInt64]: Client] = [:]
+    private var requestCount: UInt64 = 0
+    private var terminals: [Terminal] = []
 
-    /// Runs two of the exercises. Consecutive seeds take turns, so ten seeds cover them all.
-    static func run(after main: World) throws(Violation) {
-        let all: [Exercise] = exercises
-        for turn in 0..<2 {
-            let exercise: Exercise = all[(Int(main.options.seed % UInt64(all.count)) * 2 + turn) % all.count]
-            let drill: Drill = Drill(seed: main.options.seed &* 32 &+ UInt64(turn), changesMembers: exercise.name == "membership")
-            main.note("another cluster runs the drill '\(exercise.name)'")
-            drill.world.tracer = main.tracer
-            let began: Instant = drill.world.time
-            defer {
-                main.trace.add(drill.world.trace.value)
-                main.statistics.drillMicroseconds += (drill.world.time - began).rawValue / 1000
-            }
-            do throws(Violation) {
-                try drill.begin()
-                try exercise.run(drill)()
-                try drill.finish()
-            } catch {
-                throw Violation(error.kind, "drill '\(exercise.name)': \(error.message)")
-            }
-        }
-    }
+    /// Changes the options for all exercises of a suite. The default is one shard of three nodes with default options.
+    class func configure(_ options: inout RunOptions, _ random: inout RandomGenerator) {}
 
-    private init(seed: UInt64, changesMembers: Bool) {
-        random = RandomGenerator(seed: seed ^ 0x6472_696C_6C)
-        var options: RunOptions = RunOptions.quiet(
-            seed: seed, nodes: random.choice(of: [3, 3, 5]), duration: .milliseconds(1_000_000))
-        (options.isScripted, options.continuesFromCuts, options.faultDuration) = (true, false, .milliseconds(10))
-        (options.changesMembers, options.takesSnapshots) = (changesMembers, !changesMembers)
-        options.raft.heartbeatInterval = .milliseconds(random.choice(of: [50, 100]))
-        options.raft.thrifty = random.chance(2, in: 3)
-        options.raft.inFlightMax = random.choice(of: [1, 3])
-        options.raft.appendBytesMax = random.choice(of: [3_000, 1 << 20])
-        options.raft.cacheBytesMax = random.choice(of: [1, 64 << 20])
-        options.log = LogOptions(segmentBytes: 16 * 4096)
-        options.stateFiles = StateFileOptions()
-        (options.stateFiles.logBytesMin, options.stateFiles.tailBytes) = (128 << 10, random.choice(of: [0, 128 << 10]))
-        (options.stateFiles.chunkBytes, options.stateFiles.fetchChunkBytes) = (8192, 8192)
-        options.stateFiles.retryDelay = .milliseconds(500)
-        options.reportsOwnCloses = random.chance(1, in: 2)
+    required init(_ options: RunOptions, random: RandomGenerator) {
+        self.random = random
         simulation = Simulation(options)
         world = simulation.world
         wire = PeerTap(world)
         simulation.network.tap = wire
     }
 
-    private func begin() throws(Violation) {
+    /// Starts the cluster, and waits until it is idle.
+    func begin() throws(Violation) {
         try simulation.begin()
         try elect()
         try expect("the newest cluster version", within: keepaliveInterval * 3) {
             running.allSatisfy { $0.node?.machine.clusterVersion == .newest }
         }
-        for machine in machines { try write(at: machine) }
+        if world.options.isSharded { try wait(keepaliveInterval) }
         try settle()
-        try require(machines.allSatisfy { $0.warningCount == 0 }, "a node logs a warning while a new cluster starts")
+        // A node that other machines can reach warns that it has no password.
+        for line in machines.flatMap(\.harness.log) where line.level >= .warning && !line.message.hasSuffix("requirepass") {
+            throw Violation(.drill, "a node of a new cluster warns: \(line.message)")
+        }
     }
 
-    private func finish() throws(Violation) {
+    /// After the exercise, no client has unexpected input, the running nodes work and agree, and nothing has leaked.
+    func finish() throws(Violation) {
         try settle()
+        for terminal in terminals { try terminal.finish() }
         for machine in running {
             try write(at: machine)
             for (key, value) in data.sorted(by: <).prefix(2) { try ask(machine, "GET \(key)", gives: .text(value)) }
         }
         try settle()
-        try simulation.checkers.groups[0].state.compareFinalStates()
-        _ = try simulation.advance(by: keepaliveInterval) { simulation.checkers.groups[0].budgets.hasNoLeaks }
-        try require(simulation.checkers.groups[0].budgets.hasNoLeaks, world.unsettledReason)
+        let groups: [GroupCheckers] = simulation.checkers.groups
+        for group in groups { try group.state.compareFinalStates() }
+        // Shards confirm each other's replies with their keepalives.
+        let deadline: Instant = world.time + keepaliveInterval * (world.options.isSharded ? 8 : 1)
+        while !groups.allSatisfy(\.budgets.hasNoLeaks) {
+            try require(world.time < deadline, world.unsettledReason)
+            try wait(.milliseconds(25))
+        }
     }
 
     // MARK: the cluster
@@ -106,19 +74,26 @@ final class Drill {
     var raft: RaftOptions { world.options.raft }
     var machines: [Machine] { world.machines }
     var running: [Machine] { machines.filter(\.isUp) }
-    var leader: Machine { world.leader() ?? machines[0] }
-    var followers: [Machine] { running.filter { $0 !== leader } }
+    var leader: Machine { leader(of: 0) }
+    var followers: [Machine] { followers(of: 0) }
     var nodeOptions: NodeOptions { running.compactMap(\.node)[0].options }
     var elections: Int { Int(world.statistics.elections) }
 
     func anyFollower() -> Machine { random.choice(of: followers) }
 
-    /// Whether these nodes follow one leader and have applied its whole log.
+    func group(_ shard: Int) -> [Machine] { world.group(ShardID(shard)) }
+    func leader(of shard: Int) -> Machine { world.leader(of: ShardID(shard)) ?? group(shard)[0] }
+    func followers(of shard: Int) -> [Machine] { group(shard).filter { $0.isUp && $0 !== leader(of: shard) } }
+
+    /// A key that belongs to the shard as long as no slot has moved. Keys with the same `slot` number share a slot.
+    func key(_ name: String, in shard: Int, slot: Int = 0) -> String { world.tag(in: ShardID(shard), number: slot) + name }
+
+    /// Whether each of these nodes follows one of them, and has applied that leader's whole log.
     func agree(_ group: [Machine]) -> Bool {
-        guard let head = world.leader(), let last = head.node?.lastIndex, group.contains(where: { $0 === head }) else {
-            return false
+        group.allSatisfy { machine in
+            guard let head = world.leader(of: machine.shard), group.contains(where: { $0 === head }) else { return false }
+            return machine.seen.appliedIndex == head.node?.lastIndex && machine.node?.raftLeader == head.id
         }
-        return group.allSatisfy { $0.seen.appliedIndex == last && $0.node?.raftLeader == head.id }
     }
 
     /// Waits for an election. Votes may split, so this bound is generous.
@@ -148,7 +123,9 @@ final class Drill {
         one.peerLinks.filter { $0.machines.contains(other.index) && !$0.ends[0].isGone && !$0.ends[1].isGone }
     }
 
-    func isLinked(_ machine: Machine) -> Bool { running.allSatisfy { $0 === machine || !links(machine, $0).isEmpty } }
+    func isLinked(_ machine: Machine) -> Bool {
+        running.allSatisfy { $0 === machine || $0.shard != machine.shard || !links(machine, $0).isEmpty }
+    }
 
     // MARK: checking
 
@@ -160,6 +137,31 @@ final class Drill {
         let isOnTime: Bool = try simulation.advance(by: span, until: isDone)
         if let problem = wire.problem { throw Violation(.drill, problem) }
         try require(isOnTime, "expected \(what()) within \(span.rawValue / 1000) µs")
+    }
+
+    /// `…` in the pattern matches any text.
+    func require(_ found: String, matches pattern: String, _ what: @autoclosure () -> String) throws(Violation) {
+        try require(found.matches(pattern), "\(what()) is '\(found.prefix(2_000))', expected '\(pattern.prefix(2_000))'")
+    }
+
+    func require(_ fields: Fields, _ table: KeyValuePairs<String, any Expectation>) throws(Violation) {
+        for (name, expected) in table {
+            try require(expected.admits(fields[name]), "\(name) is '\(fields[name])', expected \(expected)")
+        }
+    }
+
+    /// Waits until the node has logged exactly one such line since the last call for it.
+    func expectLog(_ machine: Machine, _ level: LogLine.Level, _ pattern: String, within span: Nanoseconds? = nil)
+        throws(Violation)
+    {
+        func isWanted(_ line: LogLine) -> Bool { line.level == level && line.message.matches(pattern) }
+        var searched: Int = 0
+        try expect("the \(level) line '\(pattern)' of node \(machine.id)", within: span ?? promptly) {
+            defer { searched = machine.harness.log.count }
+            return machine.harness.log[searched...].contains(where: isWanted)
+        }
+        try require(machine.harness.log.count(where: isWanted) == 1, "node \(machine.id) repeats '\(pattern)'")
+        machine.harness.log.removeAll(where: isWanted)
     }
 
     func wait(_ span: Nanoseconds) throws(Violation) { _ = try simulation.advance(by: span) { false } }
@@ -174,10 +176,29 @@ final class Drill {
 
     // MARK: clients
 
-    func connect(to machine: Machine) throws(Violation) -> Client {
+    func open(_ machine: Machine, _ listener: ClientListener = .ordinary) throws(Violation) -> Terminal {
+        let terminal: Terminal = Terminal(self, try connect(to: machine, listener), machine)
+        terminals.append(terminal)
+        return terminal
+    }
+
+    func info(_ machine: Machine, _ sections: String) throws(Violation) -> Fields {
+        Fields(try ask(machine, "INFO \(sections)").plain, items: "\n", sides: ":")
+    }
+
+    func get(_ machine: Machine, _ path: String, within span: Nanoseconds? = nil) throws(Violation) -> (status: Int, body: String)
+    {
+        requestCount += 1
+        let id: HTTPRequestID = HTTPRequestID(requestCount)
+        world.post(.event(.httpRequest(id, path: path)), to: machine)
+        try expect("a response to GET \(path)", within: span ?? promptly) { machine.harness.responses[id.rawValue] != nil }
+        return machine.harness.responses.removeValue(forKey: id.rawValue) ?? (0, "")
+    }
+
+    func connect(to machine: Machine, _ listener: ClientListener = .ordinary) throws(Violation) -> Client {
         let client: Client = world.addClient(.scripted, waitsForever: true)
-        client.isRetired = true
-        simulation.connections.connect(client, to: machine.index)
+        (client.isRetired, client.listener) = (true, listener)
+        simulation.connections.dial(machine.index, from: client)
         try expect("a connection to node \(machine.id)", within: promptly) { client.link != nil }
         return client
     }

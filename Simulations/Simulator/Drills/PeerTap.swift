@@ -10,6 +10,9 @@ final class PeerTap: Component {
         let type: PeerFrameType
         let bytes: Int
         let body: Message.Body?
+        let at: Instant
+        /// Empty for a Raft message.
+        let payload: [UInt8]
     }
 
     /// One direction of a link.
@@ -52,7 +55,10 @@ final class PeerTap: Component {
         while let frame = try? PeerFrame.decode(input.view, payloadLimit: PeerFrame.payloadBytesMax, consumed: &size) {
             let message: Message? =
                 frame.type == .raft ? MessageCodec.decode(frame.payload, from: machines[from].id, to: machines[to].id) : nil
-            frames.append(Frame(from: from, to: to, type: frame.type, bytes: size, body: message?.body))
+            frames.append(
+                Frame(
+                    from: from, to: to, type: frame.type, bytes: size, body: message?.body, at: time,
+                    payload: message == nil ? frame.payload.array : []))
             if let message { observe(message, on: stream(link, side), reverse: stream(link, 1 - side)) }
             input.consume(size)
         }

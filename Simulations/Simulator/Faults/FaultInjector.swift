@@ -185,7 +185,7 @@ final class FaultInjector: Component {
         default:
             if victim.isStopping || !victim.isUp { return }
             victim.isStopping = true
-            world.post(.shutdown, to: victim)
+            world.post(.event(.shutdownRequested), to: victim)
         }
     }
 
@@ -298,15 +298,8 @@ final class FaultInjector: Component {
     func skipTime(_ kind: FaultKind) {
         let least: UInt64 = 2_000 << world.faultRandom.next(below: 17)
         let span: Nanoseconds = .milliseconds(least + world.faultRandom.next(below: least))
-        note("\(span.rawValue / 1_000_000) ms are skipped")
-        world.skippedTime = Nanoseconds(world.skippedTime.rawValue + span.rawValue)
-        if kind == .suspendAll { world.suspendedTime = Nanoseconds(world.suspendedTime.rawValue + span.rawValue) }
         latestWallOffset += Int64(span.rawValue / 1000)
-        for machine in machines {
-            if kind == .suspendAll { machine.clock.skip(span) } else { machine.clock.wallOffset += Int64(span.rawValue / 1000) }
-            machine.wakeAt = .never
-            world.scheduleWake(machine)
-        }
+        world.skip(span, suspends: kind == .suspendAll)
     }
 
     /// Crashes the scenario's leader and heals the partition.

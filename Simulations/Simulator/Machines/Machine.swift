@@ -23,8 +23,8 @@ final class Machine {
         case writable(Link, side: Int)
         /// The output that the node was waiting on has been sent.
         case outputSent(Link)
-        case usersFile(ConnectionID, UsersFileJob.Outcome)
-        case shutdown
+        /// An event that holds no bytes and belongs to no socket.
+        case event(NodeEvent)
     }
 
     /// The node's state when the checkers last observed it.
@@ -45,6 +45,7 @@ final class Machine {
     let id: NodeID
     let identity: NodeIdentity
     let disk: SimulatedDisk
+    let harness: NodeHarness = NodeHarness()
     var clock: SimulatedClock
     var random: RandomGenerator
 
@@ -167,7 +168,7 @@ extension Machine.Input {
             .writable(let link, _), .outputSent(let link):
             link.number
         case .closedByItself(let id): machine.peerLinks[Int(id.rawValue) - 1].number
-        case .peerDialFailed, .diskDone, .diskRefused, .diskRead, .usersFile, .shutdown: 0
+        case .peerDialFailed, .diskDone, .diskRefused, .diskRead, .event: 0
         }
     }
 }

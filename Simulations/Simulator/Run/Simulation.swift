@@ -95,11 +95,8 @@ package final class Simulation {
         var violation: Violation?
         let (options, began) = (world.options, world.time)
         do throws(Violation) {
-            try begin()
-            while world.phases.current != .over { try step() }
-            try workloads.keys.checkHistory()
-            for machine in world.machines { try checkers[machine].state.readStateFile(of: machine) }
-            if options.runsDrills, options.planted == nil, world.startingPoint == nil { try Drill.run(after: world) }
+            if options.onlyDrills == nil { try runPhases() }
+            if options.runsDrills { try Exercise.run(after: world) }
         } catch {
             violation = error
             world.note("violation: \(error)")
@@ -113,6 +110,13 @@ package final class Simulation {
             nodeCount: options.nodeCount, shardCount: options.shardCount, hash: world.trace, violation: violation,
             endedAt: world.time,
             statistics: phaseController.finalStatistics())
+    }
+
+    private func runPhases() throws(Violation) {
+        try begin()
+        while world.phases.current != .over { try step() }
+        try workloads.keys.checkHistory()
+        for machine in world.machines { try checkers[machine].state.readStateFile(of: machine) }
     }
 
     /// Starts the nodes and schedules the first events.

@@ -183,6 +183,18 @@ final class World {
         queue.schedule(.wake(machine: machine.index, generation: machine.generation), at: at)
     }
 
+    /// Moves all wall clocks forward. With `suspends`, the monotonic clocks move too, so every timeout expires.
+    func skip(_ span: Nanoseconds, suspends: Bool) {
+        note("\(span.rawValue / 1_000_000) ms are skipped")
+        skippedTime = Nanoseconds(skippedTime.rawValue + span.rawValue)
+        if suspends { suspendedTime = Nanoseconds(suspendedTime.rawValue + span.rawValue) }
+        for machine in machines {
+            if suspends { machine.clock.skip(span) } else { machine.clock.wallOffset += Int64(span.rawValue / 1000) }
+            machine.wakeAt = .never
+            scheduleWake(machine)
+        }
+    }
+
     func recoverDisk(_ machine: Machine) {
         for (number, at) in machine.disk.recover(at: time) {
             queue.schedule(.disk(machine: machine.index, generation: machine.generation, number: number), at: at)

@@ -91,7 +91,7 @@ extension RunOptions {
 
     private mutating func omitUnshardedFeatures() {
         (composedClientCount, readModeClientCount, favouredFeatures) = (0, 0, [])
-        (inspects, runsDrills, mixesReleases) = (false, false, false)
+        (inspects, mixesReleases) = (false, false)
         // A snapshot sends a marker on every link, and the nodes store many more parts.
         snapshotInterval = max(snapshotInterval, .milliseconds(100))
         (changesParameters, node.parameters, latencyBound, hasSlowDisk) = (false, [], nil, false)

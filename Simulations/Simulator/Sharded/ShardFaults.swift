@@ -78,7 +78,7 @@ final class ShardFaults: Component {
         case 0: clusterOperator.askForTransfer(in: shard)
         case 1:
             leader.isStopping = true
-            world.post(.shutdown, to: leader)
+            world.post(.event(.shutdownRequested), to: leader)
         default: try crashes.crashAndRestart(leader)
         }
     }

@@ -3,7 +3,17 @@ import Consensus
 import Node
 
 /// Replication, elections and peer links.
-extension Drill {
+final class ConsensusDrills: ReplicationDrill, DrillSuite {
+    static var exercises: [Exercise] {
+        [
+            exercise("idle", idle), exercise("traffic", traffic), exercise("slowFollower", slowFollower),
+            exercise("replicaWaits", replicaWaits), exercise("transfer", transfer), exercise("leaderCrash", leaderCrash),
+            exercise("isolatedLeader", isolatedLeader), exercise("linkReset", linkReset), exercise("brokenLink", brokenLink),
+            exercise("shutdown", shutdown), exercise("wrongPeer", wrongPeer),
+            exercise("membership", membership) { ($0.changesMembers, $0.takesSnapshots) = (true, false) },
+        ]
+    }
+
     private var linkSilence: Nanoseconds { max(.milliseconds(1_000), raft.electionTimeoutMax * 2) }
     private var logBytes: [Int] { machines.map { $0.disk.durable?.writtenBytes ?? 0 } }
 
@@ -186,7 +196,7 @@ extension Drill {
             let client: Client = try send(machine, drawWrite(), "GET none")
             try expect("a node to take a command", within: promptly) { client.link?.pipes[0].inFlight == 0 }
             machine.isStopping = true
-            world.post(.shutdown, to: machine)
+            world.post(.event(.shutdownRequested), to: machine)
             try expect("the exit of node \(machine.id)", within: promptly * 2) { !machine.isUp }
             try require(client.unshownReplies == [.ok, .null], "a shutdown drops replies")
             client.unshownReplies = []

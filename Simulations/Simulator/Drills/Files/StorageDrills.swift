@@ -6,10 +6,13 @@ import Node
 import Storage
 
 /// The log, state files, disk space, snapshots, and the commands that download them.
-extension Drill {
-    /// Writes a disk block per entry.
-    private func fill(entries: Int) throws(Violation) {
-        for _ in 0..<entries { try write(at: leader, bytes: 3_500, within: .milliseconds(20) + promptly) }
+final class StorageDrills: ReplicationDrill, DrillSuite {
+    static var exercises: [Exercise] {
+        [
+            exercise("catchUp", catchUp), exercise("compaction", compaction), exercise("fullDisks", fullDisks),
+            exercise("damagedFiles", damagedFiles), exercise("logExport", logExport), exercise("rdbDownload", rdbDownload),
+            exercise("snapshotFiles", snapshotFiles), exercise("failedSnapshots", failedSnapshots),
+        ]
     }
 
     /// A follower that was down, or lost its disk, catches up at the speed of the network, with one state file at most.
@@ -131,41 +134,6 @@ extension Drill {
     }
 
     // MARK: the log
-
-    /// The inspector finds what a stopped or idle node has written, and finds a flipped bit.
-    func inspectLog(of machine: Machine, framesAfterSeal: Int = 0) throws(Violation) {
-        func inspect() -> (records: [InspectedRecord], isAccepted: Bool) {
-            var records: [InspectedRecord] = []
-            do throws(StorageError) {
-                let refusal: StorageError? = try LogInspector.inspect(machine.disk, identity: machine.identity) {
-                    records.append($0)
-                }
-                return (records, refusal == nil && !records.contains { if case .bad = $0.verdict { true } else { false } })
-            } catch { return (records, false) }
-        }
-        let (records, isAccepted) = inspect()
-        let isSealed: Bool = records.filter { $0.kind == .frame }.suffix(framesAfterSeal + 1).contains { $0.detail == "seal" }
-        try require(isAccepted && isSealed, "the log of node \(machine.id) is not sealed")
-        let entries: [InspectedRecord] = records.filter { $0.kind == .entry }
-        try require(entries.last?.index == machine.whiteBox.last.index, "the inspector misses the last entry")
-        try require(
-            records.last { $0.kind == .hardState }?.term == machine.whiteBox.hardState.term, "the inspector misses a term")
-        for record in entries {
-            guard let sent = record.index.flatMap({ wire.entries[$0] }), sent.kind == .command else { continue }
-            try require(
-                record.term == sent.term && record.payload == sent.payload.array, "the inspector misreads entry \(sent.index)")
-        }
-        let victim: InspectedRecord = random.choice(of: entries)
-        // Up to 7 bytes at the end are padding.
-        let bit: Int = victim.offset * 8 + random.index(below: (victim.byteCount - 7) * 8)
-        machine.disk.files[FileName(victim.file)]?.flip(bit: bit)
-        defer { machine.disk.files[FileName(victim.file)]?.flip(bit: bit) }
-        let damaged: [InspectedRecord] = inspect().records
-        try require(
-            damaged.filter { $0.kind == .frame && $0.verdict != .good }.map(\.sequence) == [victim.sequence]
-                && damaged.count { $0.kind == .frame } == records.count { $0.kind == .frame },
-            "the inspector does not locate a flipped bit in frame \(victim.sequence)")
-    }
 
     /// KV.SNAPSHOT LOG returns the committed entries, from the cache or the disk.
     func logExport() throws(Violation) {

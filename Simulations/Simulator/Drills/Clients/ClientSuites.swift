@@ -1,0 +1,1 @@
+var clientDrills: [any DrillSuite.Type] { [] }

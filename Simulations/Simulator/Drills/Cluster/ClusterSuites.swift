@@ -1,0 +1,1 @@
+var clusterDrills: [any DrillSuite.Type] { [ConsensusDrills.self] }

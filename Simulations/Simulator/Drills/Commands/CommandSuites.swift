@@ -1,0 +1,1 @@
+var commandDrills: [any DrillSuite.Type] { [] }

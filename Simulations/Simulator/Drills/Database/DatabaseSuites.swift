@@ -1,0 +1,1 @@
+var databaseDrills: [any DrillSuite.Type] { [] }

@@ -1,0 +1,1 @@
+var fileDrills: [any DrillSuite.Type] { [StorageDrills.self] }

@@ -1,0 +1,1 @@
+var moveDrills: [any DrillSuite.Type] { [] }

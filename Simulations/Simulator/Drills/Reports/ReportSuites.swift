@@ -1,0 +1,1 @@
+var reportDrills: [any DrillSuite.Type] { [] }

@@ -1,0 +1,1 @@
+var shardDrills: [any DrillSuite.Type] { [ForwardingDrills.self] }
