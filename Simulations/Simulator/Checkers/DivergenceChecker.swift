@@ -25,12 +25,17 @@ final class DivergenceChecker: GroupComponent {
         guard options.digestCheckInterval != nil,
             group.allSatisfy({ machine in machine.node.map { !isCorrupted($0) && !$0.isResyncing } ?? false })
         else { return }
-        let machine = world.faultRandom.choice(of: group)
+        _ = corrupt(world.faultRandom.choice(of: group))
+    }
+
+    /// Returns false if the node's state can't be changed now.
+    func corrupt(_ machine: Machine) -> Bool {
         guard machine.node?.machine.corrupt(key: ByteView(Self.strayKey), database: Self.strayDatabase) == true
-        else { return }
+        else { return false }
         note("the state of node \(machine.id) is corrupted")
         world.statistics.corruptions += 1
         noteAffected(machine)
+        return true
     }
 
     private func noteAffected(_ machine: Machine) {

@@ -1,1 +1,1 @@
-var fileDrills: [any DrillSuite.Type] { [StorageDrills.self] }
+var fileDrills: [any DrillSuite.Type] { [StorageDrills.self, RebuildDrills.self] }

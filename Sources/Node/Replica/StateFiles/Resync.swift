@@ -9,7 +9,8 @@ import Database
 struct Resync {
     /// Committed entries wait in memory. Above this size the node ignores further appends, like a follower with a slow link.
     static let backlogBytesMax: Int = 8 << 20
-    private static let requestInterval: Nanoseconds = .milliseconds(250)
+    /// Between requests for a state file, and between leadership transfers.
+    static let retryInterval: Nanoseconds = .milliseconds(250)
 
     /// Why the state is wrong. Nil if it was correct and was only freed to make room for the state file.
     private(set) var divergence: String?
@@ -27,7 +28,7 @@ struct Resync {
     /// Whether to ask the leader for a state file now. The request is repeated, because the leader may have to write one first.
     mutating func takeDueRequest(now: Instant) -> Bool {
         if now < requestAt { return false }
-        requestAt = now + Resync.requestInterval
+        requestAt = now + Resync.retryInterval
         return true
     }
 }

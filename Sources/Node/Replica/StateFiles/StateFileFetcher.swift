@@ -17,6 +17,8 @@ final class StateFileFetcher: NodeComponent {
     private let installer: StateInstaller
     /// After a failure, no fetch begins before this instant.
     private var retryAt: Instant = Instant(nanoseconds: 0)
+    private var rebuildAt: Instant = Instant(nanoseconds: 0)
+    private var transferAt: Instant = Instant(nanoseconds: 0)
 
     init(
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ store: StateFileStore,
@@ -33,6 +35,7 @@ final class StateFileFetcher: NodeComponent {
 
     func afterProposing() {
         installer.freeRetiredState()
+        if replica.resync != nil && store.fetching?.isComplete != true { rebuildIfElected() }
         if replica.resync != nil { continueResync() }
         if let fetching = store.fetching { advance(fetching) }
     }
@@ -62,6 +65,14 @@ final class StateFileFetcher: NodeComponent {
             IncomingStateFile(from: peer, index: index, clusterID: context.options.clusterID, began: context.now.instant))
     }
 
+    /// The other nodes of the quorum may have no usable state either. Each of them passes the leadership on, so it gets here.
+    private func rebuildIfElected() {
+        if installer.finishRebuild() { return fail("this node has rebuilt its state", retriesAtOnce: true) }
+        if replica.raft.role == .leader, context.now.instant >= rebuildAt, installer.beginRebuild() {
+            rebuildAt = context.now.instant + context.options.stateFiles.retryDelay
+        }
+    }
+
     /// Gives up leadership, and keeps asking the leader for a state file.
     private func continueResync() {
         if replica.raft.role == .leader { return transferLeadershipToAnyPeer() }
@@ -77,10 +88,12 @@ final class StateFileFetcher: NodeComponent {
 
     /// The successor is random, or two resyncing nodes could pass the leadership back and forth.
     private func transferLeadershipToAnyPeer() {
+        if context.now.instant < transferAt { return }
         let peers: [NodeID] = replica.raft.peerIDs
         let first: Int = Int(context.random.next() >> 32)
         for offset in peers.indices {
             if case .started = replica.transferLeadership(to: peers[(first + offset) % peers.count]) {
+                transferAt = context.now.instant + Resync.retryInterval
                 context.isTurnWanted = true
                 return
             }

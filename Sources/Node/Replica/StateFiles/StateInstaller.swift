@@ -87,6 +87,7 @@ final class StateInstaller: NodeComponent {
 
     /// Stops everything that uses the state machine.
     private func beginResync() {
+        verifier.abort("ERR a state file from the leader is replacing this node's state; try again")
         if replica.resync != nil { return }
         replica.beginResync()
         if replica.machine.isSuspended {
@@ -96,7 +97,6 @@ final class StateInstaller: NodeComponent {
         }
         saver.cancelForInstall()
         digests.reset()
-        verifier.abort("ERR a state file from the leader is replacing this node's state; try again")
         context.isTurnWanted = true
     }
 
@@ -113,11 +113,9 @@ final class StateInstaller: NodeComponent {
     ///
     /// The node's own files and log stay until the installation, so a crash in between loses nothing.
     func freeCurrentState() -> Bool {
-        if replica.resync == nil {
-            // Commands that are known to be committed still get their replies.
-            applier.applyCommitted()
-            beginResync()
-        }
+        // Commands that are known to be committed still get their replies.
+        if replica.resync == nil { applier.applyCommitted() }
+        beginResync()
         let machine: StateMachine = replica.machine
         // A snapshot part that is being written would keep the keys alive anyway.
         if machine.openViews > 0 { return false }
@@ -150,6 +148,34 @@ final class StateInstaller: NodeComponent {
         store.replaceAll(with: file)
         context.isTurnWanted = true
     }
+
+    // MARK: rebuilding from this node's own files
+
+    /// Returns false if those files can't give a correct state now.
+    func beginRebuild() -> Bool {
+        // The next entry may have been applied in part, so the new state must include it.
+        let index: LogIndex = replica.machine.appliedIndex.next
+        guard !replica.isDiverged, !verifier.isRunning, index <= replica.raft.commitIndex, canInstall(through: index) else {
+            return false
+        }
+        store.retryUnreadableFile()
+        if store.newestIndex < replica.raft.baseIndex { return false }
+        context.log(.notice, "this node has no state file from a peer; rebuilding its state from its own files")
+        verifier.begin(through: index)
+        return true
+    }
+
+    /// Returns true if the rebuilt state is complete and in use.
+    func finishRebuild() -> Bool {
+        guard let machine = verifier.takeState() else { return false }
+        context.log(.notice, "rebuilt this node's state through entry \(machine.appliedIndex)")
+        replica.applied(through: machine.appliedIndex)
+        replaceState(with: machine)
+        context.isTurnWanted = true
+        return true
+    }
+
+    // MARK: switching
 
     /// Switches to a new state machine. This node's proposals keep their numbers, and the new state records how many of them were
     /// executed.

@@ -4,16 +4,12 @@ import Database
 import RESP
 import Storage
 
-/// DEBUG RELOAD: simulates a restart without stopping the node. The node saves a state file, then reads that file and the log
-/// after it back from disk into a fresh state machine, in slices. The result must have the digest that the live state machine had
-/// when reading began. With NOSAVE, the newest existing file is used, with more of the log.
-///
-/// This detects damage on disk, and any nondeterminism in applying entries.
-final class SelfCheck {
-    let connection: ConnectionID
-    /// The last entry to apply, and the digest expected after it.
+/// Reads a state file and the log after it from disk into a fresh state machine, in slices, as a restart would.
+final class StateReplay {
+    /// For DEBUG RELOAD: its client, and the digest of the live state machine at `target`.
+    var selfCheck: (client: ConnectionID, expected: Digest)?
+    /// The last entry to apply.
     let target: LogIndex
-    let expected: Digest
     /// The state file to start from. It is not deleted while it is being read.
     let file: StateFile?
     /// Nil until the state file is loaded.
@@ -33,11 +29,9 @@ final class SelfCheck {
     /// Bytes read at a time.
     static let bytesAtOnce = 1 << 20
 
-    init(connection: ConnectionID, of machine: StateMachine, from file: StateFile?, options: NodeOptions) {
-        self.connection = connection
+    init(of machine: StateMachine, from file: StateFile?, through target: LogIndex, options: NodeOptions) {
         self.file = file
-        target = machine.appliedIndex
-        expected = machine.digest()
+        self.target = target
         self.machine = file == nil ? StateMachine(seed: machine.seed, table: options.commands, version: .first) : nil
         scriptQuota = options.scriptQuota
         self.machine?.requireScriptDecisions(afterEach: scriptQuota)
