@@ -24,7 +24,7 @@ let linking: LinkerSetting =
     Context.environment["CORACLE_STATIC"] == "1"
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
 
-/// For command line code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
+/// For code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
 
 /// For small modules in which unoptimized tests would spend much of their time (docs/decisions/0055-release-builds.md).
@@ -146,13 +146,17 @@ let package = Package(
             [
                 "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring",
                 "ReferenceModel",
-            ]),
+            ], [.unsafeFlags(["-enable-testing"])]),
+        library(
+            "Drills", path: "Simulations/Drills",
+            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Simulator"],
+            unoptimized),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
             [
                 "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
-                "PlantedFaults", "Simulator",
+                "PlantedFaults", "Simulator", "Drills",
             ], [oneThread]),
 
         fuzzer(),

@@ -12,6 +12,7 @@
 import ArgumentParsing
 import Base
 import Database
+import Drills
 import Glibc
 import Harness
 import Node
@@ -81,7 +82,6 @@ struct Request {
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
-        (options.runsDrills, options.onlyDrills) = (drill != nil || !isQuiet && planted == nil && cut == nil, drill)
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
@@ -91,7 +91,15 @@ struct Request {
     /// The run of one seed.
     func simulation(seed: UInt64) throws(StartingPointError) -> Simulation {
         let options = options(seed: seed)
-        guard let cut else { return Simulation(options) }
+        guard let cut else {
+            let simulation: Simulation = Simulation(options)
+            if let drill {
+                (simulation.drills, simulation.runsOnlyDrills) = (Exercise.all.filter { $0.name.hasPrefix(drill) }, true)
+            } else if planted == nil {
+                simulation.drills = Exercise.share(of: seed)
+            }
+            return simulation
+        }
         var random = RandomGenerator(seed: seed)
         let startingPoint = try StartingPoint(cut.manifest, cut.parts, log: options.log, random: &random)
         return Simulation(options, from: startingPoint)
@@ -181,6 +189,9 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     }
     if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
+    }
+    if request.drill != nil && (request.isQuiet || request.directory != nil || !request.without.isEmpty) {
+        return fail("--drill can't be combined with --quiet-cluster, --from or --without", usageExitCode)
     }
     if request.isSharded
         && (request.isQuiet || request.statefulClients || request.directory != nil || request.fault?.switched != nil)

@@ -35,12 +35,13 @@ import Testing
             "Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Restoring",
             "ReferenceModel",
         ],
+        "Drills": ["Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Simulator"],
         "ReferenceModel": [],
         "Differential": ["Base", "RESP", "Commands", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [
             "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",
-            "Commands", "PlantedFaults", "Simulator",
+            "Commands", "Drills", "PlantedFaults", "Simulator",
             "Storage",
         ],
     ]
@@ -121,7 +122,7 @@ import Testing
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
             LintTests.pure.map { "Sources/\($0)" } + [
-                "Simulations/Simulator", "Simulations/ReferenceModel", "Simulations/Differential",
+                "Simulations/Simulator", "Simulations/Drills", "Simulations/ReferenceModel", "Simulations/Differential",
             ])
         #expect(files.count > 20, "the source files must be found")
         let found = files.flatMap { LintTests.violations($0, LintTests.bannedInPure) }

@@ -50,9 +50,16 @@ import Testing
             Simulation(RunOptions(seed: $0, duration: .milliseconds(800))).run().summary
         }
         // Two workers, so three processes besides this one.
-        let (code, output, _) = try Self.run(["41", "--count", "3", "--jobs", "2", "--duration", "800"])
+        let (code, output, _) = try Self.run(["41", "--count", "3", "--jobs", "2", "--duration", "800", "--without", "drills"])
         #expect(code == 0)
         #expect(output.split(separator: "\n").map(String.init).sorted() == here.sorted())
+    }
+
+    @Test func drillsRunAloneAndGiveTheSameHashEachTime() throws {
+        let runs = try (0..<2).map { _ in try Self.run(["7", "--drill", "ConsensusDrills.linkReset", "--trace"]) }
+        #expect(runs[0].code == 0 && runs[0].output == runs[1].output)
+        #expect(runs[0].output.components(separatedBy: "runs the drill").count == 2 && !runs[0].output.contains("phase: "))
+        #expect(try Self.run(["7", "--drill", "nothing"]).code == 64)
     }
 
     @Test func aFailureIsShrunkToARunThatFailsAgain() throws {

@@ -27,24 +27,6 @@ package struct Exercise {
     package let name: String
     fileprivate let prepare: (inout RunOptions, inout RandomGenerator) -> (drill: Drill, steps: () throws(Violation) -> Void)
 
-    /// This many consecutive seeds run every exercise once.
-    package static let period: UInt64 = 25
-
-    package static var all: [Exercise] {
-        let areas: [[any DrillSuite.Type]] = [
-            clusterDrills, fileDrills, clientDrills, commandDrills, databaseDrills, reportDrills, shardDrills, moveDrills,
-        ]
-        return areas.joined().flatMap { $0.exercises }
-    }
-
-    /// Runs the seed's share of the exercises, or those that `RunOptions.onlyDrills` names.
-    static func run(after main: World) throws(Violation) {
-        for (number, exercise) in all.enumerated()
-        where main.options.onlyDrills.map(exercise.name.hasPrefix) ?? (UInt64(number) % period == main.options.seed % period) {
-            try exercise.run(after: main)
-        }
-    }
-
     func run(after main: World) throws(Violation) {
         var random: RandomGenerator = RandomGenerator(seed: name.utf8.reduce(main.options.seed) { $0 &* 31 &+ UInt64($1) })
         var options: RunOptions = RunOptions.quiet(seed: random.next(), nodes: 3, duration: .milliseconds(1_000_000_000))

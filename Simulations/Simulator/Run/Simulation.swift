@@ -25,6 +25,10 @@ package final class Simulation {
     /// strike then.
     package private(set) var markSteps: [UInt64?] = []
 
+    /// They follow the run, each in a cluster of its own.
+    package var drills: [Exercise] = []
+    package var runsOnlyDrills: Bool = false
+
     /// If set, receives a trace line for each event.
     package var tracer: ((String) -> Void)? {
         get { world.tracer }
@@ -95,8 +99,8 @@ package final class Simulation {
         var violation: Violation?
         let (options, began) = (world.options, world.time)
         do throws(Violation) {
-            if options.onlyDrills == nil { try runPhases() }
-            if options.runsDrills { try Exercise.run(after: world) }
+            if !runsOnlyDrills { try runPhases() }
+            for drill in drills where options.runsDrills { try drill.run(after: world) }
         } catch {
             violation = error
             world.note("violation: \(error)")

@@ -5,6 +5,8 @@ import DistributedSnapshot
 import Node
 import Storage
 
+@testable import Simulator
+
 /// The log, state files, disk space, snapshots, and the commands that download them.
 final class StorageDrills: ReplicationDrill, DrillSuite {
     static var exercises: [Exercise] {

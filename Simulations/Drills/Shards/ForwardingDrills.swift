@@ -1,6 +1,8 @@
 import Base
 import Node
 
+@testable import Simulator
+
 /// Commands on the keys of other shards.
 final class ForwardingDrills: Drill, DrillSuite {
     static var exercises: [Exercise] {

@@ -2,6 +2,8 @@ import Base
 import Consensus
 import Node
 
+@testable import Simulator
+
 /// Replication, elections and peer links.
 final class ConsensusDrills: ReplicationDrill, DrillSuite {
     static var exercises: [Exercise] {

@@ -2,6 +2,8 @@ import Base
 import Database
 import Node
 
+@testable import Simulator
+
 /// A quorum in which no node has a usable state.
 final class RebuildDrills: ReplicationDrill, DrillSuite {
     static var exercises: [Exercise] {

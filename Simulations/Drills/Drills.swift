@@ -1,0 +1,24 @@
+// Drills: short runs in which one thing happens at a time, with exact outcomes and time bounds (docs/internals/drills.md).
+//
+// Each suite is a subclass of the simulator's `Drill`. The suites are a module of their own because they are long lists of steps
+// that run once: optimizing them would cost minutes of build time.
+
+@testable import Simulator
+
+extension Exercise {
+    /// This many consecutive seeds run every exercise once.
+    private static let period: UInt64 = 25
+
+    private static var suites: [any DrillSuite.Type] {
+        [
+            ConsensusDrills.self, StorageDrills.self, RebuildDrills.self, ForwardingDrills.self,
+        ]
+    }
+
+    package static var all: [Exercise] { suites.flatMap { $0.exercises } }
+
+    /// The exercises that follow the random run of a seed.
+    package static func share(of seed: UInt64) -> [Exercise] {
+        all.enumerated().filter { UInt64($0.offset) % period == seed % period }.map(\.element)
+    }
+}

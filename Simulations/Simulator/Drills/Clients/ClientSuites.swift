@@ -1,1 +1,0 @@
-var clientDrills: [any DrillSuite.Type] { [] }

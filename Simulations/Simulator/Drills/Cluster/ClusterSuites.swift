@@ -1,1 +1,0 @@
-var clusterDrills: [any DrillSuite.Type] { [ConsensusDrills.self] }

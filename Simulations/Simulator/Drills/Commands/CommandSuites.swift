@@ -1,1 +1,0 @@
-var commandDrills: [any DrillSuite.Type] { [] }

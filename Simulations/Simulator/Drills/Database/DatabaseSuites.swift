@@ -1,1 +1,0 @@
-var databaseDrills: [any DrillSuite.Type] { [] }

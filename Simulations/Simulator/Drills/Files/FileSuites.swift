@@ -1,1 +1,0 @@
-var fileDrills: [any DrillSuite.Type] { [StorageDrills.self, RebuildDrills.self] }

@@ -1,1 +1,0 @@
-var moveDrills: [any DrillSuite.Type] { [] }

@@ -1,1 +1,0 @@
-var reportDrills: [any DrillSuite.Type] { [] }

@@ -1,1 +1,0 @@
-var shardDrills: [any DrillSuite.Type] { [ForwardingDrills.self] }
