@@ -158,7 +158,8 @@ final class StateFileStore {
         toDiscard += files.map(\.name)
         files = [file]
         discardUnusable(except: file.name)
-        logMark = disk.log.writtenBytes
+        // A resyncing node may have much log after the file already.
+        logMark = disk.log.writtenBytes - disk.log.bytes(after: file.index, of: replica.id)
         changesAtSave = replica.machine.changes
     }
 

@@ -171,6 +171,8 @@ final class StateInstaller: NodeComponent {
         context.log(.notice, "rebuilt this node's state through entry \(machine.appliedIndex)")
         replica.applied(through: machine.appliedIndex)
         replaceState(with: machine)
+        // A state file may be due, and should cover the backlog.
+        applier.applyCommitted()
         context.isTurnWanted = true
         return true
     }
