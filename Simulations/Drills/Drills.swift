@@ -11,7 +11,13 @@ extension Exercise {
 
     private static var suites: [any DrillSuite.Type] {
         [
-            ConsensusDrills.self, StorageDrills.self, RebuildDrills.self, ForwardingDrills.self,
+            // Cluster
+            AppendDrills.self, ConsensusDrills.self, MemberChangeDrills.self, PeerLinkDrills.self, PeerProofDrills.self,
+            ReadIndexDrills.self, VotingDrills.self,
+            // Files
+            RebuildDrills.self, StorageDrills.self,
+            // Shards
+            ForwardingDrills.self,
         ]
     }
 
