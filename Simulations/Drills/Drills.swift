@@ -15,7 +15,8 @@ extension Exercise {
             AppendDrills.self, ConsensusDrills.self, MemberChangeDrills.self, PeerLinkDrills.self, PeerProofDrills.self,
             ReadIndexDrills.self, VotingDrills.self,
             // Files
-            RebuildDrills.self, StorageDrills.self,
+            DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
+            SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
             // Shards
             ForwardingDrills.self,
         ]
