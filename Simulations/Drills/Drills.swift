@@ -11,6 +11,9 @@ extension Exercise {
 
     private static var suites: [any DrillSuite.Type] {
         [
+            // Clients
+            ClientBufferDrills.self, ConnectionStateDrills.self, FollowerClientDrills.self, KeyTrackingDrills.self,
+            MultiExecDrills.self, PipelineOrderDrills.self, ScriptReplyDrills.self, ShardedClientDrills.self,
             // Cluster
             AppendDrills.self, ConsensusDrills.self, MemberChangeDrills.self, PeerLinkDrills.self, PeerProofDrills.self,
             ReadIndexDrills.self, VotingDrills.self,
