@@ -17,6 +17,9 @@ extension Exercise {
             // Cluster
             AppendDrills.self, ConsensusDrills.self, MemberChangeDrills.self, PeerLinkDrills.self, PeerProofDrills.self,
             ReadIndexDrills.self, VotingDrills.self,
+            // Commands
+            AbsentNodeDrills.self, BlockedCommandDrills.self, EarlierRuleDrills.self, LongScriptDrills.self, MessageDrills.self,
+            OnceAndWatchDrills.self, ReplayedItemDrills.self, ResumingDrills.self, ScriptCacheDrills.self, SystemKeyDrills.self,
             // Files
             DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
             SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
