@@ -20,6 +20,9 @@ extension Exercise {
             // Commands
             AbsentNodeDrills.self, BlockedCommandDrills.self, EarlierRuleDrills.self, LongScriptDrills.self, MessageDrills.self,
             OnceAndWatchDrills.self, ReplayedItemDrills.self, ResumingDrills.self, ScriptCacheDrills.self, SystemKeyDrills.self,
+            // Database
+            FirstReleaseDrills.self, KeyLifetimeDrills.self, KeyTableDrills.self, LogEntryDrills.self, StateFormatDrills.self,
+            StateViewDrills.self,
             // Files
             DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
             SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
