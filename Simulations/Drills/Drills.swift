@@ -26,6 +26,9 @@ extension Exercise {
             // Files
             DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
             SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
+            // Reports
+            ConfigCommandDrills.self, FirstUserDrills.self, InfoFieldDrills.self, LatencyReportDrills.self,
+            ListenerReplyDrills.self, LoginDrills.self, ShardReportDrills.self, UserRuleDrills.self,
             // Shards
             ForwardingDrills.self,
         ]
