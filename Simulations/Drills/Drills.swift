@@ -30,7 +30,8 @@ extension Exercise {
             ConfigCommandDrills.self, FirstUserDrills.self, InfoFieldDrills.self, LatencyReportDrills.self,
             ListenerReplyDrills.self, LoginDrills.self, ShardReportDrills.self, UserRuleDrills.self,
             // Shards
-            ForwardingDrills.self,
+            CrossShardWaitDrills.self, ForwardingDrills.self, RemoteTrackingDrills.self, ShardChannelDrills.self,
+            ShardLinkDrills.self, ShardOutageDrills.self, ShardRoutingDrills.self, ShardScriptDrills.self,
         ]
     }
 
