@@ -108,7 +108,7 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
         try play(
             """
             a -> x…x & +OK & :6000
-            a types INCR n⏎*1⏎x⏎PING⏎ -> :1 & -ERR Protocol error… & (close)
+            a types INCR n⏎CLIENT REPLY SKIP⏎PING⏎*1⏎x⏎PING⏎ -> :1 & -ERR Protocol error… & (close)
             c types *1⏎$9999999⏎
             c has qbuf=14 tot-mem=\(65_536 + 512)
             c half-closes -> (close)

@@ -102,6 +102,7 @@ final class MultiExecDrills: DialogueDrill, DrillSuite {
             """
             a: SET k <272> | SET k <273> -> +OK & -ERR the command has 301 bytes, over the limit of 300; it was not executed
             a: CLIENT REPLY SKIP & SET k <273> & STRLEN k -> :272
+            a: CLIENT REPLY SKIP & PING & SET k <273> & ECHO e -> -ERR the command has 301… & e
             a: DEL k & MULTI | SET k <273> & EXEC -> :1 & +OK & -ERR the command has 301… & \(aborted)
             a: MULTI & SET k <146> & SET k <147> & GET k -> 2× +… & -ERR a transaction has at most 300 bytes… & +QUEUED
             a has multi-mem=0

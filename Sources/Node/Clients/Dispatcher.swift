@@ -158,6 +158,7 @@ final class Dispatcher {
                     connection.isStalled = true
                     return offset
                 }
+                connection.skipsReply = false
                 clients.replyError(connection, error.text)
                 clients.closeAfterReply(connection)
             }
@@ -327,6 +328,7 @@ final class Dispatcher {
     }
 
     private func refuseOversized(_ connection: ClientConnection, _ bytes: Int) -> Dispatch {
+        if !connection.prepareForNextCommand() { return .mustWait }
         let limit: Int = context.options.limits.commandBytesMax
         let error: String = "ERR the command has \(bytes) bytes, over the limit of \(limit); it was not executed"
         guard let transaction = connection.transaction, connection.isIdle else { return clients.refuseInOrder(connection, error) }
