@@ -145,7 +145,7 @@ final class MultiExecDrills: DialogueDrill, DrillSuite {
             """
             c leaves
             b: EXEC & MULTI & GET k & EXEC -> -EXECABORT…DISKFULL… & +OK & +QUEUED & [nil]
-            d: DEL k & GET k -> -DISKFULL… & nil
+            d: GET k & DEL k & GET k -> nil & -DISKFULL… & nil
             """)
         (server.nextResourceReportAt, server.disk.capacity) = (world.time, .max)
         try expectLog(server, .notice, "all writes are accepted again…", within: .milliseconds(3_000))

@@ -55,13 +55,14 @@ final class WriteSubmitter: NodeComponent {
     }
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if connection.readsInFlight > 0 && !moveReadsIntoLog(of: connection) {
-            markCoverage("writeBehindReads")
-            return .mustWait
-        }
         if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
         if space.refused != .nothing, let error = space.refusal(of: command, arguments) {
             return clients.refuseInOrder(connection, error)
+        }
+        // After the refusals, because a log that takes no writes would hold the reads up.
+        if connection.readsInFlight > 0 && !moveReadsIntoLog(of: connection) {
+            markCoverage("writeBehindReads")
+            return .mustWait
         }
         if let wait = backpressure(command, arguments, on: connection) { return wait }
         subscribers.noteCommand(command, of: connection)
