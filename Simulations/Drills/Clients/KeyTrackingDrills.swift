@@ -47,7 +47,6 @@ final class KeyTrackingDrills: DialogueDrill, DrillSuite {
                 b: \(on) & \(on) \(mode) & CLIENT TRACKING OFF -> 3× +OK
                 entries 1
                 a: CLIENT TRACKING OFF -> +OK
-                a: PING -> +PONG
                 entries 1
                 """)
         }

@@ -110,6 +110,7 @@ final class KeyTracker: NodeComponent {
         guard replica.raft.leader != nil else { return }
         reportedTerm = isTracking ? replica.raft.term : nil
         proposer.propose(.hasTrackingClients, isTracking ? 1 : 0)
+        context.isTurnWanted = true
     }
 
     var leak: String? { clientCount == clients.all.count { $0.tracking != nil } ? nil : "a wrong count of tracking clients" }
