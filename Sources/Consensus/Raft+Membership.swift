@@ -148,6 +148,11 @@ extension Raft {
         return progress
     }
 
+    /// Reports an open link, which may be older than the entry that adds the peer. Unlike `peerReset`, it loses no message.
+    package mutating func noteLinked(_ peer: NodeID) {
+        if let position = position(of: peer) { progress[position].isConnected = true }
+    }
+
     /// The peers that this member may need a link to, ascending: the other members, and those whose removal is not applied yet.
     package var peerIDs: [NodeID] { progress.map(\.peer) }
 

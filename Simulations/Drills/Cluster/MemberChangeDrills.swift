@@ -68,6 +68,12 @@ final class MemberChangeDrills: DialogueDrill, DrillSuite {
         3 voteReply yes; 2 accept 3; show commit; 3 accept 3; a: KV.MEMBER ADD x:1 | all append …; = 1; a: -TRYAGAIN…
         a: INCR a; 3 accept 4; show commit | all append 3/2 …; = 3
         """,
+        // A member counts as connected even if its link is older than the entry that adds it.
+        "earlyLink": """
+        follow; start; 4 link last=3; all link; 2 append 1/1 commit=3 1:{1,2,3+4} 1:{1,2,3,4}; 2 timeoutNow | *
+        2,3,4 voteReply yes | 2,3,4 append 3/1 commit=3 2:
+        2,3,4 accept 4; a: KV.TRANSFER-LEADER 4 | a: OK; 4 timeoutNow
+        """,
         // A node without a leader links with nodes that its log does not list yet, if their logs are longer.
         "newerNodes": """
         set timeout=100000; follow; ignore warning refusal; 5 link last=2; 2 heartbeatReply t2 | 5 closed; term 2

@@ -47,6 +47,7 @@ final class Membership: NodeComponent {
                 .notice, "node \(node) joins \(address.isEmpty ? "(its peer address is not known yet)" : "at " + address)")
         }
         for peer in transport.peers where peer.address.isEmpty { peer.address = address(of: peer.id) }
+        for peer in transport.connectedPeers { replica.noteLinked(peer.id) }
         absentNodes.trackRemovedNodes()
         reportAddresses()
         context.isTurnWanted = true

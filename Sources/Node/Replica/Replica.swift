@@ -201,6 +201,7 @@ final class Replica: NodeComponent {
         if effects.statusChanged && effects.becameLeader { leadsSince = context.now.instant }
     }
 
+    func noteLinked(_ peer: NodeID) { raft.noteLinked(peer) }
     func noteBusy(_ peer: NodeID) { raft.noteBusy(peer, now: context.now) }
     func propose(byteCount: Int, _ build: () -> Payload) -> ProposeOutcome {
         raft.propose(byteCount: byteCount, now: context.now, build)
