@@ -100,9 +100,9 @@ final class MemberChangeDrills: DialogueDrill, DrillSuite {
         2 vote t3 2/2 transfer=1 | term 3; 2 voteReply yes; exit 0
         wipe; lead; all close; wait 4000; watch dial; stop; after 2000; ignore dial | exit 0
         wipe; follow; a: BLPOP a 0; 2 append 1/1 commit=2 1:a | *
-        stop; 2 heartbeat | 2 proposals incarnationEnds; 2 heartbeatReply
+        stop | 2 proposals incarnationEnds
         2 append 2/1 commit=3 1:incarnationEnds | 2 accept 3; a: closed; exit 0
-        wipe; follow; slow: BLPOP a 0; 2 append 1/1 commit=3 1:a 1:RPUSH.a.x; ignore read; b: INCR b | *
+        wipe; follow; slow: BLPOP a 0; 2 append 1/1 commit=3 1:a 1:RPUSH.a.x; ignore read | *
         stop; after 1000 | 2 proposals incarnationEnds
         wipe; follow; a: INCR a; 3 frame 9 cluster 2/4 | 2 proposals a; 3 closed; warning …a removal notice for another node
         2 frame 9 cluster 1/4 | 2 closed; error this node was removed from its cluster, as reported by from2…; a: closed; exit 0

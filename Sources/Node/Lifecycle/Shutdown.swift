@@ -90,13 +90,14 @@ final class Shutdown: NodeComponent {
         }
         subscribers.reportProgress(atOnce: true)
         context.lifecycle.hasEndedIncarnation = true
-        // The other shards are told in the next turn.
-        if sharding != nil { context.isTurnWanted = true }
+        // The leader and the other shards are told in the next turn.
+        context.isTurnWanted = true
         if clients.all.contains(where: \.hasReplicatedState) { proposer.propose(.incarnationEnds) }
     }
 
     /// Whether all commands are executed, their replies are sent, and the other nodes can continue without this one.
     private var isAllAnswered: Bool {
+        if !context.lifecycle.hasEndedIncarnation { return false }
         if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding || sharding?.isDrained == false { return false }
         if clients.all.contains(where: { $0.isSlowReader && !$0.isClosing }) { return false }
         // A command that waits for locks or other shards is in no queue.
