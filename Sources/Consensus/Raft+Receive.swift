@@ -37,7 +37,7 @@ extension Raft {
     }
 
     /// Real terms and indexes never get this large. Larger values could overflow in later arithmetic.
-    static let numberMax: UInt64 = 1 << 62
+    package static let numberMax: UInt64 = 1 << 62
 
     /// Whether a correct member could have sent this message in any state of the group.
     static func isWellFormed(_ message: Message) -> Bool {

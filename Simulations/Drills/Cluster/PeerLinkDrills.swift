@@ -47,6 +47,12 @@ final class PeerLinkDrills: DialogueDrill, DrillSuite {
         stall; start; 2 connect; 2 bytes 'x*4096; 2 bytes 'x; 3 dialled; 3 bytes 'x*1048576; 3 bytes 'x
         2,3 bytes 'x | 2,3 closed
         """,
+        // A peer's impossible numbers neither stop a node nor keep it from starting.
+        "impossibleNumbers": """
+        follow; 3 voteReply tover yes; 3 accept over; 3 installReply over yes; 3 close; start
+        wipe; follow; 3 close; 3 link incarnation=over; start | 3 closed; warning …its hello is malformed
+        wipe; follow; start; 1 link last=5 | 1 refusal …; 1 closed; warning refused…
+        """,
         // A damaged frame closes its link, and a Raft message that no member could have sent is ignored.
         "frames": """
         follow; 3 heartbeat tover; 3 append t2 over/1; 3 append t2 1/3; 3 append t2 1/1 3:; 3 append t2 1/1 2: 1:

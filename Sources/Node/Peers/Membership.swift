@@ -98,7 +98,7 @@ final class Membership: NodeComponent {
     /// Uncommitted local entries don't count: they may be from a lost term, and outnumber all later entries.
     func admitUnknownNode(_ hello: PeerHello) -> Peer? {
         guard hello.clusterID == context.options.clusterID, hello.receiver == context.id, transport[hello.sender] == nil,
-            isNewerThanLog(hello.sender),
+            isNewerThanLog(hello.sender), hello.sender != context.id,
             hello.lastIndex > replica.raft.commitIndex,
             replica.raft.leader == nil, transport.peers.count < Configuration.membersMax
         else { return nil }

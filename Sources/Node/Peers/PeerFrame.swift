@@ -254,7 +254,7 @@ package struct PeerHello: Equatable, Sendable {
             let version = reader.integer(UInt32.self),
             let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self),
             let sender = reader.integer(UInt32.self), let receiver = reader.integer(UInt32.self),
-            let incarnation = reader.integer(UInt64.self)
+            let incarnation = reader.integer(UInt64.self), incarnation <= 1 << 62
         else { return nil }
         self.init(
             version: version, clusterID: ClusterID(high: high, low: low), sender: NodeID(sender),

@@ -222,11 +222,14 @@ final class RejoinGuard {
 
     /// Remembers the vote or acknowledgement in a message.
     func noteVoteOrAcknowledgement(in message: Message) {
+        // Recovery would reject a record with larger numbers.
+        let numberMax: UInt64 = Raft.numberMax
+        if message.term.rawValue > numberMax { return }
         switch message.body {
         case .appendResponse(let response):
-            guard case .accepted(let matchIndex) = response.outcome else { return }
+            guard case .accepted(let matchIndex) = response.outcome, matchIndex.rawValue <= numberMax else { return }
             transport[message.from]?.knownState.noteDurable(through: matchIndex, in: message.term)
-        case .installStateFileResponse(let matchIndex, succeeded: true):
+        case .installStateFileResponse(let matchIndex, succeeded: true) where matchIndex.rawValue <= numberMax:
             transport[message.from]?.knownState.noteDurable(through: matchIndex, in: message.term)
         case .voteResponse(granted: true):
             guard let peer = transport[message.from] else { return }
