@@ -68,6 +68,13 @@ final class LongScriptDrills: CommandDrill, DrillSuite {
         let fields: Fields = try info(leader, "commandstats")
         try require(fields.row("cmdstat_set"), ["calls": 0, "rejected_calls": 6])
         try require(fields.row("cmdstat_function|stats"), ["calls": 3])
+        // This command arrives in the turn after the script's first one.
+        let reader: Terminal = try start("EVAL_RO \(endless)")
+        if case .server(_, _, let id) = client.link.ends[1] {
+            world.post(.event(.clientBytes(id, ByteView("SCRIPT KILL\r\n"))), to: leader)
+        }
+        try client.expect("+OK")
+        try reader.expect("-ERR Script killed by user…")
     }
 
     /// A kill has no effect on a script that writes or ends before its quota does, nor on the next script.

@@ -17,7 +17,7 @@ final class ScriptSupervisor: NodeComponent {
     private let proposer: Proposer
     private let keepalive: BusyKeepalive
     /// When the suspended script was first seen, and its number.
-    private(set) var runningSince: Instant?
+    private var seenAt: Instant?
     private var runningNumber: UInt64 = 0
     /// The quotas that this node has granted as leader.
     private var granted: (script: StateMachine.LoggedScript, quotas: UInt64)?
@@ -43,15 +43,18 @@ final class ScriptSupervisor: NodeComponent {
         machine.meterScripts(willWork: { [unowned keepalive] in keepalive.startOncePerTurn() }, isLongRunning: isLongRunning)
     }
 
+    /// A read can be suspended after `prepareTurn`, and the next turn's commands must already find it.
+    var runningSince: Instant? { seenAt ?? (replica.machine.isScriptSuspended ? context.now.instant : nil) }
+
     /// Call before entries are applied.
     func forgetFinishedScript() {
-        if runningSince != nil && !replica.machine.isSuspended { runningSince = nil }
+        if seenAt != nil && !replica.machine.isSuspended { seenAt = nil }
     }
 
     func prepareTurn() {
         let machine: StateMachine = replica.machine
-        if machine.isSuspended && machine.isScriptSuspended && (runningSince == nil || runningNumber != machine.scriptsStarted) {
-            runningSince = context.now.instant
+        if machine.isSuspended && machine.isScriptSuspended && (seenAt == nil || runningNumber != machine.scriptsStarted) {
+            seenAt = context.now.instant
             runningNumber = machine.scriptsStarted
         }
         if !killRequests.isEmpty { answerKillRequests() }
