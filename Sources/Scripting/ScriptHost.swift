@@ -242,7 +242,7 @@ final class ScriptHost {
             // INFO takes about as long as this many instructions.
             commandCost = 50_000
         }
-        return nil
+        return count(command, .succeeded)
     }
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {

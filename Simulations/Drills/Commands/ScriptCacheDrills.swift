@@ -196,5 +196,7 @@ final class ScriptCacheDrills: CommandDrill, DrillSuite {
         try client.check([#"EVAL 'redis.call("mget",ARGV[1],ARGV[1].."yz")' 0 \#(long)"#: "_"])
         try monitor.expect("+…EVAL…", #"+… lua] "mget" "\#(long)" "\#(long)"... (2 more bytes)"#)
         monitor.close()
+        try client.check(["EVAL 'redis.call([[ping]])' 0": "_"])
+        try require(try info(leader, "commandstats").row("cmdstat_ping"), ["calls": 1])
     }
 }
