@@ -13,6 +13,7 @@ final class StateTransferDrills: Drill, DrillSuite {
             exercise("serving", serving), exercise("malformedFrames", malformedFrames), exercise("fetching", fetching),
             exercise("unusableFiles", unusableFiles) { $0.stateFiles.retryDelay = .milliseconds(600) },
             exercise("unreadableFile", unreadableFile), exercise("sharedDisk", sharedDisk),
+            exercise("twoUnreadableFiles", twoUnreadableFiles),
         ]
     }
 
@@ -212,6 +213,19 @@ final class StateTransferDrills: Drill, DrillSuite {
         try elect()
         try require(source.disk.stateFiles.contains(file.name), "an intact state file is removed")
         try save()
+        try restart(third)
+    }
+
+    /// The same holds if read errors hit both state files and the attempt to replace the newer one.
+    func twoUnreadableFiles() throws(Violation) {
+        let (source, follower, third): (Machine, Machine, Machine) = (leader, followers[0], followers[1])
+        let older: File = try outrun(follower).older
+        try crash(third)
+        source.disk.speed.failedReadsOneIn = 1
+        try simulation.nodeDriver.start(follower)
+        try expectLog(source, .error, "\(older.name) can't be read: …", within: rejoining * 3)
+        source.disk.speed.failedReadsOneIn = 0
+        try settle(after: .milliseconds(20_000))
         try restart(third)
     }
 

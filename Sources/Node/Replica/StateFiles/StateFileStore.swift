@@ -199,7 +199,7 @@ final class StateFileStore {
     /// entry may depend on a peer that needs the file first.
     func retryUnreadableFile() {
         guard let (file, retryAt) = unreadable, context.now.instant >= retryAt, wouldReplaceOnlyFile, writing == nil,
-            file.index == replica.machine.appliedIndex, unusable.contains(file.name)
+            file.index >= replica.raft.log.baseIndex, unusable.contains(file.name)
         else { return }
         unusable.removeAll { $0 == file.name }
         files.append(file)
