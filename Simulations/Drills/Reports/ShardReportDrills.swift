@@ -65,6 +65,7 @@ final class ShardReportDrills: ReportDrill, DrillSuite {
         }
         let links: [Fields] = try user.ask("CLUSTER LINKS").items.map { Fields($0) }
         try require(links.count == running.count - 1, "node \(node.id) lists \(links.count) links")
+        try require(try info(node, "clients"), ["cluster_connections": links.count])
         for other in running where other !== node {
             try require(
                 links.first { $0["node"] == name(other) } ?? Fields(),

@@ -165,8 +165,7 @@ struct RedisClusterCommands: LocalCommandFamily {
     }
 
     private func clusterLinks() {
-        let all: [PeerLink] = node.transport.orderedLinks + (node.shardLinks?.transport.orderedLinks ?? [])
-        let open: [PeerLink] = all.filter { $0.isOpen && $0.peer != nil }
+        let open: [PeerLink] = node.peerLinks.filter { $0.isOpen && $0.peer != nil }
         let writer = connection.writer
         writer.array(open.count)
         for link in open {

@@ -98,6 +98,9 @@ final class NodeView {
         return "\(options.clusterID)" + String(repeating: "0", count: 8 - number.utf8.count) + number
     }
 
+    /// The links to the nodes of all shards.
+    var peerLinks: [PeerLink] { transport.orderedLinks + (shardLinks?.transport.orderedLinks ?? []) }
+
     /// The number of voters that this node is connected to, including itself if it is a voter.
     var connectedVoterCount: Int { replica.raft.configuration.voters.count { $0 == id || transport.openLink(to: $0) != nil } }
 

@@ -217,10 +217,10 @@ extension InfoSection {
                 Int(($0.node.archive.newestFetched?.milliseconds ?? 0) / 1000)
             },
             .gauge("links_by_certificate", "Peer links authenticated with a TLS certificate.") { source in
-                source.node.transport.links.values.count { $0.isOpen && $0.authenticatedPeer?.by == .certificate }
+                source.node.peerLinks.count { $0.isOpen && $0.authenticatedPeer?.by == .certificate }
             },
             .gauge("links_by_secret", "Peer links authenticated with the cluster secret.") { source in
-                source.node.transport.links.values.count { $0.isOpen && $0.authenticatedPeer?.by == .secret }
+                source.node.peerLinks.count { $0.isOpen && $0.authenticatedPeer?.by == .secret }
             },
             .counter("waits", "Times the event loop polled for events.") { $0.driver.waits },
             .times("disk_write", "Latency of a durable (fsynced) log write.") { $0.driver.diskWriteTime },
@@ -239,11 +239,11 @@ extension InfoSection {
             source.node.clients.all.reduce(0) { $0 + $1.input.capacity + $1.output.capacity }
         },
         .gauge("link_buffer_bytes", "Memory used by peer output buffers, in bytes.") { source in
-            source.node.transport.links.values.reduce(0) { $0 + $1.output.capacity }
+            source.node.peerLinks.reduce(0) { $0 + $1.output.capacity }
         },
         .gauge("buffer_bytes", "Memory used by client and peer buffers, in bytes.") { source in
             source.node.clients.all.reduce(0) { $0 + $1.input.capacity + $1.output.capacity }
-                + source.node.transport.links.values.reduce(0) { $0 + $1.output.capacity }
+                + source.node.peerLinks.reduce(0) { $0 + $1.output.capacity }
         },
         .gauge("bytes_per_key", "`used_memory` divided by the number of keys.") { source in
             let keys = (0..<16).reduce(0) { $0 + source.machine.keyCount($1) }

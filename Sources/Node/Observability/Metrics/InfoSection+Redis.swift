@@ -42,7 +42,7 @@ extension InfoSection {
         name: "clients",
         metrics: [
             .gauge("connected_clients", "Open client connections.") { $0.node.clients.count },
-            .gauge("cluster_connections", "Open peer connections.") { $0.node.transport.links.count },
+            .gauge("cluster_connections", "Open peer connections.") { $0.node.peerLinks.count },
             .gauge("maxclients", "Maximum number of client connections.") { $0.node.context.configuration.clientsMax },
             .gauge("client_recent_max_input_buffer", "Largest pending input of any client, in bytes.") { source in
                 source.node.clients.all.reduce(0) { max($0, $1.input.count) }
