@@ -201,19 +201,20 @@ final class ScriptHost {
             return found._withUnsafeGuaranteedRef { command in
                 command.accepts(argumentCount: arguments.count)
                     ? execute(command, execution)
-                    : "ERR Wrong number of args calling Redis command from script"
+                    : count(command, .rejected, error: "ERR Wrong number of args calling Redis command from script")
             }
         }
         let command: Command
         switch execution.resolveForScript(arguments) {
         case .command(let found): command = found
-        case .wrongArgumentCount: return "ERR Wrong number of args calling Redis command from script"
+        case .wrongArgumentCount(let found):
+            return count(found, .rejected, error: "ERR Wrong number of args calling Redis command from script")
         case .unknownCommand, .unknownSubcommand: return "ERR Unknown Redis command called from script"
         }
         if command.flags.contains(.noScript)
             || execution.clusterVersion < .second && command.definition.traits.contains(.noScriptInVersion1)
         {
-            return "ERR This Redis command is not allowed from script"
+            return count(command, .rejected, error: "ERR This Redis command is not allowed from script")
         }
         if command.body != nil {
             if command.isNodeSpecific && !execution.isRead { return nodeSpecificError }

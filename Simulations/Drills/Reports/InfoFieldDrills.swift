@@ -45,7 +45,8 @@ final class InfoFieldDrills: ReportDrill, DrillSuite {
             try require(try info(node, "coracle stats"), has: "total_error_replies=4")
         }
         try user.check(["EVAL_RO redis.call([[decr]],1) 0": "-ERR Write…"])
-        try requireCalls(node, ["decr": (0, 1, 0)])
+        try user.check(["EVAL 'redis.pcall([[decr]]) redis.pcall([[save]])' 0": "nil"])
+        try requireCalls(node, ["decr": (0, 2, 0), "save": (0, 1, 0)])
         try user.check(["CONFIG RESETSTAT": "+OK", "INFO stats": "…total_net_input_bytes:25\r…", #"DEBUG ERROR A"\"#: "-A…"])
         for code in 2...129 { try user.check(["DEBUG ERROR E\(code)": "-E…"]) }
         try user.check(["INFO stats errorstats": "…error_replies:129\r…errorstat_E128:count=1\r\n", "PING": "+PONG"])
