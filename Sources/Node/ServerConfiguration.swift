@@ -148,6 +148,8 @@ struct ServerConfiguration {
             return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.rejectionReason : nil
         case .integer(let range):
             guard let number = Int64(value), !value.hasPrefix("+") else { return "argument couldn't be parsed into an integer" }
+            // The state machine takes no leading zeros.
+            normalized = String(number)
             if range.contains(number) { return nil }
             return "argument must be between \(range.lowerBound) and \(range.upperBound) inclusive"
         case .memory(let range):

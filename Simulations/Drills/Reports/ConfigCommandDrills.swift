@@ -87,6 +87,10 @@ final class ConfigCommandDrills: ReportDrill, DrillSuite {
     func values() throws(Violation) {
         let (admin, other): (Terminal, Terminal) = (try open(leader), try open(leader, .cluster))
         let limits: String = "client-output-buffer-limit"
+        try admin.check(["CONFIG SET maxmemory-samples 07": "+OK", "CONFIG GET maxmemory-samples": "[… 7]"])
+        for wrong in ["sentinel-master-names ''", "volatile-channels '\(numbered("c", 65))'"] {
+            try admin.check(["CONFIG SET timeout 9 \(wrong)": "-ERR…", "CONFIG GET timeout": "[timeout 0]"])
+        }
         try admin.pipeline([
             "CONFIG SET timeout 9 hz": "-ERR wrong number…", "CONFIG SET timeout 9 TIMEOUT 8": "-ERR…duplicate parameter",
             "CONFIG SET timeout 9 no 1": "-ERR Unknown option…'no'", "CONFIG SET timeout 9 port 1": "-ERR…immutable config",

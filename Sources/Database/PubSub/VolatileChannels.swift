@@ -16,13 +16,16 @@ extension Execution {
         text.count <= volatileBytesMax && patterns(text).count <= volatilePatternsMax
     }
 
+    /// The error for patterns that exceed the limits; otherwise nil.
+    package static func error(forVolatileChannels text: ByteView) -> String? {
+        if accepts(volatileChannels: text) { return nil }
+        return "ERR volatile-channels has at most \(volatilePatternsMax) patterns and \(volatileBytesMax) bytes"
+    }
+
     /// Sets the space-separated patterns. Returns an error if they exceed the limits.
     package func setVolatileChannels(_ text: ByteView) -> String? {
         let patterns = Execution.patterns(text)
-        if !Execution.accepts(volatileChannels: text) {
-            return
-                "ERR volatile-channels has at most \(Execution.volatilePatternsMax) patterns and \(Execution.volatileBytesMax) bytes"
-        }
+        if let error = Execution.error(forVolatileChannels: text) { return error }
         configuration.setVolatilePatterns(patterns)
         if patterns.isEmpty { removeSystemKey(.volatileChannels, .empty) } else { setSystemKey(.volatileChannels, .empty, text) }
         return nil

@@ -83,6 +83,7 @@ struct ConfigurationCommands: LocalCommandFamily {
                     "ERR CONFIG SET failed (possibly related to argument '\(name)') - this node was started with --protected-mode"
                 )
             }
+            if let error = listError(arguments[index], arguments[index + 1]) { return replyError(error) }
             changes.append((position, normalized))
         }
         for change in changes {
@@ -99,6 +100,13 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
         if replicated.isEmpty { return connection.writer.ok() }
         proposeParameters(replicated.map { (context.configuration.parameters[$0.position].nameInLog, $0.value) })
+    }
+
+    /// The state machine checks these lists too, but by then the node's own parameters have been set.
+    private func listError(_ name: ByteView, _ value: ByteView) -> String? {
+        if name.equalsIgnoringCase(Execution.volatileChannelsParameter) { return Execution.error(forVolatileChannels: value) }
+        guard name.equalsIgnoringCase(SentinelNames.parameter), SentinelNames.names(value) == nil else { return nil }
+        return "ERR \(SentinelNames.rejectionReason)"
     }
 
     /// Whether a parameter is being set to its current value while a peer still runs a release that can't replicate it. Earlier
