@@ -72,6 +72,7 @@ final class CrossShardWaitDrills: ShardDrill, DrillSuite {
             "BLMOVE @ & LEFT UP 0", "BLMPOP 0 2 @ &",
             "BLMPOP 0 2 @ & MIN", "BZMPOP 0 2 @ & LEFT", "BLMPOP 0 2 @ & LEFT COUNT", "BLMPOP 0 2 @ & LEFT COUNT 0",
             "BLMPOP 0 2 @ & LEFT COUNT x", "BLMPOP 0 2 @ & LEFT LIMIT 1", "BLMPOP 0 2 @ & LEFT COUNT 1 1",
+            "BLPOP @ & 9223372036854000",
             "XREAD STREAMS @ & 0 0", "XREAD BLOCK -1 BLOCK 0 STREAMS @ & 0 0", "XREAD BLOCK 0 COUNT x STREAMS @ & 0 0",
             "XREAD BLOCK 0 LIMIT 1 STREAMS @ & 0 0", "XREAD BLOCK 0 NOACK STREAMS @ & 0 0", "XREAD BLOCK 0 STREAMS @ & 0 >",
             "XREAD BLOCK 0 STREAMS @ & x 0", "XREAD BLOCK 0 STREAMS @ & 0 0 0", "XREAD GROUP g c BLOCK 0 STREAMS @s &s 0 0",

@@ -52,6 +52,8 @@ final class CrossShardWaits: NodeComponent {
     func begin(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection) -> Bool {
         guard command.flags.contains(.blocking), attempt(of: connection) == nil, let parsed = BlockingCommand(command, words)
         else { return false }
+        // The transaction replies that the timeout is out of range.
+        if parsed.milliseconds > Int64.max - context.now.wall.milliseconds { return false }
         if let earlier = waits[connection.id.rawValue] { end(earlier) }
         let wait: CrossShardWait = CrossShardWait(parsed, of: connection, now: context.now.instant)
         takeBack(connection, for: wait)
