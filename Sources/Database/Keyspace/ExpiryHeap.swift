@@ -104,14 +104,6 @@ final class ExpiryHeap {
         siftUp(index)
     }
 
-    /// Updates the pointer to a key that was reallocated with the same expiry time.
-    func moved(to entry: StoredKey) {
-        let index = entry.heapIndex
-        check(index >= 0 && index < count, "a key with an expiry time is in the expiry heap")
-        check(self[index].expiryTime == entry.expiryField, "a heap element has its key's expiry time")
-        self[index].entry = entry
-    }
-
     /// The number of keys that expire at or before `time`. Visits only those and their children.
     func countDue(by time: Int64, where isCounted: (StoredKey) -> Bool = { _ in true }) -> Int {
         guard let first, first.expiryTime <= time else { return 0 }

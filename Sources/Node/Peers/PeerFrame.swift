@@ -35,7 +35,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFileChunk`).
     case stateFilePiece = 17
-    /// The sender's role in its shard (`ShardStatus`). This and the next six are sent only between shards.
+    /// The sender's role in its shard (`ShardStatus`). This and the next nine are sent only between shards.
     case shardStatus = 18
     /// A guest asks a leader to take its commands (`GuestAttach`).
     case guestAttach = 19

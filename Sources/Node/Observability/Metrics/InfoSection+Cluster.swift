@@ -180,7 +180,7 @@ extension InfoSection {
             .counter("local_read_fallbacks", "Batches of local reads that needed a read index to meet their staleness bound.") {
                 $0.statistics.localReadFallbacks
             },
-            .counter("proposals_forwarded", "Batches of commands forwarded to the leader.") { $0.statistics.proposalsForwarded },
+            .counter("proposals_forwarded", "Commands forwarded to the leader.") { $0.statistics.proposalsForwarded },
             .gauge("proposals_waiting_bytes", "Bytes of commands proposed but not yet applied.") {
                 $0.node.proposer.queue.bytes
             },
