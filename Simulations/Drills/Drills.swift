@@ -26,6 +26,9 @@ extension Exercise {
             // Files
             DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
             SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
+            // Operations
+            EvictionDrills.self, MemoryBudgetDrills.self, MovePacingDrills.self, SnapshotFileDrills.self,
+            SnapshotManifestDrills.self, SnapshotMarkerDrills.self,
             // Reports
             ConfigCommandDrills.self, FirstUserDrills.self, InfoFieldDrills.self, LatencyReportDrills.self,
             ListenerReplyDrills.self, LoginDrills.self, ShardReportDrills.self, UserRuleDrills.self,

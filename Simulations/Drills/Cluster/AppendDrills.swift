@@ -1,7 +1,7 @@
 @testable import Simulator
 
 /// Replication and the building of entries, message by message.
-final class AppendDrills: DialogueDrill, DrillSuite {
+final class AppendDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { dialogues(texts) }
 
     private static let texts: KeyValuePairs<String, String> = [

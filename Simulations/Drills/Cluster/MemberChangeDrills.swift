@@ -1,7 +1,7 @@
 @testable import Simulator
 
 /// Membership changes and shutdowns, message by message.
-final class MemberChangeDrills: DialogueDrill, DrillSuite {
+final class MemberChangeDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { dialogues(texts) }
 
     private static let texts: KeyValuePairs<String, String> = [

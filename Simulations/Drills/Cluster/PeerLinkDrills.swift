@@ -1,7 +1,7 @@
 @testable import Simulator
 
 /// Dialling, handshakes, keepalives, clocks and malformed frames.
-final class PeerLinkDrills: DialogueDrill, DrillSuite {
+final class PeerLinkDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { dialogues(texts) }
 
     private static let texts: KeyValuePairs<String, String> = [

@@ -6,7 +6,7 @@ import RESP
 
 @testable import Simulator
 
-/// The words of one action in a `DialogueDrill`: plain ones in order, and labelled ones such as `commit=3`.
+/// The words of one action in a `PeerDialogueDrill`: plain ones in order, and labelled ones such as `commit=3`.
 struct DialogueWords {
     /// `max` is the largest valid term or index.
     private static let names: [String: Int64] = ["no": 0, "yes": 1, "max": 0x4000_0000_0000_0000, "over": 0x4000_0000_0000_0001]

@@ -4,7 +4,7 @@ import Node
 @testable import Simulator
 
 /// The authentication that a driver runs before it reports a link (docs/internals/encryption.md). The drill plays node 2.
-final class PeerProofDrills: DialogueDrill, DrillSuite {
+final class PeerProofDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { [exercise("proofs", proofs)] }
 
     /// Each side proves itself only after the other's challenge, the dialler first, and anything else ends the handshake.

@@ -1,7 +1,7 @@
 @testable import Simulator
 
 /// Read rounds, leases and local reads, message by message.
-final class ReadIndexDrills: DialogueDrill, DrillSuite {
+final class ReadIndexDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { dialogues(texts) }
 
     private static let texts: KeyValuePairs<String, String> = [

@@ -1,7 +1,7 @@
 @testable import Simulator
 
 /// Elections, leadership transfer and the rules after a data loss, message by message.
-final class VotingDrills: DialogueDrill, DrillSuite {
+final class VotingDrills: PeerDialogueDrill, DrillSuite {
     static var exercises: [Exercise] { dialogues(texts) }
 
     private static let texts: KeyValuePairs<String, String> = [

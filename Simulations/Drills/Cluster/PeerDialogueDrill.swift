@@ -14,7 +14,7 @@ import Storage
 ///
 /// `wait` lets the node run, `pause` does not, and `after` requires the next output at exactly that time, or between two times.
 /// `stall`, `sync` and `resume` control the disk. `show` gives an output that begins with `=`.
-class DialogueDrill: Drill {
+class PeerDialogueDrill: Drill {
     private struct PlayedLink {
         let name: String
         var hasOpening: Bool = false
@@ -326,7 +326,7 @@ class DialogueDrill: Drill {
     }
 }
 
-extension DrillSuite where Self: DialogueDrill {
+extension DrillSuite where Self: PeerDialogueDrill {
     static func dialogues(_ texts: KeyValuePairs<String, String>) -> [Exercise] {
         texts.map { name, text in exercise(name) { (drill: Self) in { () throws(Violation) in try drill.play(text) } } }
     }
