@@ -188,8 +188,8 @@ final class MovePacingDrills: Drill, DrillSuite {
         try move()
         freezeTarget()
         try wait(promptly)
+        let terminal: Terminal = try open(source)
         for size in [0, 16 << 10] {
-            let terminal: Terminal = try open(source)
             var bounces: UInt64 { source.node?.machine.execution.statistics.commandsBounced ?? 0 }
             var (seen, pause, attempt): (UInt64, Int, Int) = (bounces, 0, 0)
             terminal.send("SET \(tag) \(filler("v", count: size + 1))", "MULTI", "INCR \(tag)", "EXEC")

@@ -86,8 +86,8 @@ final class Resender: NodeComponent {
             queue.waiting = all
             if queue.attempts > 0 && hasTimedOut(queue) {
                 fail(queue, of: connection, timeoutError)
-                // The next command gets one attempt, and not another period.
-                queue.position = connection.answeredCount
+                // A command that has waited behind it gets one attempt, and not another period.
+                queue.position = queue.count > 0 ? connection.answeredCount : nil
             } else if queue.mapChanges == context.topology.changes {
                 return pause(queue)
             }
