@@ -244,6 +244,7 @@ final class MovePacingDrills: Drill, DrillSuite {
                 simulation.network.reset(waiting[waiting.count - 1].0.link)
                 waiting.removeLast().0.close()
             }
+            if !aborts { try wait(.milliseconds(100)) }
             try end(aborts: aborts)
             try direct.expect(aborts ? ":0" : "-MOVED \(slot) …", within: promptly * (aborts ? 3 : 1))
             for (terminal, replies) in waiting {

@@ -93,7 +93,7 @@ final class Resender: NodeComponent {
             }
         }
         let mayPipeline: Bool = queue.attempts <= 1 || queue.mapChanges != context.topology.changes
-        queue.mapChanges = context.topology.changes
+        (queue.mapChanges, queue.notBefore) = (context.topology.changes, context.now.instant)
         sendNext(of: queue, connection, mayPipeline: mayPipeline)
     }
 
