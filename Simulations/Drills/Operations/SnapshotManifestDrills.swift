@@ -130,6 +130,7 @@ final class SnapshotManifestDrills: ScriptedSnapshotDrill, DrillSuite {
         try tell(2, "1:1 1:6 8:\((last - 1) << 22)")
         let id: UInt64 = last << 22 | 1 << 10 | incarnations[1] % 1_024
         try terminal.check(["KV.SNAPSHOT TAKE CAUSAL TIMEOUT 1": "\(id)"])
+        try terminal.check(["KV.SNAPSHOT STATUS \(id)": "[id \(id) …"])
         // The node knows itself and two others already.
         for (nodes, error) in [(4...1_023, "snapshot ids are exhausted"), (1_024...1_025, "this node knows 1024 current")] {
             let list: [UInt8] = nodes.flatMap { [UInt8($0 & 255), UInt8($0 >> 8), 0, 0, 1, 0, 0, 0, 0, 0, 0, 0] }

@@ -217,8 +217,8 @@ struct SnapshotCommands: LocalCommandFamily {
     }
 
     private func snapshotID(_ argument: ByteView) -> SnapshotID? {
-        guard let number = parseInteger(argument), number > 0 else { return nil }
-        return SnapshotID(UInt64(number))
+        guard let number = UInt64(argument.text), number > 0 else { return nil }
+        return SnapshotID(number)
     }
 
     private static let noSuchSnapshot = "ERR no such snapshot is known to this node"
