@@ -10,7 +10,7 @@ final class ResumingDrills: CommandDrill, DrillSuite {
         [
             exercise("offsets", offsets), exercise("names", names), exercise("closes", closes), exercise("progress", progress),
             exercise("sharedNames", sharedNames) { $0.nodeCount = 3 }, exercise("failover", failover) { $0.nodeCount = 3 },
-            exercise("move", move) { $0.shardCount = 2 },
+            exercise("move", move) { $0.shardCount = 2 }, exercise("unseenCrash", unseenCrash) { $0.nodeCount = 3 },
         ]
     }
 
@@ -218,6 +218,20 @@ final class ResumingDrills: CommandDrill, DrillSuite {
         try restart(victim)
         try expectStored([.departure: 2, .subscriberName: 3, .deliveryProgress: 1])
         try subscriber("late", to: "c")
+    }
+
+    /// A subscriber gets what it missed although no running node has seen the crash of its earlier node.
+    func unseenCrash() throws(Violation) {
+        try subscriber("x", to: "c", at: machines[0])
+        try settle()
+        for machine in machines { try crash(machine) }
+        for machine in machines.dropFirst() { try simulation.nodeDriver.start(machine) }
+        // Both commands wait for the election, so they race with the leader's report.
+        let client: Terminal = try open(machines[1])
+        try client.pipeline(
+            ["CLIENT SETNAME x": "+OK", "PUBLISH c missed": ":…", "SUBSCRIBE c": "[subscribe c :1]"],
+            within: raft.electionTimeoutMax * 5)
+        try client.expect("[message c missed]", within: nodeOptions.absenceTimeout + promptly)
     }
 
     /// Positions in shard channels, KV.ONCE replies and unsent elements follow their slot, and nothing else does.

@@ -159,5 +159,9 @@ final class AbsentNodeTracker: NodeComponent {
         let isNew: Bool = !replica.machine.isAbsent(node)
         if isNew { context.log(.notice, "no link to node \(node): its blocked clients are skipped") }
         proposer.propose(.nodeAbsent, UInt64(node.rawValue), last.incarnation.rawValue, last.number, isNew ? index.rawValue : 0)
+        // The nodes that saw its links close may have crashed too, or not have known its subscribers yet.
+        if isNew && replica.machine.hasSubscribers(node) {
+            proposer.propose(.contactLost, UInt64(node.rawValue), last.incarnation.rawValue, 0)
+        }
     }
 }
