@@ -94,7 +94,7 @@ final class EntryReplay {
         }
     }
 
-    func read(_ command: String) -> Reply { StateReader(state).ask(Self.words(command), in: Int(database)) }
+    func read(_ command: String) -> Simulator.Reply { StateReader(state).ask(Self.words(command), in: Int(database)) }
 
     /// A replay that continues from a state file of this one.
     func reloaded(budget: Int = 1 << 20) throws(Violation) -> EntryReplay {
