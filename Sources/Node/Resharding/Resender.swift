@@ -93,6 +93,8 @@ final class Resender: NodeComponent {
             }
         }
         let mayPipeline: Bool = queue.attempts <= 1 || queue.mapChanges != context.topology.changes
+        // The new owner may bounce it once more, just before it takes the slot over.
+        if queue.mapChanges != context.topology.changes { queue.attempts = min(queue.attempts, 2) }
         (queue.mapChanges, queue.notBefore) = (context.topology.changes, context.now.instant)
         sendNext(of: queue, connection, mayPipeline: mayPipeline)
     }
