@@ -87,8 +87,9 @@ final class ResumingDrills: CommandDrill, DrillSuite {
         for (age, kept): (Int, UInt64) in [(300, 3_600), (4_000, 4_000)] {
             try quit(try subscriber("n", to: "c"))
             try ask(leader, "CONFIG SET pubsub-history-seconds 4000", gives: .ok)
+            let expiry: Instant = world.time + .milliseconds(kept * 1_000)
             if age == 300 { try reload() }
-            world.skip(.milliseconds(kept * 1_000 - 500), suspends: true)
+            world.skip(expiry - (world.time + .milliseconds(500)), suspends: true)
             try expectDeparture(1)
             try wait(.milliseconds(600))
             try expectDeparture(0)

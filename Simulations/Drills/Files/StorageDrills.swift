@@ -75,6 +75,8 @@ final class StorageDrills: ReplicationDrill, DrillSuite {
             try ask(machine, "DEL none", gives: .integer(0))
             try ask(machine, "LMOVE none other LEFT LEFT", gives: .null)
             try read(at: machine)
+            // Without a log cache, the next node would first get these entries from the leader's disk, one by one.
+            try settle()
         }
         for machine in machines { machine.disk.capacity = machine.disk.usedBytes + (2 << 20) }
         try wait(keepaliveInterval * 3)
