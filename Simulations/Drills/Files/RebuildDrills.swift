@@ -26,7 +26,8 @@ final class RebuildDrills: ReplicationDrill, DrillSuite {
         try write(at: source)
         try expect("the alarm", within: .milliseconds(2_000)) { diverged.node?.isDiverged == true }
         try crash(lagging)
-        try fill(entries: 110)
+        // The leader keeps more log while the diverged node fetches.
+        for _ in 0..<20 where source.seen.baseIndex <= lagging.whiteBox.last.index { try fill(entries: 20) }
         try simulation.nodeDriver.start(lagging)
         lagging.disk.speed.failedReadsOneIn = 1
         try expectLog(lagging, .error, "can't use the state file…", within: .milliseconds(2_000))
