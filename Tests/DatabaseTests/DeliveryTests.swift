@@ -55,7 +55,7 @@ import Testing
     @Test func aScriptsCallsAreReportedOnlyToItsClientsNode() {
         let source: String =
             "redis.call('select', 2) redis.call('mget', 'a', 'b') redis.pcall('lpop', 'a', 'x') redis.pcall('get') redis.log(2, 'hi')"
-        let (selected, rest) = ("succeeded select", ["caught ERR", "log 2: hi", "caught ERR"])
+        let (selected, rest) = ("succeeded select", ["rejected get", "caught ERR", "log 2: hi", "caught ERR"])
         #expect(script(source) == [selected, "called mget in 2", "failed lpop in 2"] + rest)
         driver.settings.reportsChanges = true
         #expect(script(source) == [selected, "read a", "read b", "called mget in 2", "failed lpop in 2"] + rest)
