@@ -137,6 +137,7 @@ final class StateRecoveryDrills: SteppedDrill, DrillSuite {
 
     /// From the second death in the same entry on, the next start names the entry and its command.
     func crashLoop() throws(Violation) {
+        // The clock's closure must be Sendable, but only this thread calls it.
         nonisolated(unsafe) let memory: UnsafeMutableRawPointer = .allocate(byteCount: 8192, alignment: 8)
         defer { memory.deallocate() }
         memory.initializeMemory(as: UInt8.self, repeating: 0, count: 8192)
