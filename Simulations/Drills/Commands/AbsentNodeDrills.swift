@@ -64,7 +64,11 @@ final class AbsentNodeDrills: CommandDrill, DrillSuite {
             try crash(victim)
             try wait(nodeOptions.absenceTimeout)
             let (isSubscribed, kept): (Bool, Int) = (command.hasSuffix(":a"), values(of: .history, in: state).count)
-            if isSubscribed { try expectInternal(.contactLost, .contactLost, .nodeAbsent, .contactLost) } else { try expectInternal() }
+            if isSubscribed {
+                try expectInternal(.contactLost, .contactLost, .contactLost, .nodeAbsent)
+            } else {
+                try expectInternal()
+            }
             try open(leader).check(["MSET a 1 b 1 c 1": "+OK", "PUBLISH __keyspace@0__:a m": ":0"])
             try expectStored([.history: kept + (isSubscribed ? 2 : 1)])
             try restart(victim)

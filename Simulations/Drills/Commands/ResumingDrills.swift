@@ -225,6 +225,10 @@ final class ResumingDrills: CommandDrill, DrillSuite {
     func unseenCrash() throws(Violation) {
         try subscriber("x", to: "c", at: machines[0])
         try settle()
+        // An old report of lost contact must not hide the new one.
+        for link in links(machines[0], machines[1]) { simulation.network.reset(link) }
+        try wait(keepaliveInterval * 3)
+        world.skip(.milliseconds(10_000), suspends: false)
         for machine in machines { try crash(machine) }
         for machine in machines.dropFirst() { try simulation.nodeDriver.start(machine) }
         // Both commands wait for the election, so they race with the leader's report.

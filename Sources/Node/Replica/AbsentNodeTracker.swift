@@ -158,10 +158,11 @@ final class AbsentNodeTracker: NodeComponent {
         guard let last = replica.machine.lastApplied(of: node) else { return }
         let isNew: Bool = !replica.machine.isAbsent(node)
         if isNew { context.log(.notice, "no link to node \(node): its blocked clients are skipped") }
-        proposer.propose(.nodeAbsent, UInt64(node.rawValue), last.incarnation.rawValue, last.number, isNew ? index.rawValue : 0)
         // The nodes that saw its links close may have crashed too, or not have known its subscribers yet.
+        // This comes first: once the node is absent, any old report counts as current and hides a new one.
         if isNew && replica.machine.hasSubscribers(node) {
             proposer.propose(.contactLost, UInt64(node.rawValue), last.incarnation.rawValue, 0)
         }
+        proposer.propose(.nodeAbsent, UInt64(node.rawValue), last.incarnation.rawValue, last.number, isNew ? index.rawValue : 0)
     }
 }
