@@ -96,6 +96,8 @@ extension Node {
 
     package var stateFilesWritten: UInt64 { components.saver.history.count }
     package var stateFilesInstalled: UInt64 { context.statistics.stateFilesInstalled }
+    /// Installed state files, and rebuilds from this node's own files.
+    package var stateReplacements: UInt64 { components.replica.generation }
     /// The number of files that were read back exactly as written but can't be loaded.
     package var invalidFilesWritten: UInt64 { context.statistics.invalidFilesWritten }
     package var openSnapshots: [SnapshotID] { components.snapshots.openIDs }

@@ -188,7 +188,7 @@ final class NodeRecord {
         if ledTerm == machine.seen.term && countedThrough != node.lastIndex { countRaftEntries(node.raft) }
         if node.stateFilesWritten != saves.count { saves = (node.stateFilesWritten, Int(lastTurnAt.wall.milliseconds / 1000)) }
         lastTurnAt = now
-        (hasJustInstalled, installs) = (node.stateFilesInstalled != installs, node.stateFilesInstalled)
+        (hasJustInstalled, installs) = (node.stateReplacements != installs, node.stateReplacements)
         if inputSamples.last.map({ now.instant - $0.at >= .milliseconds(100) }) ?? true {
             inputSamples.append((now.instant, traffic.bytesIn))
         }

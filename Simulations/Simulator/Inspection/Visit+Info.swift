@@ -220,7 +220,7 @@ extension Visit {
     /// The least number of latency samples of a command. A node times the commands that it executes. If it learns from a state file
     /// that its client is blocked, it has skipped the command.
     func samples(of name: String) -> Int {
-        let mayBeSkipped: Bool = node.stateFilesInstalled > 0 && ["bl", "br", "bz", "xread"].contains(where: name.hasPrefix)
+        let mayBeSkipped: Bool = node.stateReplacements > 0 && ["bl", "br", "bz", "xread"].contains(where: name.hasPrefix)
         return mayBeSkipped || traffic.wasReset || traffic.wasConfigured ? 0 : traffic.calls[name]?.timed ?? 0
     }
 

@@ -169,7 +169,7 @@ final class ListApplication: Application {
             // The origin remembers only sources that need no fragments, and forgets them when it installs a state file.
             let mayForget: Bool =
                 source.utf8.count > options.limits.unfragmentedBytesMax || origin.generation != generation
-                || origin.node?.stateFilesInstalled != 0
+                || origin.node?.stateReplacements != 0
             guard reply.isError("NOSCRIPT") && mayForget else { throw unexpected(reply, to: "EVALSHA after EVAL") }
             evaluated.remove(connection)
         }

@@ -71,10 +71,10 @@ final class NodeConditions: Component {
         let wasStuck: Bool = hasFullDisk && now - lastTurn >= min(grace, .milliseconds(1_000))
         let isRefusing: Bool = node.isRefusingCommands
         mayCloseSubscribers =
-            mayCloseSubscribersNext || isRefusing || wasStuck || node.stateFilesInstalled != installCount && !hasHistory
+            mayCloseSubscribersNext || isRefusing || wasStuck || node.stateReplacements != installCount && !hasHistory
         mayCloseSubscribersNext = isRefusing || mayCloseSubscribers && !node.openSnapshots.isEmpty
-        if node.stateFilesInstalled != installCount {
-            installCount = node.stateFilesInstalled
+        if node.stateReplacements != installCount {
+            installCount = node.stateReplacements
             skipped.append(min(applied.next, node.machine.appliedIndex).rawValue...node.machine.appliedIndex.rawValue)
         }
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)

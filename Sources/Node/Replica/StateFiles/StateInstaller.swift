@@ -169,6 +169,7 @@ final class StateInstaller: NodeComponent {
     func finishRebuild() -> Bool {
         guard let machine = verifier.takeState() else { return false }
         context.log(.notice, "rebuilt this node's state through entry \(machine.appliedIndex)")
+        context.statistics.entriesApplied += machine.appliedIndex.rawValue - replica.machine.appliedIndex.rawValue
         replica.applied(through: machine.appliedIndex)
         replaceState(with: machine)
         // A state file may be due, and should cover the backlog.
