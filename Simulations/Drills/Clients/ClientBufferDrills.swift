@@ -12,7 +12,7 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
             exercise("partialInput", partialInput), exercise("undeliveredElements", undeliveredElements),
             exercise("defaultLimits", defaultLimits), exercise("httpRequests", httpRequests),
             exercise("scarceMemory", scarceMemory) { ($0.limits.clientAheadBytesMax, $0.scriptSlice) = (100_000, 500) },
-            exercise("outputLimits", outputLimits),
+            exercise("outputLimits", outputLimits), exercise("remeasuredMemory", remeasuredMemory),
         ]
     }
 
@@ -241,6 +241,29 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
             a: PUBLISH c m -> :…
             b -> [message c m]
             info stats client_output_buffer_limit_disconnections=1
+            """)
+    }
+
+    /// A new memory sample includes the buffers that clients hold, and the node does not subtract them twice.
+    func remeasuredMemory() throws(Violation) {
+        try play("a: SETRANGE k 99999 x -> :100000")
+        try report(freeMiB: 6)
+        try play(
+            """
+            b types *1⏎$9999999⏎
+            b types <1100000>
+            c stops
+            c: \(mget(11)) -> (nothing)
+            """)
+        try report(freeMiB: 8)
+        // The data and buffers leave about 6 MB, of which a command's input may take three eighths.
+        try play(
+            """
+            d types *1⏎$9999999⏎
+            d types <2200000> -> (nothing)
+            b leaves
+            c leaves
+            d types <150000> -> -OOM the command is larger than… & (close)
             """)
     }
 

@@ -9,7 +9,7 @@ final class ConnectionStateDrills: DialogueDrill, DrillSuite {
         [
             exercise("settings", settings), exercise("statistics", statistics), exercise("killing", killing),
             exercise("pausing", pausing), exercise("sleeping", sleeping), exercise("idleTimeout", idleTimeout),
-            exercise("brokenSubscriber", brokenSubscriber),
+            exercise("brokenSubscriber", brokenSubscriber), exercise("unsentMessages", unsentMessages),
         ]
     }
 
@@ -185,6 +185,34 @@ final class ConnectionStateDrills: DialogueDrill, DrillSuite {
             f -> :0
             """)
         try require(server.harness.log.count { $0.message.hasSuffix("idle for longer than 2 s") } == 2, "a close is not logged")
+    }
+
+    /// A named subscriber resumes at the first message that was not sent completely, even if that is older than 50 ms.
+    func unsentMessages() throws(Violation) {
+        let subscribe: String = "b: CLIENT SETNAME n & SUBSCRIBE c -> +OK & [subscribe c :1]"
+        let messages: [String] = (0..<3).map { "[message c \($0)]" }
+        let messageBytes: Int = 31
+        func publish() throws(Violation) {
+            try play("b stops")
+            for number in messages.indices { try play("a: PUBLISH c \(number) -> :1\nwait 60") }
+        }
+        try play(subscribe)
+        for sent in [0, messageBytes - 1, messageBytes, messageBytes * 3 - 1] {
+            let subscriber: Terminal = try client("b")
+            try publish()
+            subscriber.stopReading(bytes: sent)
+            world.post(.writable(subscriber.link, side: 1), to: server)
+            try play("wait 101\nb leaves\n\(subscribe) & \(messages[(sent / messageBytes)...].joined(separator: " & "))")
+        }
+        try play("a: CONFIG SET client-output-buffer-limit 'pubsub \(messageBytes * 2) 0 0' -> +OK")
+        try publish()
+        try play(
+            """
+            warning closed client …: slow subscriber…
+            b reads -> (close)
+            a: CONFIG SET client-output-buffer-limit 'pubsub 0 0 0' -> +OK
+            \(subscribe) & \(messages.joined(separator: " & "))
+            """)
     }
 
     /// A named subscriber whose connection breaks gets the messages of its last 50 ms again, and none after an orderly close.

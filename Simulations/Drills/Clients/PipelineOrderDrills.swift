@@ -150,8 +150,15 @@ final class PipelineOrderDrills: DialogueDrill, DrillSuite {
 
     /// The driver may defer polling only while writes wait for the disk, and no other command came in the last 10 ms.
     func driverHints() throws(Violation) {
-        for (commands, replies) in [("PING", "+PONG"), ("GET k", "nil"), ("MULTI & GET k & EXEC", "2× +… & [nil]")] {
-            try play("a: \(commands) -> \(replies)")
+        let (ordinary, cluster): (Terminal, Terminal) = (try client("a"), try open(server, .cluster))
+        let rows: [(Terminal, KeyValuePairs<String, String>)] = [
+            (ordinary, ["PING": "+PONG"]), (ordinary, ["GET k": "nil"]),
+            (ordinary, ["MULTI": "+OK", "GET k": "+QUEUED", "EXEC": "[nil]"]),
+            (ordinary, ["PUBLISH volatile m": ":0"]), (cluster, ["PUBSUB NUMPAT": ":0"]),
+        ]
+        try play("a: CONFIG SET volatile-channels volatile -> +OK")
+        for (terminal, commands) in rows {
+            try terminal.pipeline(commands)
             for (pause, mayDefer) in [(9, false), (0, true)] {
                 try play("wait \(pause)")
                 for _ in 0..<4 {

@@ -65,6 +65,12 @@ final class ScriptReplyDrills: DialogueDrill, DrillSuite {
             c leaves
             b: GET n -> 2
             """)
+        // The transaction is completed whether one or several slices remain when its client leaves.
+        for steps in stride(from: 750, through: 2_250, by: 500) {
+            try play("a: MULTI & EVAL 'for i=1,\(steps) do end' 0 & CLIENT ID & SET n \(steps) & EXEC\nscript runs")
+            server.inbox.insert(.closed(try client("a").link, side: 1), at: 0)
+            try play("a leaves\nb: GET n -> \(steps)")
+        }
     }
 
     /// Reads that wait for an overdue script get BUSY in order, and SCRIPT KILL answers the script's client.

@@ -64,6 +64,17 @@ final class FirstUserDrills: ReportDrill, DrillSuite {
             ($0.access.protectedMode, $0.server.clientAddress, $0.server.listeners) = (false, "127.0.0.1", ListenerAddresses())
         }
         try open(machines[1]).check(["CONFIG SET protected-mode no": "+OK", "INFO persistence": "…access_warning:\r\n"])
+        // A node that restarts from its state file keeps the cluster's access parameters.
+        for (mode, channels) in [("yes", "resetchannels"), ("no", "allchannels")] {
+            try open(first, .unix).check(
+                ["CONFIG SET protected-mode \(mode) acl-pubsub-default \(channels)": "+OK", "SAVE": "+OK"],
+                within: keepaliveInterval)
+            try reconfigure(first) { _ in }
+            if mode == "yes" { try expectDenial(at: first) } else { try open(first, from: "10.0.0.9").check(["GET a": "nil"]) }
+            try open(first, .unix).check([
+                "CONFIG GET protected-mode": "[… \(mode)]", "CONFIG GET acl-pubsub-default": "[… \(channels)]",
+            ])
+        }
     }
 
     /// The start-up password protects a node until the cluster can store it, and never replaces the cluster's users.

@@ -13,6 +13,7 @@ final class LoginDrills: ReportDrill, DrillSuite {
         return [
             exercise("password", password), exercise("throttle", throttle), exercise("denialLog", denialLog),
             exercise("staleUsers", staleUsers, adjust: slowElections), exercise("outage", outage, adjust: slowElections),
+            exercise("earlierRead", earlierRead, adjust: slowElections),
             exercise("busyScript", busyScript) { ($0.node.scriptSlice, $0.node.scriptQuota) = (50, 2_000) },
         ]
     }
@@ -144,6 +145,40 @@ final class LoginDrills: ReportDrill, DrillSuite {
         try revoked.expect("-NOAUTH…", "-NOAUTH…")
         try valid.expect("nil", "v")
         try valid.check(["RESET": "+RESET", "ACL WHOAMI": "default"])
+    }
+
+    /// A read index that was requested before a login arrived does not confirm that login.
+    func earlierRead() throws(Violation) {
+        let (admin, stale): (Terminal, Machine) = (try open(leader), anyFollower())
+        func holdFrames(from sender: Machine, _ isHeld: Bool) {
+            for link in links(leader, stale) {
+                if link.machines[0] == sender.index {
+                    simulation.network.setReading(link, enabled: !isHeld)
+                } else if isHeld {
+                    link.pipes[1].isHeld = true
+                } else {
+                    simulation.network.release(link.number)
+                }
+            }
+        }
+        for (login, reply) in [("AUTH u old", "-WRONGPASS…"), ("HELLO 2 AUTH u old", "-WRONGPASS…"), ("AUTH u new", "+OK")] {
+            let (reader, user): (Terminal, Terminal) = (try open(stale), try open(stale, from: "a"))
+            try admin.check(["ACL SETUSER u reset on >old": "+OK"], within: keepaliveInterval)
+            try user.check(["AUTH u old": "+OK"], within: keepaliveInterval)
+            holdFrames(from: leader, true)
+            reader.send("GET a")
+            try reader.expectNothing(for: keepaliveInterval)
+            holdFrames(from: stale, true)
+            try admin.check(["ACL SETUSER u resetpass >new": "+OK"], within: keepaliveInterval)
+            user.send(login)
+            try user.expectNothing()
+            // The read's grant arrives, but the login's request does not reach the leader yet.
+            holdFrames(from: leader, false)
+            try reader.expect("nil")
+            try user.expectNothing()
+            holdFrames(from: stale, false)
+            try user.expect(reply)
+        }
     }
 
     /// Without a leader, administrative commands wait for one second, and data commands for the grace period.
