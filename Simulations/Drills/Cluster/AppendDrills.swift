@@ -118,6 +118,13 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         set id=1; follow; a: INCR a; b: INCR b; c: INCR c & d: INCR d; e: INCR e; 2 append 1/1 commit=2 1:a | *
         2 install 3/1; 2 stateFile | 2 stateFileRequest; 2 installReply 3 yes; b:,c: closed; warning …
         """,
+        // The leader announces the commit of a message only to nodes that still have a subscriber of its channel.
+        "announcements": """
+        lead; s: SUBSCRIBE c; 2 accept 3; 2 proposals SUBSCRIBE.c; 2 accept 4 | *
+        a: PUBLISH c m; 2 accept 5 | 2 append 4/2 …; a: 2; s: [message c m]; 2 …commit=5
+        2 proposals UNSUBSCRIBE.c first=2; 2 accept 6 | 2 append 5/2 …; 2 …commit=6
+        a: PUBLISH c m; 2 accept 7 | 2 append 6/2 …; a: 1; s: [message c m]
+        """,
         // A follower forwards within its window, and repeats what is not applied after a change of term or link.
         "forwarding": """
         set batchBytes=20 proposalBytes=86; follow; a: INCR a & a: INCR b & a: INCR c | 2 proposals a,b; 2 proposals c

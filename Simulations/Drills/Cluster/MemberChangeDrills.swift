@@ -49,6 +49,26 @@ final class MemberChangeDrills: PeerDialogueDrill, DrillSuite {
         a: KV.MEMBER ADD y:1; start; show addresses | a: -ERR a cluster has at most 15 members…; = hhhhhhhhhh:1,node2:1,…,x:1
         wipe; set members=2 ownHostBytes=254; lead; a: KV.MEMBER ADD x:1; show addresses | a: 3; = ,node2:1,x:1
         """,
+        // A removal or a promotion leaves the other learners as they are, and no id is used twice.
+        "learners": """
+        follow; ignore heartbeat; 2 append 1/1 commit=2 1:{1,2,3+4,5,6}; 2 timeoutNow; all voteReply yes; all accept 3 | *
+        a: KV.MEMBER REMOVE 6 | a: OK; 2 append 3/2 commit=3 2:{1,2,3+4,5}
+        2 accept 4; a: KV.MEMBER REMOVE 3 | a: OK; 2 append 4/2 commit=4 2:{1,2+4,5}
+        2 accept 5; a: KV.MEMBER ADD x:1 | 3 removal 3; 3 closed; a: 7; 2 append 5/2 commit=5 2:{1,2+4,5,7}
+        2 accept 6; 5 link; 5 accept 6 | 5 append 2/1 commit=6 …
+        after 1 100 | 2 append 6/2 commit=6 2:{1,2,5+4,7}
+        """,
+        // A request that has waited for an earlier command of its pipeline takes effect without further input.
+        "pipelined": """
+        lead; a: INCR a & a: KV.MEMBER REMOVE 1 | 2 append …
+        2 accept 3 | a: 1; a: -TRYAGAIN…to node 2: retry there; 2 timeoutNow
+        wipe; lead; a: GET a & a: KV.MEMBER REMOVE 1 | 2 heartbeat …
+        2 heartbeatReply round=1 | a: null; a: -TRYAGAIN…to node 2: retry there; 2 timeoutNow
+        wipe; lead; a: GET a & a: KV.TRANSFER-LEADER 3 | 2 heartbeat …
+        2 heartbeatReply round=1 | a: null; a: OK; 3 timeoutNow
+        wipe; lead; a: GET a & a: KV.MEMBER ADD x:1 | 2 heartbeat …
+        2 heartbeatReply round=1 | a: null; a: 4; 2 append 2/2 commit=2 2:{1,2,3+4}
+        """,
         // A node uses the newest configuration in its log, and returns to the previous one after a truncation.
         "configurations": """
         set timeout=300 ownHostBytes=0; follow; watch notice; 2 append 1/1 1:{1,2,3+4}; 4 link \

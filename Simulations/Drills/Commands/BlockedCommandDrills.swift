@@ -46,7 +46,7 @@ final class BlockedCommandDrills: CommandDrill, DrillSuite {
             "BLOCK 0 NOACK GROUP group e",
         ] { readers.append(try waiter("XREADGROUP \(options) STREAMS s >")) }
         let (first, second): (Terminal, Terminal) = (try waiter("BLPOP l l m 100"), try waiter("BLPOP l 0"))
-        let (other, late): (Terminal, Terminal) = (try waiter("BZPOPMIN l 0"), try waiter("XREAD BLOCK 0 STREAMS t 9"))
+        let (other, late): (Terminal, Terminal) = (try waiter("KV.ONCE id BZPOPMIN l 0"), try waiter("XREAD BLOCK 0 STREAMS t 9"))
         try expectStored([.waiter: 9])
         try require(
             try info(leader, "clients"),
@@ -70,6 +70,11 @@ final class BlockedCommandDrills: CommandDrill, DrillSuite {
         try require(
             try info(leader, "clients"), ["blocked_clients": 0, "total_blocking_keys": 0, "total_blocking_keys_on_nokey": 0])
         try require(!state.hasWaiting(leader.id), "a node without blocked clients still counts as having some")
+        // No metric counts the index, which would otherwise grow with every key and id that a client has ever waited for.
+        let tables: [(name: String?, content: Mirror)] = Mirror(reflecting: state.execution.waiters).children
+            .map { ($0.label, Mirror(reflecting: $0.value)) }.filter { $0.1.displayStyle == .dictionary }
+        try require(!tables.isEmpty, "the index of blocked clients can't be inspected")
+        for (name, content) in tables { try same(content.children.count, 0, "entries left in \(name ?? "the index")") }
     }
 
     /// A pop is final exactly when its reply has been sent or skipped, and a half-closed client doesn't wait.

@@ -56,6 +56,12 @@ final class ScriptCacheDrills: CommandDrill, DrillSuite {
                     "used_memory_scripts": 37 + source.count,
                 ])
         }
+        // Loaded scripts may have 64 MiB, of which 8 bytes are taken. A refused source is never read.
+        let large: UnsafeMutableRawBufferPointer = .allocate(byteCount: 64 << 20 - 7, alignment: 1)
+        defer { large.deallocate() }
+        let refusal: String? = try loadedState().execution.storeScript(
+            Array(repeating: 0, count: 20), ByteView(UnsafeRawBufferPointer(large)), isLoaded: true)
+        try require(refusal ?? "", matches: "ERR the scripts would have more than 67108864 bytes…", "the error of a full cache")
         try open(leader).check([
             "SCRIPT FLUSH": "+OK", "EVALSHA \(hash) 0": "-NOSCRIPT…", "FCALL f 0": ":1", "FUNCTION FLUSH": "+OK",
         ])

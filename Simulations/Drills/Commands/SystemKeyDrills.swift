@@ -142,13 +142,15 @@ final class SystemKeyDrills: CommandDrill, DrillSuite {
         try open(leader).check([
             "FLUSHALL": "+OK", "KV.IMPORT STATUS": "[state inactive generation :0 position ]", "KV.IMPORT BEGIN 1 0": "",
             "KV.IMPORT BEGIN 7 1": "", "KV.IMPORT APPLY 7 1 here ''": "+OK", "SET k v PXAT 1": "+OK", "GET k": "v",
+            "PEXPIREAT k 1": ":1", "GETEX k PXAT 1": "v", "HSETEX h PXAT 1 FIELDS 1 f v": ":1",
+            "HPEXPIREAT h 1 FIELDS 1 f": "[:1]", "HGET h f": "v", "DBSIZE": ":2",
         ])
         try same(
             values(of: .importState, in: state), [join([1, 1], bytes(2), bytes(7), bytes(1), bytes("here"))], "the stored import")
         try reload()
         try open(leader).check([
             "GET k": "v", "KV.IMPORT STATUS": "[state active generation :2 position here]", "KV.IMPORT END 7 2": "+OK",
-            "GET k": "nil",
+            "GET k": "nil", "DBSIZE": ":0",
         ])
     }
 }

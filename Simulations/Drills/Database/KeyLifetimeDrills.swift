@@ -9,6 +9,7 @@ final class KeyLifetimeDrills: StoredDataDrill, DrillSuite {
         [
             exercise("expiryOrder", expiryOrder), exercise("fieldExpiry", fieldExpiry), exercise("passiveExpiry", passiveExpiry),
             exercise("freeing", freeing), exercise("usage", usage), exercise("lockedKeys", lockedKeys) { $0.shardCount = 2 },
+            exercise("loadedWatches", loadedWatches), exercise("idleFreeing", idleFreeing),
         ]
     }
 
@@ -122,6 +123,39 @@ final class KeyLifetimeDrills: StoredDataDrill, DrillSuite {
             try require(state.usedMemory, equals: isLeft ? full + 4_648 : idle, "the memory after a budget of \(budget)")
             state.freePending(budget: 1)
             try require(state.usedMemory == idle && !state.hasPendingFrees, "the last subtable is not freed")
+        }
+    }
+
+    /// An idle node frees flushed keys without further entries, and a state that is dropped frees its values.
+    func idleFreeing() throws(Violation) {
+        let (terminal, idle): (Terminal, Int?) = (try open(leader), leader.node?.machine.usedMemory)
+        try terminal.pipeline(["DEBUG POPULATE 10000": "+OK", "FLUSHALL": "+OK"])
+        try expect("the memory of flushed keys to be freed", within: promptly) { leader.node?.machine.usedMemory == idle }
+        replay.run(["XADD s 1 f v"])
+        var copy: EntryReplay? = try replay.reloaded()
+        weak var value: CollectionValue?
+        copy?.state.forEachEntry(0) { value = $0.collection }
+        try require(withExtendedLifetime(copy) { value != nil }, "a loaded state has no value")
+        copy = nil
+        try require(value == nil, "a value outlives its state")
+    }
+
+    /// A watch from a state file breaks exactly if its key changes, or if the key or one of its fields expires.
+    func loadedWatches() throws(Violation) {
+        let cases: [(life: String, change: String, holds: Bool)] = [
+            ("PERSIST h", "SET other v", true), ("PERSIST h", "HSET h a 3", false), ("DEL h", "DEL h", true),
+            ("DEL h", "SET h v", false), ("PEXPIRE h 11", "EXISTS other", true), ("PEXPIRE h 9", "EXISTS other", false),
+            ("HPEXPIRE h 11 FIELDS 1 a", "EXISTS other", true), ("HPEXPIRE h 9 FIELDS 1 a", "EXISTS other", false),
+        ]
+        replay.database = 3
+        for (life, change, holds) in cases {
+            replay.run(["DEBUG SET-ACTIVE-EXPIRE 0", "DEL h", "HSET h a 1 b 2", life, "WATCH h"])
+            for copy in [try replay.reloaded(), replay] {
+                (copy.database, copy.milliseconds) = (3, replay.milliseconds + 10)
+                copy.run([change])
+                let exec: [UInt8] = EntryReplay.item([[1, 0]], code: CommandBatch.ItemKind.transaction.rawValue << 4)
+                try require(copy.apply(copy.next([exec])), equals: holds ? "[]" : "*nil", "EXEC after \(life) and \(change)")
+            }
         }
     }
 

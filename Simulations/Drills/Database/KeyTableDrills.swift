@@ -9,7 +9,7 @@ final class KeyTableDrills: StoredDataDrill, DrillSuite {
         [
             exercise("growth", growth), exercise("clusteredHashes", clusteredHashes), exercise("scanPages", scanPages),
             exercise("randomKeys", randomKeys), exercise("stringSizes", stringSizes), exercise("patterns", patterns),
-            exercise("digests", digests),
+            exercise("digests", digests), exercise("sparseScan", sparseScan),
         ]
     }
 
@@ -88,6 +88,27 @@ final class KeyTableDrills: StoredDataDrill, DrillSuite {
                 "SCAN \(1 << 48)": "[0 []]", "SCAN \(ordered[859].hash >> 16) COUNT \(Int.max)": "[0 [… nbpebfdc]]",
             ])
         }
+    }
+
+    /// SCAN returns an empty page after 10 times COUNT empty subtables, and its cursor leads to all keys.
+    func sparseScan() throws(Violation) {
+        // The hashes of these keys begin with 14 one bits, so each split leaves its lower half empty.
+        let keys: [Int] = [
+            36_668, 68_783, 74_935, 93_762, 115_934, 117_349, 137_008, 144_084, 150_027, 150_138, 150_504, 153_315, 170_644,
+            178_481, 178_495, 198_943, 210_930, 211_709, 214_976, 250_059, 250_591, 272_199, 283_160, 290_948, 299_486, 306_397,
+            360_876, 374_384, 378_068, 380_276, 381_478, 383_414, 422_784, 438_402, 449_799, 469_597, 477_369, 481_114, 506_972,
+            514_132, 536_570, 550_438, 574_128, 591_948, 599_568, 622_293, 624_120, 626_271, 627_651, 637_359, 657_809, 657_963,
+            666_772, 687_152, 687_231, 701_903, 721_076, 741_019, 744_544, 786_243, 808_555, 811_520, 824_117, 846_219, 852_565,
+            855_448, 905_612, 919_489, 929_694, 934_349, 936_489, 937_289, 975_399, 980_838, 1_009_554, 1_013_065, 1_037_592,
+            1_044_002, 1_050_337, 1_083_491, 1_089_182, 1_110_814,
+        ]
+        replay.run(keys.map { "SET \($0) v" })
+        let ordered: [String] = inHashOrder(keys.map { "\($0)" }).map { $0.key }
+        let cursor: Int = 90_000_000_000_000 + 1 << 28 - 1 << 18
+        try replay.check([
+            "SCAN 0 COUNT 1": "[\(cursor) []]", "SCAN 0 COUNT 2": "[… [\(ordered[0]) \(ordered[1])]]",
+            "SCAN \(cursor) COUNT 100": "[0 [\(ordered.joined(separator: " "))]]",
+        ])
     }
 
     /// RANDOMKEY takes one of the 16 keys after a position that the entry's seed decides, and finds a live key among expired ones.

@@ -204,7 +204,10 @@ final class StateFormatDrills: StoredDataDrill, DrillSuite {
         for (items, reason) in cases { try expect(items.reduce(head, +), reason) }
         try expect(end, "header is missing")
         try expect(key.bytes, "precedes the header")
-        try expect(StateImage(keys: [key, key]).items, "key is duplicated", isVerified: false)
+        for slot: UInt64 in [0, 1, 511] {
+            let twice: Key = Key(name: "\((0...).first { Stored.hash("\($0)") >> 55 == slot } ?? 0)", value: .integer(1))
+            try expect(StateImage(keys: [twice, twice]).items, "key is duplicated", isVerified: false)
+        }
         try expect(StateImage(keys: [Key(name: "k", value: .integer(1), database: 16)]).items, "system key", isVerified: false)
         for builds in [true, false] {
             let verdict: String = StateImage.verdict(StateImage.blocks(head + key.bytes + other), builds: builds)
