@@ -11,7 +11,8 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         [
             exercise("gauge", gauge), exercise("warnings", warnings), exercise("quorum", quorum) { $0.nodeCount = 3 },
             exercise("shardsOnOneMachine", shardsOnOneMachine) { $0.shardCount = 2 },
-            exercise("charges", charges), exercise("exhausted", exhausted), exercise("growth", growth),
+            exercise("charges", charges), exercise("peerOutput", peerOutput) { $0.nodeCount = 3 },
+            exercise("exhausted", exhausted), exercise("growth", growth),
             exercise("workingMemory", workingMemory), exercise("oldValues", oldValues) { $0.stateFiles.idleTurnBytes = 16 << 10 },
         ]
     }
@@ -91,6 +92,20 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         try measure(free: 9 << 20)
         try require(try info(leader, "memory"), ["node_memory_used_bytes": Between(known + 7_000, known + 7_500)])
         terminal.close()
+    }
+
+    /// Entries that wait to be sent to a slow follower count as used memory.
+    func peerOutput() throws(Violation) {
+        let slow: Machine = anyFollower()
+        for link in links(leader, slow) { link.capacity = 1_000 }
+        slow.pausedUntil = world.time + promptly * 5
+        try write(at: leader, bytes: 50_000)
+        for unsent in [49_000, 0] {
+            let known: Int = try accounted() + unsent
+            try measure(free: 9 << 20)
+            try require(try info(leader, "memory"), ["node_memory_used_bytes": Between(known, known + 2_000)])
+            try settle()
+        }
     }
 
     /// A node warns once above 65 % until it is back at 60 %, and logs when writes stop and resume.

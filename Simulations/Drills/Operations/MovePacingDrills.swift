@@ -185,7 +185,7 @@ final class MovePacingDrills: Drill, DrillSuite {
     func retries() throws(Violation) {
         let error: String = "CLUSTERDOWN a slot is moving, and no shard has served it for 300 ms…"
         try open(source).check(["CONFIG SET cross-shard-timeout-ms 300": "+OK"])
-        try move()
+        try move("MAXPAUSE 2000")
         freezeTarget()
         try wait(promptly)
         let terminal: Terminal = try open(source)
@@ -205,6 +205,14 @@ final class MovePacingDrills: Drill, DrillSuite {
         }
         let counts: Fields = try info(source, "sharding")
         try require(counts, ["shard_commands_resent": counts.number("shard_commands_bounced") - 4])
+        // A timeout error is skipped like any reply, and does not silence the next command.
+        let other: String = key("", in: 1, slot: 1)
+        let (plain, skipping): (Terminal, Terminal) = (try open(source), try open(source))
+        freezeTarget()
+        plain.send("INCR \(tag)", "SET \(other) 1", "ECHO 1")
+        skipping.send("CLIENT REPLY SKIP", "INCR \(tag)", "SET \(other) 1", "GET \(other)")
+        try plain.expect("-\(error)", within: .milliseconds(340))
+        for one in [plain, skipping] { try one.expect("+OK", "1") }
         try end()
     }
 

@@ -18,6 +18,13 @@ final class SnapshotFileDrills: Drill, DrillSuite {
             exercise("logReplyLimit", logReplyLimit) { $0.log.segmentBytes = 2 << 20 },
             exercise("shardMajorities", shardMajorities) { ($0.shardCount, $0.nodeCount) = (2, 3) },
             exercise("rdbRequests", rdbRequests), exercise("slowRDBClients", slowRDBClients),
+            exercise("rdbShutdown", rdbShutdown),
+            exercise("duringScript", duringScript) {
+                ($0.node.scriptSlice, $0.node.scriptQuota) = (100, 2_000)
+                $0.turn = .microseconds(100)...Nanoseconds.microseconds(100)
+                $0.shardCount = 2
+            },
+            exercise("heldWrites", heldWrites) { $0.shardCount = 2 },
         ]
     }
 
@@ -249,6 +256,13 @@ final class SnapshotFileDrills: Drill, DrillSuite {
         for count in [1 << 20 - 2 * small + 20_000, 20_001] { _ = try append(count) }
         let sizes: [Int] = [try size(from: start), try size(from: start.next), try size(from: try append(1 << 20 - 20))]
         try require(sizes == [1 << 20, 1 << 20 - small, 1 << 20 + small - 20_020], "the replies have \(sizes) bytes")
+        guard case .bulk(let entry) = try terminal.ask("KV.SNAPSHOT LOG \(try append(1))").items.last else {
+            throw Violation(.drill, "a reply has no entries")
+        }
+        for length in 0...entry.count {
+            let count: Int? = (entry + entry[..<length]).withView { EntryRecords.decode($0, first: start)?.count }
+            try require(count == [0: 1, entry.count: 2][length], "an entry and \(length) more bytes are decoded wrongly")
+        }
     }
 
     private func download(_ options: String = "", login: String = "SELECT 0") throws(Violation) -> Terminal {
@@ -318,5 +332,58 @@ final class SnapshotFileDrills: Drill, DrillSuite {
         }
         try expectLog(leader, .warning, "…\(last.address) failed: the old values of changed keys need more than 2048 KiB…")
         for one in [stalled, slow, last] { one.close() }
+    }
+
+    /// A stopping node ends a download, and does not wait for its client.
+    func rdbShutdown() throws(Violation) {
+        let machine: Machine = leader
+        try open(machine).check(["DEBUG POPULATE 30 k 30000": "+OK"])
+        let terminal: Terminal = try download()
+        machine.harness.mayExit = true
+        world.post(.event(.shutdownRequested), to: machine)
+        try expectLog(machine, .warning, "the RDB download of client \(terminal.address) failed: this node is shutting down")
+        try expect("the exit", within: promptly) { !machine.isUp }
+        terminal.close()
+        try simulation.nodeDriver.start(machine)
+        try elect()
+    }
+
+    /// A node writes its parts after the running script, except those of the snapshots that were aborted meanwhile.
+    func duringScript() throws(Violation) {
+        let runner: Terminal = try open(leader(of: 1))
+        runner.send("EVAL 'for i=1,30000 do end' 0")
+        try runner.expectNothing()
+        var ids: [SnapshotID] = []
+        for _ in 0..<3 { ids.append(try take("CAUSAL", waits: false)) }
+        try ask(leader, "KV.SNAPSHOT ABORT \(ids[1])", gives: .ok)
+        try runner.expectNothing()
+        try runner.expect("nil", within: promptly * 10)
+        try wait(promptly * 5)
+        for (id, state) in zip(ids, ["complete", "aborted", "complete"]) {
+            try require(Fields(try ask(leader, "KV.SNAPSHOT STATUS \(id)")), ["state": state])
+            let isStored: Bool = runner.machine.disk.files[SnapshotFile.part(id).name] != nil
+            try require(isStored == (state == "complete"), "snapshot \(id) is \(state), but its part's presence is \(isStored)")
+        }
+    }
+
+    /// A shard commits no write until the last marker of a strict snapshot. It waits idly, and then answers at once.
+    func heldWrites() throws(Violation) {
+        let (taker, writer): (Terminal, Terminal) = (try open(leader), try open(leader))
+        for terminal in [taker, writer] { try terminal.ask("ACL WHOAMI") }
+        let resumesAt: Instant = world.time + promptly * 5
+        leader(of: 1).pausedUntil = resumesAt
+        taker.send("KV.SNAPSHOT TAKE")
+        try wait(promptly)
+        let committed: LogIndex = leader.seen.commitIndex
+        writer.send("INCR \(key("n", in: 0))")
+        try writer.expectNothing()
+        var turns: Int = 0
+        leader.harness.observe = { _ in turns += 1 }
+        world.requestTurn(leader, at: world.time)
+        try writer.expectNothing(for: resumesAt - world.time)
+        try require(leader.seen.commitIndex == committed, "a write is committed before the last marker")
+        try require(turns < 10, "a node that waits for a marker takes \(turns) turns")
+        try writer.expect(":1", within: .milliseconds(1))
+        try expectLog(leader, .notice, "snapshot \(try taker.next().text) is complete and strict…", within: promptly * 2)
     }
 }

@@ -97,6 +97,13 @@ final class SnapshotMarkerDrills: ScriptedSnapshotDrill, DrillSuite {
         try link(3, open: [marker(first)])
         try mark(2, marker(first))
         try expectPart(summary(end: 2, (2...6).map { incoming(3, number: $0, marked: 0) }, numbers: 2...6))
+        // A peer's first channel is recorded too if it opens after the marker.
+        try reset(linking: [2])
+        try mark(2, marker(first))
+        try link(3)
+        let channel: String = incoming(3, [try frame(from: 3)])
+        try mark(3, marker(first))
+        try expectPart("8:? 8:? 1:1 2:2 4:2 1:1 4:3 1:1 \(ByteLayout.list([incoming(2), channel])) 2:1 4:2 8:1 8:0")
     }
 
     /// Replies are held for 200 ms, channels end at 3/4 of the smaller time limit, and a snapshot is forgotten at twice the limit.

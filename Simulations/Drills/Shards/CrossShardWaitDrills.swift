@@ -199,6 +199,15 @@ final class CrossShardWaitDrills: ShardDrill, DrillSuite {
             try writer.check(["RPUSH {1:}q 2": ":1"])
             try waiter.expect(command == pop ? "[{1:}q 2]" : "2")
         }
+        // The next command still waits after an empty attempt, and a skipped reply stays skipped.
+        for skips in [false, true] {
+            waiter.send((skips ? ["CLIENT REPLY SKIP"] : []) + ["BLPOP {1:}q {0:}q 0.05", "PING"])
+            try waiter.expectNothing()
+            try duringAttempt(writer) { () throws(Violation) in try writer.check(["LPOP {1:}q": "1"]) }
+            try waiter.expectNothing(for: .milliseconds(30))
+            if !skips { try waiter.expect("*nil", within: .milliseconds(20)) }
+            try waiter.expect("+PONG", within: .milliseconds(20))
+        }
         for (isLost, isUnblocked) in [(true, true), (false, true), (true, false), (false, false)] {
             try start(isUnblocked ? pop : "BLPOP {1:}q {0:}q 0.02", on: waiter)
             try duringAttempt(writer) { () throws(Violation) in

@@ -28,6 +28,13 @@ final class ShardChannelDrills: ShardDrill, DrillSuite {
         try terminal.expect("[smessage {1:}a m]", "[smessage {0:}a n]")
         terminal.send("SUNSUBSCRIBE", "GET k")
         try terminal.expect("[sunsubscribe {0:}a :2]", "[sunsubscribe {1:}a :1]", "[sunsubscribe {1:}b :0]", "nil")
+        // Without arguments, SUNSUBSCRIBE groups the channels by shard, although their names alternate between the shards.
+        let names: [String] = ["b{0:}", "d{0:}", "a{1:}", "c{1:}", "e{1:}"]
+        for name in names.sorted(by: >) { try terminal.ask("SSUBSCRIBE \(name)") }
+        wire.frames = []
+        terminal.send("SUNSUBSCRIBE")
+        for (index, name) in names.enumerated() { try terminal.expect("[sunsubscribe \(name) :\(4 - index)]") }
+        try require(mentions(of: "{1:}", in: .proposals), is: [3], "the channels in each request")
         wire.frames = []
         terminal.send("SSUBSCRIBE" + (1...129).map { " {1:}\($0)" }.joined())
         for number in 1...129 { try terminal.expect("[ssubscribe {1:}\(number) :\(number)]") }

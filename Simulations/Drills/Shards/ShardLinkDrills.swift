@@ -13,6 +13,7 @@ final class ShardLinkDrills: ShardDrill, DrillSuite {
             exercise("silence", silence) {
                 ($0.reverseDialTimeout, $0.limits.peerOutputBytesMax) = (.milliseconds(60_000), 5_000)
             },
+            exercise("membersViaFollower", membersViaFollower) { ($0.nodeCount, $0.changesMembers) = (2, true) },
         ]
     }
 
@@ -252,5 +253,17 @@ final class ShardLinkDrills: ShardDrill, DrillSuite {
                 host, .warning, "closed the link with node 1: 5… bytes wait to be sent, over the limit", within: statusInterval)
         }
         try terminal.expect("…x")
+    }
+
+    /// A follower proposes another shard's new members if its leader does not hear from that shard's leader.
+    func membersViaFollower() throws(Violation) {
+        let removed: Machine = followers(of: 1)[0]
+        try holding(host, origin) { () throws(Violation) in
+            try ask(host, "KV.MEMBER REMOVE \(removed.id)", gives: .ok)
+            try expect("the stored removal", within: statusInterval + promptly) {
+                origin.node?.machine.shard?.members(of: removed.shard)?.members.count == 1
+            }
+        }
+        try expect("the exit of the removed node", within: statusInterval) { removed.isGone }
     }
 }

@@ -9,6 +9,7 @@ final class ShardOutageDrills: ShardDrill, DrillSuite {
         [
             exercise("missingShard", missingShard), exercise("gap", gap) { $0.limits.feedBytesMax = 2_000 },
             exercise("shutdown", shutdown), exercise("earlyRedirection", earlyRedirection),
+            exercise("removal", removal) { $0.shardCount = 3 },
             exercise("replicas", replicas) { ($0.nodeCount, $0.node.noLeaderGrace) = (2, .milliseconds(2_000)) },
         ]
     }
@@ -170,5 +171,35 @@ final class ShardOutageDrills: ShardDrill, DrillSuite {
         try revive(victim)
         // Confirmations of feeds would add entries while `finish` waits for the followers.
         try wait(.milliseconds(700))
+    }
+
+    /// A removed shard closes its old and new clients. Only the transactions that watched keys in it abort.
+    func removal() throws(Violation) {
+        // A leaving shard attaches only to leaders whose status names its identity, which their first status does not.
+        try wait(statusInterval)
+        let last: Machine = leader(of: 2)
+        let (admin, idle): (Terminal, Terminal) = (try client(last), try client(last))
+        var watchers: [(Terminal, String)] = [(try client(origin, "WATCH {0:}w {1:}w"), "[nil]")]
+        for keys in ["{2:}w", "{0:}w {2:}w", "{1:}w {2:}w", "{0:}w {1:}w {2:}w"] {
+            watchers.append((try client(origin, "WATCH \(keys)"), "*nil"))
+        }
+        try admin.ask("KV.SHARD MOVE \(Fields(try admin.ask("KV.SHARD STATUS"))["slots"]) 1")
+        try expect("the move", within: .milliseconds(500)) { last.node?.machine.shard?.moves.isIdle == true }
+        admin.send("KV.SHARD REMOVE")
+        try wait(promptly)
+        admin.close()
+        try idle.expectClose(within: .milliseconds(500))
+        try expectLog(last, .notice, "closed client \(idle.address): shard 2 was removed; stop this node")
+        try open(last).expectClose()
+        try expect("the removal", within: promptly) {
+            [origin, host].allSatisfy { $0.node?.machine.shard?.record.slots.shardCount == 2 }
+        }
+        last.isGone = true
+        try crash(last)
+        world.shards.removeLast()
+        for (watcher, reply) in watchers {
+            try transact(watcher, "GET {0:}w", gives: reply)
+            try transact(watcher, "GET {2:}w", gives: "[nil]")
+        }
     }
 }

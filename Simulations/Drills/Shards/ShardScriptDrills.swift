@@ -116,7 +116,7 @@ final class ShardScriptDrills: ShardDrill, DrillSuite {
         let here: String = "-BUSY a script is running…"
         try local.check([
             "GET {1:}k": here, "MGET {0:}k {1:}k": here, "DBSIZE": here, "GET {0:}k": "nil", "MGET {0:}k {2:}k": "[nil nil]",
-            "DEBUG DIGEST": "-ERR a sharded cluster…",
+            "DEBUG DIGEST": "-ERR a sharded cluster…", "PING": here, "EVAL return 0": here, "FLUSHALL": here,
         ])
         try transact(local, "GET {0:}k", gives: "[nil]")
         try client(origin, on: .cluster).check(["SCRIPT KILL": notBusy])
