@@ -70,6 +70,9 @@ struct Workers {
     }
 
     private mutating func ended(_ assignment: Assignment, _ status: Int32, _ worker: Int) {
+        if numbers[worker] == nil && outcome.error == nil {
+            outcome.error = "a worker stopped before its first sequence (status \(status))"
+        }
         guard status & 0x7F != 0, let number = numbers[worker] else { return }
         outcome.failures.append(number)
         show("sequence \(number) of seed \(request.options.seed): the worker crashed with signal \(status & 0x7F) (see above)")

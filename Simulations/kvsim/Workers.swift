@@ -141,7 +141,11 @@ struct Workers {
     }
 
     private mutating func ended(_ stride: WorkerStride, _ status: Int32, _ worker: Int) {
-        guard status != 0, let run = runs[worker] else { return }
+        guard let run = runs[worker] else {
+            complain("kvsim: a worker stopped before its first seed (status \(status))\n")
+            exit(71)
+        }
+        if status == 0 { return }
         let message = "the process stopped (status \(status)): an assertion failed"
         if request.isJSON {
             let which = "\"seed\":\(run.seed),\"variant\":\(run.variant),\"fork\":\(run.fork)"

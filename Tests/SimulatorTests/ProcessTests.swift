@@ -30,10 +30,11 @@ import Testing
 
     static func remove(_ path: String) { try? FileManager.default.removeItem(atPath: path) }
 
-    static func run(_ arguments: [String]) throws -> (code: Int32, output: String, errors: String) {
+    static func run(_ arguments: [String], with launcher: String? = nil) throws -> (code: Int32, output: String, errors: String) {
+        let program = try #require(Self.program)
         let process = Foundation.Process()
-        process.executableURL = URL(filePath: try #require(Self.program))
-        process.arguments = arguments
+        process.executableURL = URL(filePath: launcher ?? program)
+        process.arguments = launcher == nil ? arguments : [program] + arguments
         let output = Foundation.Pipe()
         process.standardOutput = output
         let errors = Foundation.Pipe()
@@ -43,6 +44,14 @@ import Testing
         let errorOutput = errors.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
         return (process.terminationStatus, String(decoding: data, as: UTF8.self), String(decoding: errorOutput, as: UTF8.self))
+    }
+
+    /// Under the dynamic loader, /proc/self/exe is not kvsim, so every worker exits at once.
+    @Test func workerThatRunsNoSeedIsAFailure() throws {
+        let loaders: [String] = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1"]
+        let loader = try #require(loaders.first { FileManager.default.fileExists(atPath: $0) })
+        let result = try Self.run(["1"], with: loader)
+        #expect(result.code == 71 && result.errors.contains("a worker stopped before its first seed"))
     }
 
     @Test(.long) func sameSeedGivesTheSameHashInAnotherProcess() throws {
