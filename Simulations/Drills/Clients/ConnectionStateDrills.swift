@@ -213,6 +213,20 @@ final class ConnectionStateDrills: DialogueDrill, DrillSuite {
             a: CONFIG SET client-output-buffer-limit 'pubsub 0 0 0' -> +OK
             \(subscribe) & \(messages.joined(separator: " & "))
             """)
+        // A closing connection gets no more messages, however long its last output takes.
+        try play(
+            """
+            a: SET k v -> +OK
+            wait 120
+            b stops
+            b types *x⏎
+            wait 1
+            a: PUBLISH c late -> :1
+            wait 120
+            b reads -> -ERR Protocol error… & (close)
+            wait 5
+            \(subscribe) & [message c late]
+            """)
     }
 
     /// A named subscriber whose connection breaks gets the messages of its last 50 ms again, and none after an orderly close.

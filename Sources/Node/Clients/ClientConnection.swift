@@ -79,6 +79,8 @@ final class ClientConnection {
     var receipts: MessageReceipts?
     /// After an orderly close: the sequence number up to which the client has received all messages.
     var receivedThrough: UInt64?
+    /// The sequence number at which it began to close. It may lack any later message.
+    var openThrough: UInt64 = .max
     /// When its unsent messages began to exceed the soft output limit.
     var slowSince: Instant?
     /// It was closed with unsent messages.

@@ -35,6 +35,8 @@ final class ClientTable: NodeComponent {
     private var largeInputBytes: Int = 0
     /// The bytes of pub/sub messages written in this turn. Every subscriber gets its own copy.
     private var pushedBytes: Int = 0
+    /// The sequence number up to which `Subscribers` has written all messages to the open connections.
+    var messagesWrittenThrough: UInt64 = 0
 
     init(_ context: NodeContext) {
         self.context = context
@@ -66,6 +68,7 @@ final class ClientTable: NodeComponent {
     }
 
     func close(_ connection: ClientConnection, _ closing: Closing) {
+        if !connection.isClosing { connection.openThrough = messagesWrittenThrough }
         connection.isClosing = true
         context.effects.closeClients.append((connection.id, afterOutput: closing == .afterOutput))
     }

@@ -29,10 +29,15 @@ final class Subscribers: NodeComponent {
         self.gate = gate
         marks = ChangeMarks(context.now.instant, changes: replica.machine.changes)
         sequenceBeforeTurn = replica.machine.changes
+        clients.messagesWrittenThrough = sequenceBeforeTurn
     }
 
     func willApplyEntries() { sequenceBeforeTurn = replica.machine.changes }
-    func didApplyEntries() { marks.note(context.now.instant, changes: replica.machine.changes) }
+
+    func didApplyEntries() {
+        marks.note(context.now.instant, changes: replica.machine.changes)
+        clients.messagesWrittenThrough = replica.machine.changes
+    }
 
     // MARK: subscriptions
 
@@ -200,7 +205,8 @@ final class Subscribers: NodeComponent {
         if !closed.hasReplicatedState && !closed.isWatching { return }
         // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
         // noticed.
-        var position: UInt64 = closed.receivedThrough ?? marks.changes(.milliseconds(50), before: context.now.instant)
+        var position: UInt64 =
+            closed.receivedThrough ?? min(closed.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
         if !closed.output.isEmpty || closed.hasLostOutput {
             let sent: UInt64? =
                 closed.hasLostOutput ? nil : closed.receipts?.position(received: closed.output.passed, delivered: position)
@@ -226,8 +232,9 @@ final class Subscribers: NodeComponent {
     private func proposeProgress() {
         reportedAt = context.now.instant
         var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
-        for connection in clients.all where !connection.registeredName.isEmpty && !connection.output.isEmpty {
-            if let left = connection.sentThrough { position = min(position, left) }
+        for connection in clients.all where !connection.registeredName.isEmpty {
+            position = min(position, connection.openThrough)
+            if !connection.output.isEmpty, let left = connection.sentThrough { position = min(position, left) }
         }
         if position <= reportedThrough { return }
         reportedThrough = position
