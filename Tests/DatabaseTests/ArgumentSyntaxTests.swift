@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ArgumentSyntaxTests {
     @Test func everyCommandDeclaresItsSyntax() {
-        for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) {
+        for command in CommandTable.standard.indexed {
             let arguments = command.syntax
             // QUIT ignores its arguments.
             let hasNone = command.arity > 0 || command.isContainer || command.fullName == "quit"

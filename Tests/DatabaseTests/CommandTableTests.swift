@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func indexesAreDense() {
-        let all = CommandTable.standard.commands.flatMap { [$0] + $0.subcommands }
+        let all = CommandTable.standard.indexed
         #expect(all.map(\.index) == Array(0..<CommandTable.standard.indexCount))
     }
 
@@ -39,7 +39,7 @@ import Testing
     @Test func writesHaveABodyAndLocalCommandsHaveNone() {
         // XREAD may block, and EVAL_RO caches its script for EVALSHA.
         let readInTheLog: Set<String> = ["xread", "eval_ro"]
-        for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) {
+        for command in CommandTable.standard.indexed {
             if command.flags.contains(.readonly) && !readInTheLog.contains(command.fullName) {
                 #expect(command.scope == .read || command.scope == .local, "\(command.fullName)")
             }

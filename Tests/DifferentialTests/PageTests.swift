@@ -30,7 +30,7 @@ import Testing
 
     @Test func everyCommandIsOnAPageWithAnExample() {
         let pages = CommandPages(.standard).pages.dropFirst()
-        for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) {
+        for command in CommandTable.standard.indexed {
             let name = CommandPages.name(of: command)
             let places = pages.filter { $0.text.contains("| `\(name)`") }
             #expect(places.count == 1, "\(name)")

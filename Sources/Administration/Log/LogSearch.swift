@@ -20,7 +20,7 @@ enum LogSearch {
 
     private static func command(named name: String) throws(Failure) -> Command {
         let fullName: String = name.lowercased().split { $0 == " " || $0 == "|" }.joined(separator: "|")
-        let all: [Command] = CommandTable.standard.commands.flatMap { [$0] + $0.subcommands }
+        let all: [Command] = CommandTable.standard.indexed
         if let command = all.first(where: { $0.fullName == fullName }) { return command }
         throw .usage("there is no command '\(name)'" + suggestion(for: fullName, among: all.map(\.fullName)))
     }

@@ -20,6 +20,8 @@ package enum CommandResolution {
 package final class CommandTable: Sendable {
     /// Commands without their subcommands, in the order of their families.
     package let commands: [Command]
+    /// Commands and subcommands, by `Command.index`.
+    package let indexed: [Command]
     /// Number of commands and subcommands; every `Command.index` is below it.
     package let indexCount: Int
     let scriptCalls: ScriptCallFilter
@@ -55,7 +57,8 @@ package final class CommandTable: Sendable {
             for command in commands where command.isContainer { maps[command.index] = NameMap(command.subcommands, at: version) }
             return (NameMap(commands, at: version), ShortNameMap(commands, at: version), maps)
         }
-        let newest = (commands + commands.flatMap(\.subcommands)).map(\.definition.version.rawValue).max() ?? 0
+        indexed = commands.flatMap { [$0] + $0.subcommands }
+        let newest = indexed.map(\.definition.version.rawValue).max() ?? 0
         self.commands = commands
         self.makeScriptRunner = makeScriptRunner
         self.makeFirstUsers = makeFirstUsers
@@ -69,6 +72,7 @@ package final class CommandTable: Sendable {
     /// Restricts `table` to a cluster version; commands that were added later are not found.
     private init(_ table: CommandTable, _ maps: Maps) {
         commands = table.commands
+        indexed = table.indexed
         indexCount = table.indexCount
         scriptCalls = table.scriptCalls
         (map, shortNames, subcommandMaps) = maps

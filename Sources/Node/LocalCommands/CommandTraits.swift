@@ -27,7 +27,7 @@ final class CommandTraits {
         locals = LocalCommand.map(table)
         var holders = [Bool](repeating: false, count: table.indexCount)
         var admitted: [Bool] = holders
-        for command in table.commands.flatMap({ [$0] + $0.subcommands }) {
+        for command in table.indexed {
             holders[command.index] =
                 command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
                 || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
@@ -41,7 +41,7 @@ final class CommandTraits {
 
     /// Call when the cluster has become sharded, or has turned out not to be yet.
     func setSharded(_ isSharded: Bool) {
-        for command in table.commands.flatMap({ [$0] + $0.subcommands }) where !admitted[command.index] {
+        for command in table.indexed where !admitted[command.index] {
             routes[command.index] = CommandTraits.route(of: command, isSharded: isSharded)
         }
     }

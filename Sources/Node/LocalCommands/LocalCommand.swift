@@ -149,12 +149,6 @@ enum LocalCommand: String, CaseIterable {
 
     /// Maps each `Command.index` of `table` to its local command, if it is one.
     static func map(_ table: CommandTable) -> [LocalCommand?] {
-        var map = [LocalCommand?](repeating: nil, count: table.indexCount)
-        for command in table.commands {
-            for one in [command] + command.subcommands where one.scope == .local {
-                map[one.index] = LocalCommand(rawValue: one.fullName)
-            }
-        }
-        return map
+        table.indexed.map { $0.scope == .local ? LocalCommand(rawValue: $0.fullName) : nil }
     }
 }

@@ -74,11 +74,7 @@ struct NodeStatistics {
     }
 
     init(_ table: CommandTable) {
-        var counts = [CommandCount](repeating: CommandCount(name: ""), count: table.indexCount)
-        for command in table.commands {
-            for one in [command] + command.subcommands { counts[one.index] = CommandCount(name: one.fullName) }
-        }
-        commandCounts = counts
+        commandCounts = table.indexed.map { CommandCount(name: $0.fullName) }
     }
 
     /// The counts of `machine` that INFO reports, plus those of the state machines before it.

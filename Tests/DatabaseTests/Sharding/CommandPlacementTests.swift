@@ -25,7 +25,7 @@ import Testing
         (.anyShard, "function|kill function|stats script|kill script|debug kv.import|status debug|protocol pfselftest time"),
     ]
 
-    private static let all: [Command] = CommandTable.standard.commands.flatMap { [$0] + $0.subcommands }
+    private static let all: [Command] = CommandTable.standard.indexed
 
     @Test func everyCommandHasItsIntendedPlacement() {
         var listed: [String: CommandPlacement] = [:]

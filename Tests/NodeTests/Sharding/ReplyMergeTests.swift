@@ -36,7 +36,7 @@ import Testing
 
     /// A new command for all shards would otherwise answer OK.
     @Test func everyReadForAllShardsHasItsMerge() {
-        for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) where command.placement == .allShards {
+        for command in CommandTable.standard.indexed where command.placement == .allShards {
             #expect((ReplyMerge(command) == .status) == (command.scope == .write), "\(command.fullName)")
         }
     }
