@@ -36,6 +36,7 @@ struct Request {
     var statefulClients: Bool
     /// Whether the runs have no faults and very little traffic.
     var isQuiet: Bool
+    var hasFullLoad: Bool
     /// Whether the runs have several shards.
     var isSharded: Bool
     var shards: Int?
@@ -68,6 +69,7 @@ struct Request {
         if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
         if statefulClients { text += " --stateful-clients" }
         if isQuiet { text += " --quiet-cluster" }
+        if hasFullLoad { text += " --full-load" }
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
         if let drill { text += " --drill '\(drill)'" }
         if let directory { text += " --from \(directory)" }
@@ -82,6 +84,7 @@ struct Request {
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
+        if hasFullLoad { options.pacesLoad = false }
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
@@ -270,10 +273,11 @@ func main() -> Int32 {
     let statefulClients = Flag(
         "stateful-clients",
         help:
-            "Use blocking, transactional, pub/sub or caching clients in every run. By default one run in three has them."
+            "Use blocking, transactional, pub/sub or caching clients in every run. By default most runs have them."
     )
     let crowd = Flag("crowd", help: "Older name of --stateful-clients.")
     let quiet = Flag("quiet-cluster", help: "Inject no faults, and send about one command per second.")
+    let fullLoad: Flag = Flag("full-load", help: "Don't slow the clients down in runs that have many events.")
     let sharded = Flag("sharded", help: "Simulate 2 to 4 shards. --nodes is then the size of each.")
     let shards = Option<Int>("shards", help: "Like --sharded, with this number of shards.") {
         (2...250).contains($0) ? nil : "a number from 2 to 250"
@@ -318,7 +322,8 @@ func main() -> Int32 {
             "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot, 73 can't write the history. With --trace or --history, a failed assertion stops kvsim itself.",
         version: Version.line(program: "kvsim"),
         declares: [
-            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, sharded, shards, from,
+            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, sharded, shards,
+            from,
             drill, jobs,
             trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
@@ -334,7 +339,7 @@ func main() -> Int32 {
             first: values[seed], count: values[count], variant: values[variant], fork: values[fork],
             faultsMax: values[ifGiven: faults], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
-            statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet],
+            statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet], hasFullLoad: values[fullLoad],
             isSharded: values[sharded] || values[ifGiven: shards] != nil || values[ifGiven: fault]?.isSharded == true,
             shards: values[ifGiven: shards], drill: values[ifGiven: drill],
             directory: values[ifGiven: from],

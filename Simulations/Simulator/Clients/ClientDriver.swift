@@ -11,6 +11,7 @@ final class ClientDriver: Component, ClientEndpoint {
     private var connectionCount = 0
     /// Some auditor has read every key. Until then, auditors repeat an audit that was partly refused.
     private var hasCompleteAudit: Bool = false
+    private var pacer: LoadPacer
 
     init(
         _ world: World, network: SimulatedNetwork, triggers: FaultTriggers, clusterOperator: ClusterOperator,
@@ -22,6 +23,7 @@ final class ClientDriver: Component, ClientEndpoint {
         self.connections = connections
         self.workloads = workloads
         self.checkers = checkers
+        pacer = LoadPacer(at: world.time)
         super.init(world)
     }
 
@@ -287,24 +289,21 @@ final class ClientDriver: Component, ClientEndpoint {
         switch client.role {
         case .worker:
             // Sometimes send the next batch without a pause.
-            let pause = client.random.chance(1, in: 3) ? Nanoseconds(1) : client.random.exponential(mean: options.thinkTime)
-            connections.schedule(client, after: pause)
-        case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
-        case .parameters: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(40)))
+            if client.random.chance(1, in: 3) { return connections.schedule(client, after: Nanoseconds(1)) }
+            pause(client, mean: options.thinkTime)
+        case .expiry: pause(client, mean: .milliseconds(25))
+        case .parameters: pause(client, mean: .milliseconds(40))
         case .memory: connections.schedule(client, after: workloads.memory.pause)
-        case .scanner, .readModes: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
-        case .generator: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
-        case .subscriber: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
-        case .composed:
-            connections.schedule(
-                client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(client.onlyReads ? 80 : 15))))
-        case .application(let number):
-            connections.schedule(client, after: client.random.exponential(mean: workloads.sharded[number].pause(of: client)))
+        case .scanner, .readModes: pause(client, mean: .milliseconds(15))
+        case .generator: pause(client, mean: options.thinkTime)
+        case .subscriber: pause(client, mean: .milliseconds(150))
+        case .composed: pause(client, mean: max(options.thinkTime, .milliseconds(client.onlyReads ? 80 : 15)))
+        case .application(let number): pause(client, mean: workloads.sharded[number].pause(of: client))
         case .operator: connections.disconnect(client)
         case .snapshots:
             // Usually reconnect, so that another node takes the next snapshot.
             if client.random.chance(2, in: 3) { connections.disconnect(client) }
-            connections.schedule(client, after: client.random.exponential(mean: options.snapshotInterval))
+            pause(client, mean: options.snapshotInterval)
         case .auditor:
             if !client.wasRefused { hasCompleteAudit = true }
             client.isRetired = hasCompleteAudit
@@ -312,6 +311,13 @@ final class ClientDriver: Component, ClientEndpoint {
         case .lastSnapshot: client.isRetired = true
         case .scripted, .streamer: break
         }
+    }
+
+    /// Sets the client's timer for its next batch.
+    private func pause(_ client: Client, mean usual: Nanoseconds) {
+        let isPaced: Bool = options.pacesLoad && phase == .safety
+        let mean: Nanoseconds = isPaced ? pacer.pause(usual, events: Int(world.queue.scheduled), at: time) : usual
+        connections.schedule(client, after: client.random.exponential(mean: mean))
     }
 
     /// Whether a client may stop.
@@ -343,9 +349,7 @@ final class ClientDriver: Component, ClientEndpoint {
         }
     }
 
-    private func scheduleStream(_ client: Client) {
-        connections.schedule(client, after: client.random.exponential(mean: options.streamPause))
-    }
+    private func scheduleStream(_ client: Client) { pause(client, mean: options.streamPause) }
 
     func connectionEnded(_ link: Link, of client: Client) {
         workloads.composed.noteEnd(of: link, client)

@@ -61,6 +61,8 @@ package struct RunOptions: Sendable {
     // The clients.
     package var clientCount: Int
     package var thinkTime: Nanoseconds
+    /// Whether clients slow down while the run has many events (`LoadPacer`).
+    package var pacesLoad: Bool = false
     package var pipelineMax: Int
     package var registerCount: Int
     /// Keys of other types than strings.
@@ -250,6 +252,7 @@ package struct RunOptions: Sendable {
         if planted == nil, allowsStress, latencyBound == nil, evictionPolicies.isEmpty, random.chance(2, in: 5) {
             readModeClientCount = 3
         }
+        pacesLoad = planted == nil && allowsStress && random.chance(9, in: 10)
     }
 
     /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.

@@ -33,6 +33,8 @@ extension RunOptions {
         let drawnShards: Int = random.choice(of: [2, 2, 3, 3, 4])
         options.shardCount = shardCount ?? drawnShards
         options.duration = Nanoseconds(options.duration.rawValue / 2)
+        // The event budget is sized for one shard.
+        options.pacesLoad = false
         options.omitUnshardedFeatures()
         options.drawShardedClients(&random)
         switch random.index(below: 8) {
