@@ -8,7 +8,8 @@ enum Fault: ArgumentValue {
     case switched(PlantedFault)
     case code(Mutant)
 
-    static let expectation = "the name of a planted bug (mutants need the build of 'Tests/simulation/catalogue --build')"
+    static let expectation: String =
+        "one of " + all.map(\.name).joined(separator: ", ") + " (mutants need the build of 'Tests/simulation/catalogue --build')"
 
     /// The catalogue of this build: its mutants or, if it has none, the faults that need none.
     static var all: [Fault] {

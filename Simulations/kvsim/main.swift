@@ -109,10 +109,15 @@ struct Request {
     }
 }
 
+/// Replaces control characters, so that grep and pagers treat a trace with binary values as text.
+func printable(_ line: String) -> String {
+    String(decoding: line.utf8.map { $0 < 0x20 && $0 != UInt8(ascii: "\n") ? UInt8(ascii: ".") : $0 }, as: UTF8.self)
+}
+
 /// Runs one seed in this process and prints its line.
 func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(StartingPointError) -> RunReport {
     let simulation = try request.simulation(seed: seed)
-    if trace { simulation.tracer = { tell($0 + "\n") } }
+    if trace { simulation.tracer = { tell(printable($0) + "\n") } }
     let report = simulation.run()
     print(request.isJSON ? report.json : report.summary)
     if let path = request.historyPath {
@@ -200,7 +205,7 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
         && (request.isQuiet || request.statefulClients || request.directory != nil || request.fault?.switched != nil)
     {
         return fail(
-            "--sharded can't be combined with --quiet-cluster, --stateful-clients, --from or a --fault that is no mutant",
+            "--sharded can't be combined with --quiet-cluster, --stateful-clients, --from or a --fault that tests one checker",
             usageExitCode)
     }
     do {
@@ -286,7 +291,10 @@ func main() -> Int32 {
         "drill", placeholder: "name", help: "Run only the drills whose names start with this; '' for all of them."
     ) { start in
         let names: [String] = Exercise.all.map(\.name)
-        return names.contains { $0.hasPrefix(start) } ? nil : "the start of one of " + names.joined(separator: ", ")
+        if names.contains(where: { $0.hasPrefix(start) }) { return nil }
+        let suite: (String) -> String = { String($0.prefix { $0 != "." }) }
+        let siblings: [String] = names.filter { suite($0) == suite(start) }
+        return "the start of one of " + (siblings.isEmpty ? Set(names.map(suite)).sorted() : siblings).joined(separator: ", ")
     }
     let from = Option<String>(
         "from", placeholder: "directory",

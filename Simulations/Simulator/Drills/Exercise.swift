@@ -40,6 +40,7 @@ package struct Exercise {
         let began: Instant = drill.world.time
         defer {
             main.trace.add(drill.world.trace.value)
+            main.statistics.drills += 1
             main.statistics.drillMicroseconds += (drill.world.time - began).rawValue / 1000
         }
         do throws(Violation) {

@@ -9,6 +9,7 @@ package struct RunStatistics: Equatable, Sendable {
     package var simulatedMicroseconds: UInt64 = 0
     /// The simulated time of the drills after the run.
     package var drillMicroseconds: UInt64 = 0
+    package var drills: Int = 0
     package var elections = 0
     package var committed: UInt64 = 0
     package var operations = 0
@@ -115,6 +116,7 @@ package struct RunReport: Sendable {
         if s.stateFiles > 0 { text += ", \(s.stateFiles) state files, \(s.installs) installed" }
         if s.refusedStarts > 0 { text += ", \(s.refusedStarts) damaged disks refused" }
         if s.undecided > 0 { text += ", \(s.undecided) keys undecided" }
+        if s.drills > 0 { text += ", \(s.drills) drills" }
         if variant != 0 { text += " (variant \(variant)\(fork == 0 ? "" : " from step \(fork)"))" }
         if let violation { text += "\n  \(violation)" }
         return text

@@ -9,6 +9,8 @@ VERDICTS = ("simulator", "tests", "survived", "pending", "equivalent")
 
 
 def read_equivalent(path: Path) -> dict[str, str]:
+    if not path.is_file():
+        raise SystemExit(f"there is no file {path}")
     rows = [line.split(maxsplit=1) for line in path.read_text().splitlines() if line.strip() and not line.startswith("#")]
     for row in rows:
         if len(row) < 2:
@@ -90,6 +92,6 @@ def print_text(summary: dict, lists_all: bool) -> None:
         print()
     print("The simulator's catches: " + (", ".join(f"{how} {count}" for how, count in summary["caughtBy"].items()) or "none"))
     if summary["notMeasured"]:
-        print(f"{summary['notMeasured']} mutants are not measured yet.")
+        print(f"{summary['notMeasured']} mutants have no result for this build and number of seeds.")
     for line in summary["failsUnmutated"]:
         print(f"Not used, because it fails without a mutant: {line}")

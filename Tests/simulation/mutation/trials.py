@@ -106,6 +106,7 @@ class Suites:
         return sorted({test.split("/")[0] for test in tests})
 
     def run(self, suite: str, variables: dict[str, str], cpu_max: int) -> dict:
+        variables = variables | {"CORACLE_LONG_TESTS": "1"}
         run = execute([*self.command, "--no-parallel", "--filter", f"^{re.escape(suite)}(/|$)"], variables, cpu_max, self.FAILURE)
         if run.status == 0:
             if not re.search(r"Test run with [1-9]", run.output):
