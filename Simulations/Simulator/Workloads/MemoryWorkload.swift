@@ -24,7 +24,8 @@ final class MemoryWorkload: Component {
     private static let expiring: [String] = (0..<count).map { "expiring:\($0)" }
     private static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
 
-    private var steps: ArraySlice<Step> = []
+    /// Steps refer to this object, so a slice, which retains the finished ones, would leak the whole run.
+    private var steps: [Step] = []
     private var hasStarted: Bool = false
     private var stepBegan: Instant = Instant(nanoseconds: 0)
     private var connection: Int?
@@ -75,7 +76,7 @@ final class MemoryWorkload: Component {
             // Late packets continue after healing, and can make the client's node lose the leader without an election.
             if replies.contains(where: { $0.isError("CLUSTERDOWN ") }) { return giveUp() }
             if step.holds(replies) {
-                (steps, stepBegan) = (steps.dropFirst(), time)
+                (steps, stepBegan) = (Array(steps.dropFirst()), time)
             } else if !step.isEventual || time - stepBegan > options.stallBound {
                 throw Violation(.memory, "it does not hold that \(step.claim): \(commands.suffix(3)) gives \(replies)")
             }
