@@ -426,7 +426,7 @@ import Testing
                     == "$3\r\ntwo\r\n$-1\r\n")
         }
         #expect(call("CLIENT REPLY SKIP\r\nCLIENT REPLY ON\r\nPING", cluster, machine, client) == "+OK\r\n+PONG\r\n")
-        #expect(call("CLIENT REPLY SKIP\r\nRESET\r\nPING", cluster, machine, client) == "+RESET\r\n+PONG\r\n")
+        #expect(call("CLIENT REPLY SKIP\r\nRESET\r\nPING", cluster, machine, client) == "+PONG\r\n")
     }
 
     @Test func redisReplicationCommandsAreRejectedWithAReason() throws {

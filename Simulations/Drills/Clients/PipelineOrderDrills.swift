@@ -143,7 +143,7 @@ final class PipelineOrderDrills: DialogueDrill, DrillSuite {
             b: RPUSH l x -> :1
             a -> e
             a: CLIENT REPLY OFF & \(skip) & INCR n & PING & MULTI & CLIENT ID & EXEC & CLIENT REPLY ON & GET n -> +OK & 5
-            a: CLIENT REPLY OFF & SUBSCRIBE c & RESET & \(skip) & RESET & PING -> [subscribe c :1] & 2× +RESET & +PONG
+            a: CLIENT REPLY OFF & SUBSCRIBE c & RESET & \(skip) & RESET & PING -> [subscribe c :1] & +RESET & +PONG
             a: CLIENT REPLY maybe -> -ERR syntax error
             """)
     }

@@ -38,7 +38,7 @@ extension Session {
     /// Whether CLIENT REPLY suppresses the reply to the next command.
     package func isSilent(_ words: Words) -> Bool {
         if words.starts(with: ["CLIENT", "REPLY"]) { return words[2] == "OFF" || words[2] == "SKIP" }
-        return replyMode != "ON" && words != ["RESET"]
+        return replyMode == "SKIP" || replyMode == "OFF" && words != ["RESET"]
     }
 
     /// Answers the commands that are never queued in a transaction; nil for other commands.

@@ -110,7 +110,6 @@ struct ConnectionCommands: LocalCommandFamily {
         connection.mode.reset()
         connection.repliesAreOff = false
         connection.skipsNextReply = false
-        connection.skipsReply = false
         connection.isNoEvict = false
         connection.isNoTouch = false
         connection.readMode = ReadMode()
