@@ -12,6 +12,8 @@ package indirect enum Answer: Equatable, Sendable {
     case array([Answer])
     /// An array in any order.
     case unordered([Answer])
+    /// A flat array of alternating keys and values. The pairs may be in any order.
+    case unorderedPairs([Answer])
     /// A set in RESP3, an array in RESP2; in any order.
     case set([Answer])
     /// Alternating keys and values; a map in RESP3, a flat array in RESP2. The pairs may be in any order.

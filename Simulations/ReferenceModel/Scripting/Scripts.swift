@@ -123,7 +123,8 @@ extension Answer {
         case .double(let text): .text(text)
         case .integer(let number): .integer(Int(exactly: Double(number)) ?? .min)
         case .array(let parts), .pairs(let parts), .push(let parts): .array(parts.map(\.afterLua))
-        case .unordered(let parts), .set(let parts), .map(let parts): .unordered(parts.map(\.afterLua))
+        case .unordered(let parts), .set(let parts): .unordered(parts.map(\.afterLua))
+        case .map(let parts): .unorderedPairs(parts.map(\.afterLua))
         case .byProtocol(let two, _): two.afterLua
         case .oneOf(let answers): .oneOf(answers.map(\.afterLua))
         default: self

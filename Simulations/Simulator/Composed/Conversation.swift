@@ -82,6 +82,9 @@ final class Conversation {
             if session.tracking?.hasOverride == true { isAbandoned = true }
             return false
         }
+        if !conditions.options.killsScripts, received.reply.isError("ERR Script killed") {
+            throw mismatch(request, "is killed, but no client kills scripts")
+        }
         if try takeAdmission(received.reply, to: request) { return false }
         try take(received, for: request)
         try checkTiming(of: received.reply, to: request)

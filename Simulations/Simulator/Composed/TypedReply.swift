@@ -44,6 +44,8 @@ private struct Matcher {
         case (.array(let answers), .array(let parts)): return has("*", "*") && inOrder(parts[...], answers[...], at: start + 1)
         case (.push(let answers), .array(let parts)): return has("*", ">") && inOrder(parts[...], answers[...], at: start + 1)
         case (.unordered(let answers), .array(let parts)): return has("*", "*") && inAnyOrder(parts, answers, 1, at: start + 1)
+        case (.unorderedPairs(let answers), .array(let parts)):
+            return has("*", "*") && inAnyOrder(parts, answers, 2, at: start + 1)
         case (.set(let answers), .array(let parts)): return has("*", "~") && inAnyOrder(parts, answers, 1, at: start + 1)
         case (.map(let answers), .array(let parts)): return has("*", "%") && inAnyOrder(parts, answers, 2, at: start + 1)
         case (.pairs(let answers), _):

@@ -81,9 +81,9 @@ final class ModelApplication: Application {
         if world.isRefusal(reply) { return }
         let answer: Answer = keys.execute(content)
         let typed: TypedReply = TypedReply(reply: keys.modelled(reply), types: keys.client.reader.types.view.array)
-        if typed.matches(answer, usesRESP3: keys.usesRESP3) || reply.isError("OOM the replies of a command across shards") {
-            return
-        }
+        if typed.matches(answer, usesRESP3: keys.usesRESP3) { return }
+        // `LimitsApplication` lowers the limit in these runs.
+        if options.availabilityCheck == nil, reply.isError("OOM the replies of a command across shards") { return }
         throw Violation(.reply, "client \(keys.client.index) gets \(typed) for \(content), but the model has \(answer)")
     }
 
