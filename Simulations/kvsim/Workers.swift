@@ -146,7 +146,8 @@ struct Workers {
             exit(71)
         }
         if status == 0 { return }
-        let message = "the process stopped (status \(status)): an assertion failed"
+        let isKilled: Bool = [SIGHUP, SIGINT, SIGKILL, SIGTERM].contains(status)
+        let message: String = "the process stopped (status \(status)): " + (isKilled ? "it was killed" : "an assertion failed")
         if request.isJSON {
             let which = "\"seed\":\(run.seed),\"variant\":\(run.variant),\"fork\":\(run.fork)"
             tell("{\"ok\":false,\(which),\"violation\":\"invariant\",\"message\":\"\(message)\"}\n")

@@ -13,7 +13,7 @@ from sites import Site
 # The mutated modules and their dependencies, lowest first.
 MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]
 TEST_TARGETS = ["ConsensusTests", "DatabaseTests", "DistributedSnapshotTests", "NodeTests", "StorageTests"]
-TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Scenarios")]
+TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Scenarios")] + ["docs/reference"]
 ERROR = re.compile(r"^(Sources/[^:\n]+):(\d+):(\d+): error: (.*)", re.MULTILINE)
 # Both builds have the same options, so building the tests does not rebuild the product.
 BUILD = ["swift", "build", "-c", "release", "-debug-info-format", "none", "-Xswiftc", "-enable-testing"]
@@ -25,7 +25,8 @@ BUILDS = {
 
 
 def digest(root: Path, folders: list[str]) -> str:
-    return hashlib.sha256(repr(sorted(tree.read(root, *folders).items())).encode()).hexdigest()
+    files = tree.read(root, *folders) | {"Package.swift": (root / "Package.swift").read_bytes()}
+    return hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
 
 
 def product_digest(root: Path) -> str:

@@ -24,6 +24,7 @@ UNMUTATED_CPU_SECONDS_MAX = 600
 # Ends a process that waits forever without using the CPU.
 WALL_SECONDS_MAX = 3600
 PENDING = "pending"
+EXTERNAL_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGKILL, signal.SIGTERM)
 
 
 @dataclass
@@ -37,6 +38,8 @@ class Run:
         """The kind and the message of a run that ended without a verdict."""
         if self.is_hung:
             return "hang", f"stopped after {self.cpu:.0f} CPU s"
+        if any(self.status in (-number, 128 + number) for number in EXTERNAL_SIGNALS) or "it was killed" in self.output:
+            sys.exit("a run was killed from outside, so it has no result; repeat the command to resume")
         message = next(iter(re.findall(r".*(?:Fatal error|[Cc]ould not allocate).*", self.output)), self.output[-300:].strip())
         if "allocate" in message:
             return "memory", message
@@ -123,7 +126,10 @@ class Journal:
         self.name, self.path, self.lock = name, directory / f"{name}-{digest}.jsonl", threading.Lock()
         self.probes: dict[str, dict] = {}
         self.mutants: dict[str, dict] = {}
-        for line in self.path.read_text().splitlines() if self.path.exists() else []:
+        *lines, torn = (self.path.read_bytes() if self.path.exists() else b"").split(b"\n")
+        if torn:
+            os.truncate(self.path, sum(len(line) + 1 for line in lines))
+        for line in lines:
             self.remember(json.loads(line))
 
     def remember(self, row: dict) -> None:
