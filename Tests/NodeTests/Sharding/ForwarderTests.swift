@@ -1,0 +1,151 @@
+import Base
+import RESP
+import Testing
+
+@testable import Database
+@testable import Node
+
+@Suite struct ForwarderTests {
+    private let bench: GuestBench
+    private var session: ShardSession { bench.session }
+    private var forwarder: Forwarder { bench.forwarder }
+
+    init() throws { bench = try GuestBench { $0.limits.proposalBytesMax = 1_000 } }
+
+    @Test func clientsWaitAboveTheLimitAndResumeAtHalfOfIt() {
+        let cases: [(sizes: [Int], isFull: Bool, wakes: Bool)] = [
+            ([500], false, false), ([501], false, true), ([500, 500], false, true), ([500, 501], true, false),
+        ]
+        for (sizes, isFull, wakes) in cases {
+            sizes.forEach(bench.addRead)
+            #expect(forwarder.isFull(session) == isFull)
+            #expect(bench.wakesClients { bench.feed() } == false)
+            #expect(bench.wakesClients { bench.answerRead("+\r\n".utf8) } == wakes)
+            _ = session.takeRead()
+        }
+        bench.addRead(bytes: 500)
+        session.confirmFeed()
+        #expect(bench.wakesClients { bench.feed(applied: bench.last) })
+        session.detach()
+        session.followLeader(from: nil)
+        #expect(bench.wakesClients { bench.feed() })
+    }
+
+    @Test func pipelineMayExpectExactlyTheAllowedReplyBytes() {
+        let client: ClientConnection = bench.client("GET a", "GET a")
+        #expect(bench.components.recorder.bypassedLogAt == bench.now)
+        for (bytes, wait): (Int, Dispatch?) in [(524_288, nil), (524_289, .mustWait)] {
+            client.recentReplyBytesMax = bytes
+            #expect(forwarder.wait(for: session, client, isRead: true, mayReplyLarge: true) == wait)
+        }
+    }
+
+    @Test func onlyPubSubReadsFollowTheWritesOfOtherClients() {
+        for (line, writes) in [("PUBSUB NUMPAT", 0), ("INCR a", 1), ("GET a", 1), ("PUBSUB NUMPAT", 2)] {
+            let (command, arguments): (Command, Arguments) = bench.command(line)
+            _ = forwarder.take(command, arguments, from: bench.client(), to: session)
+            #expect(session.writes.count == writes, "\(line)")
+        }
+    }
+
+    @Test func framesOfAnotherLinkAreIgnored() {
+        let other: PeerLink = PeerLink(id: PeerLinkID(99), isDialled: false, address: "", peer: nil, openedAt: bench.now)
+        #expect(forwarder.receiveFeed(.empty, from: session.shard, on: other))
+        #expect(forwarder.receiveReplies(.empty, from: session.shard, on: other))
+        #expect(forwarder[ShardID(2)] == nil)
+    }
+
+    @Test func outageIsHandledOnceAtTheEndOfTheGracePeriod() {
+        #expect(!forwarder.isStarting)
+        let client: ClientConnection = bench.client("INCR a")
+        #expect(forwarder.activeDeadline == bench.now)
+        bench.report { $0.role.leads = false }
+        #expect(bench.wakesClients(forwarder.afterProposing))
+        #expect(!bench.wakesClients(forwarder.afterProposing))
+        let end: Instant = bench.now + .milliseconds(5_000)
+        #expect(forwarder.activeDeadline == end)
+        #expect(forwarder.isStarting)
+        bench.advance(to: bench.context.startedAt + .milliseconds(5_000))
+        #expect(!forwarder.isStarting)
+        bench.advance(to: end)
+        #expect(bench.wakesClients(forwarder.afterProposing))
+        #expect(client.isClosing)
+        bench.links.noteChange()
+        #expect(!bench.wakesClients(forwarder.afterProposing))
+        #expect(forwarder.activeDeadline == .never)
+    }
+
+    @Test func confirmationIsSentAtItsDeadline() {
+        bench.feed(gap: true)
+        bench.links.noteChange()
+        forwarder.afterProposing()
+        bench.pass(milliseconds: 1_000)
+        #expect(forwarder.activeDeadline == bench.now)
+        forwarder.afterProposing()
+        #expect(bench.proposed() == [.feedReceived])
+    }
+
+    @Test(arguments: ["GET a", "INCR a", "WATCH a"]) func stoppingNodeWaitsOnlyForClientsOfADetachedShard(line: String) {
+        #expect(!forwarder.isDrained)
+        bench.client(line)
+        bench.context.lifecycle.hasEndedIncarnation = true
+        for _ in 0..<2 { forwarder.afterProposing() }
+        let expected: [InternalCommand] = line == "WATCH a" ? [.incarnationEnds] : []
+        #expect(bench.proposed() == expected)
+        #expect(forwarder.leak == "commands for shard 1")
+        session.detach()
+        #expect(!forwarder.isDrained)
+        _ = (session.takeRead(), session.takeWrite(through: bench.last))
+        session.confirmFeed()
+        #expect(forwarder.isDrained)
+        session.followLeader(from: nil)
+        #expect(!forwarder.isDrained)
+    }
+
+    @Test func shardWithAnotherIdentityGetsANewSession() {
+        let client: ClientConnection = bench.client("INCR a")
+        #expect(!forwarder.followTopology())
+        session.identity = 2
+        #expect(bench.wakesClients { _ = forwarder.followTopology() })
+        #expect(client.isClosing)
+        #expect(session.attachment == nil)
+        #expect(forwarder.sessions[0] !== session)
+    }
+
+    @Test func subscriberKeepsItsRulesOnlyIfTheyHaveNotChanged() {
+        let client: ClientConnection = bench.client()
+        #expect(!client.maySubscribeInOtherShards)
+        let routing: ConnectionRouting = client.shardRouting
+        #expect(!client.maySubscribeInOtherShards)
+        routing.subscriberRules = [1]
+        let rules: [UInt8]? = bench.components.replica.machine.users[id: client.login.user]?.line
+        for _ in 0..<2 {
+            forwarder.noteSubscriber(client, in: session)
+            #expect(routing.subscriberRules == rules)
+        }
+        #expect(client.maySubscribe)
+        routing.subscriberRules = [1]
+        forwarder.noteSubscriber(client, in: session)
+        #expect(routing.subscriberRules.isEmpty)
+        client.answeredCount += 1
+        #expect(!client.maySubscribeInOtherShards)
+        var counts: SubscriptionCounts = SubscriptionCounts()
+        (counts.channels, counts.patterns, counts.shards) = (1, 2, 3)
+        routing.setSubscriptions(counts, in: session)
+        #expect(client.maySubscribeInOtherShards)
+        let sum: SubscriptionCounts = routing.subscriptions + counts
+        #expect([sum.channels, sum.patterns, sum.shards] == [2, 4, 3])
+        routing.channels = ShardChannels(client.id)
+        for _ in 0..<2 { routing.disconnect(client.id) }
+        #expect(bench.proposed() == [.clientDisconnected])
+        #expect(routing.channels == nil)
+    }
+
+    @Test func queuesAndLinkBuffersCountAsMemory() {
+        bench.addRead(bytes: 400)
+        session.partialRecords.append(GuestBench.filler(20))
+        bench.link.input.append(GuestBench.filler(3))
+        bench.link.output.buffer.append(GuestBench.filler(5_000))
+        #expect(bench.sharding.bufferedBytes == 5_423)
+    }
+}

@@ -1,0 +1,141 @@
+import Base
+import RESP
+import Testing
+
+@testable import Database
+@testable import Node
+
+@Suite struct ShardDirectoryTests {
+    private func newDirectory(_ bench: GuestBench) -> ShardDirectory {
+        let all: NodeComponents = bench.components
+        return ShardDirectory(
+            bench.context, all.replica, all.proposer, bench.links, all.membership, all.absentNodes, all.space, all.scripts)
+    }
+
+    @Test func directoryIsComparedOnlyAfterAChange() throws {
+        let bench: GuestBench = try GuestBench()
+        bench.remote.peer.address = "old:1"
+        for expected in ["old:1", "10.0.1.1:7000"] {
+            bench.sharding.directory.beforeProposing()
+            #expect(bench.remote.peer.address == expected)
+            bench.links.noteChange()
+        }
+    }
+
+    @Test func onlyNewerDifferentMembersAreProposedOneReportAtATime() throws {
+        let bench: GuestBench = try GuestBench()
+        let stored: ShardMembers = try #require(bench.components.replica.shardState?.members(of: ShardID(1)))
+        let more: [ShardMembers.Member] = stored.members + [ShardMembers.Member(id: NodeID(10_002), address: "h:1")]
+        let (same, newer, before): (UInt64, LogIndex, UInt64) = (
+            stored.identity, stored.index.next, bench.components.proposer.lastNumber
+        )
+        let cases: [(UInt64, LogIndex, [ShardMembers.Member], UInt64)] = [
+            (same, newer, stored.members, 0), (same, stored.index, more, 0), (2, newer, more, 0), (same, newer, more, 1),
+            (same, newer, more, 1),
+        ]
+        for (identity, index, members, total) in cases {
+            bench.report { $0.members = ShardMembers(shard: stored.shard, identity: identity, index: index, members: members) }
+            bench.links.noteChange()
+            bench.sharding.directory.beforeProposing()
+            #expect(bench.components.proposer.lastNumber - before == total)
+        }
+    }
+
+    /// The arguments are the keepalive's delay and the link's silence in milliseconds, and its unsent bytes.
+    @Test(arguments: [
+        ([0, 3_000, 1_000], true), ([0, 0, 1_001], false), ([1_500, 3_001, 0], false), ([1_501, 3_001, 0], true),
+    ])
+    func linkIsClosedOnlyBeyondItsLimits(numbers: [Int], staysOpen: Bool) throws {
+        let bench: GuestBench = try GuestBench { $0.limits.peerOutputBytesMax = 1_000 }
+        let directory: ShardDirectory = bench.sharding.directory
+        let rounds: UInt64 = directory.keepalives + 1
+        bench.advance(to: directory.activeDeadline + .milliseconds(UInt64(numbers[0])))
+        bench.link.heardAt = Instant(nanoseconds: bench.now.nanoseconds - UInt64(numbers[1]) * 1_000_000)
+        bench.link.output.buffer.append(GuestBench.filler(numbers[2]))
+        directory.afterProposing()
+        #expect(directory.keepalives == rounds)
+        #expect((bench.remote.link != nil) == staysOpen)
+        if numbers[0] == 1_500 {
+            #expect(bench.takeLog().first == "closed the link with node 10001: received nothing for 3001 ms")
+        }
+    }
+
+    @Test func statusFollowsTheRoleAndAFormerLeaderDropsItsGuests() throws {
+        let bench: GuestBench = try GuestBench()
+        let directory: ShardDirectory = newDirectory(bench)
+        func nextStatus() throws -> ShardStatus {
+            bench.context.isTurnWanted = false
+            directory.afterProposing()
+            let status: ShardStatus? = bench.sent(.shardStatus).last?.withView { ShardStatus($0) }
+            return try #require(status)
+        }
+        #expect(try nextStatus().diskError == "")
+        #expect(bench.context.isTurnWanted)
+        #expect(directory.keepalives == 1)
+        bench.context.lifecycle.isStopping = true
+        bench.components.replica.machine.execution.budget.workBytes = 7
+        #expect(try nextStatus().workBytes == 7)
+        #expect([directory.role.serves, bench.context.isTurnWanted, bench.remote.attachment == nil] == [false, false, false])
+        bench.components.replica.beginResync()
+        #expect(try nextStatus().members == nil)
+        #expect(bench.remote.attachment == nil)
+        directory.linkOpened(to: bench.remote)
+        #expect(bench.sent(.slotMap).isEmpty)
+    }
+
+    @Test func leaderAnnouncesOnlyChangesOfItsOwnSlotsAndAtOnce() throws {
+        let bench: GuestBench = try GuestBench(shards: 3)
+        for (slot, epoch, frames): (Int, UInt64, Int) in [(16_383, 1, 0), (0, 2, 1)] {
+            bench.context.topology.learn(bench.links.slots.assigning(SlotSet([slot..<slot + 1]), to: ShardID(1), epoch: epoch))
+            bench.sharding.directory.afterProposing()
+            #expect(bench.sent(.slotMap).count == frames)
+            #expect(bench.context.isTurnWanted == (frames > 0))
+        }
+    }
+
+    @Test func topologyFollowsEachStateOnceAndCountsOnlyRealChanges() throws {
+        let (bench, blank, plain): (GuestBench, Bench, MiniCluster) = (try GuestBench(), try Bench(), try MiniCluster(1))
+        #expect(plain.call("SET k v", on: plain.elect()) == "+OK")
+        let (sharded, unsharded): (StateMachine, StateMachine) = (
+            bench.components.replica.machine, plain.machines[0].node!.components.replica.machine
+        )
+        let topology: Topology = Topology(blank.context.options)
+        var calls: [Bool] = []
+        topology.didChange = { calls.append($0) }
+        let steps: [(StateMachine, generation: UInt64, changes: UInt64, shards: Int)] = [
+            (unsharded, 0, 0, 1), (sharded, 0, 1, 2), (sharded, 0, 1, 2), (sharded, 1, 1, 2), (blank.replica.machine, 2, 1, 2),
+            (unsharded, 3, 2, 1),
+        ]
+        for (machine, generation, changes, shards) in steps {
+            topology.follow(machine, generation: generation)
+            #expect(topology.changes == changes)
+            #expect(topology.slots.shardCount == shards)
+        }
+        #expect(calls == [false, true, true])
+        #expect(topology.hasLinks)
+    }
+
+    @Test func framesKeepTheirFlagsDefaultsAndBounds() {
+        func decoded(_ status: ShardStatus) -> ShardStatus? { ByteBuffer.bytes(status.encode).withView { ShardStatus($0) } }
+        let cases: [((inout ShardStatus.Role) -> Void, UInt8)] = [
+            ({ _ in }, 0), ({ $0.leads = true }, 1), ({ $0.serves = true }, 2), ({ $0.isOutOfMemory = true }, 4),
+            ({ $0.isBusy = true }, 8), ({ $0.quorumReplicas = 15 }, 0xF0),
+        ]
+        for (edit, flags) in cases {
+            var status: ShardStatus = ShardStatus()
+            edit(&status.role)
+            let bytes: [UInt8] = ByteBuffer.bytes(status.encode)
+            #expect(bytes[0] == flags)
+            for part in [bytes[1..<43], bytes[51..<67], bytes.suffix(17)] { #expect(part.max() == 0) }
+            #expect(decoded(status) == status)
+        }
+        var large: ShardStatus = ShardStatus()
+        (large.role.quorumReplicas, large.diskError) = (16, String(repeating: "E", count: 5_000))
+        #expect(decoded(large)?.role.quorumReplicas == 15)
+        #expect(decoded(large)?.diskError.count == 4_096)
+        #expect(ByteBuffer.bytes(KillOutcome.refused(large.diskError).encode).count == 4_096)
+        #expect(ByteBuffer.bytes(FeedHeader(attachID: 0, through: .zero, appliedNumber: 0, appliedMessages: 0).encode).max() == 0)
+        let options: [GuestReadOptions] = [.noTouch, .ownSubscribers, .stamped, .stampOnly, .covered, .probe]
+        #expect(options.map(\.rawValue) == [1, 2, 4, 8, 16, 32])
+    }
+}
