@@ -1,0 +1,145 @@
+import Base
+import RESP
+import Testing
+
+@testable import Database
+@testable import Node
+
+/// The limits and routing of commands for several shards.
+@Suite struct ShardRequestTests {
+    private let bench: GuestBench
+
+    init() throws { bench = try GuestBench() }
+
+    /// Arguments that all refer to the same bytes.
+    private func arguments(_ count: Int, over bytes: ByteView) -> Arguments {
+        let arguments: Arguments = Arguments()
+        arguments.removeAll(over: bytes)
+        while arguments.count < count { arguments.append(offset: 0, count: bytes.count) }
+        return arguments
+    }
+
+    @Test func commandForAllShardsHasAtMost64Mebibytes() {
+        GuestBench.filler(1 << 20).withView { bytes in
+            let (keys, large): (Command, Arguments) = (bench.command("KEYS *").0, arguments(64, over: bytes))
+            for expected in [nil, "ERR a command for all shards has at most 67108864 bytes; it was not executed"] {
+                #expect(bench.sharding.clusterWide.refusal(ofRead: keys, large) == expected)
+                large.append(offset: 0, count: 1)
+            }
+        }
+    }
+
+    /// Each of the two shards replies with 11 bytes. MGET also counts their stamps of 17.
+    @Test(arguments: [("KEYS *", 22), ("MGET a b", 56)]) func repliesOfAllShardsShareTheMemoryLimit(line: String, bytes: Int) {
+        #expect(bench.cluster.call("MSET a 1 b 2") == "+OK")
+        for (limit, start) in [(bytes, "*2"), (bytes - 1, "-OOM")] {
+            bench.components.clients.setMemoryLimit(limit)
+            let reply: String = bench.cluster.call(line)
+            #expect(reply.hasPrefix(start))
+            #expect(!reply.contains("was executed"))
+        }
+    }
+
+    @Test func readThatNeedsLocksIsRefusedOnlyIfAllWritesAre() {
+        for (refused, reply): (RefusedWrites, String) in [(.all, "-FULL"), (.growing, "")] {
+            bench.report { ($0.role.refusedWrites, $0.diskError) = (refused, "FULL") }
+            let client: ClientConnection = bench.client("MGET a b")
+            bench.answerRead([])
+            #expect(bench.replies(client) == reply)
+        }
+        #expect(bench.context.statistics.crossShardReadFallbacks == 1)
+        let client: ClientConnection = bench.client("MGET a b")
+        bench.answerRead("-NO\r\n".utf8)
+        #expect(bench.replies(client) == "-NO")
+        #expect(client.answeredCount == 1)
+    }
+
+    @Test func replacedStateEndsOnlyTheRequestsThatItHasApplied() {
+        let replica: Replica = bench.components.replica
+        bench.cluster.paused = [1]
+        let applied: ClientConnection = bench.client("MSET b 1 a 1")
+        bench.resume()
+        let pending: ClientConnection = bench.client("SCRIPT FLUSH")
+        replica.replaceMachine(with: replica.machine)
+        bench.sharding.requests.beforeProposing()
+        #expect([applied.isClosing, pending.isClosing] == [true, false])
+    }
+
+    @Test func transactionLimitsWaitToTheQuorumOfEveryShard() {
+        #expect(bench.client("MSET b 1 a 1").routing?.replicasMax == 0)
+    }
+
+    @Test func refusalWaitsForEarlierCommandsAndCountsAsActivity() {
+        let (command, arguments): (Command, Arguments) = bench.command("DEBUG DIGEST")
+        let (busy, idle): (ClientConnection, ClientConnection) = (bench.client("GET a"), bench.client())
+        bench.pass(milliseconds: 1)
+        for client in [busy, idle] { _ = bench.sharding.router.take(command, arguments, from: client) }
+        #expect(idle.lastCommandAt == bench.now)
+        #expect(bench.context.statistics.commandCounts[command.index].rejected == 1)
+    }
+
+    @Test func watchesSurviveTheStartOfShardingAndUnwatchKeepsItsOrder() {
+        let client: ClientConnection = bench.client()
+        client.isWatching = true
+        bench.sharding.router.followTopology(hasBecomeSharded: false, hasLostShard: false)
+        #expect(!client.hasReplicatedState)
+        bench.sharding.router.followTopology(hasBecomeSharded: true, hasLostShard: false)
+        #expect(client.hasReplicatedState)
+        #expect(client.watchedShards == [.first])
+        for line in ["WATCH a", "UNWATCH"] { bench.send(line, client) }
+        #expect(client.isWatching)
+        #expect(bench.client("WATCH a", "WATCH a", "UNWATCH").proposalsInFlight == 3)
+    }
+
+    @Test func brokenWatchIsStateOfItsShard() {
+        let all: NodeComponents = bench.components
+        let watches: ShardWatches = ShardWatches(
+            bench.context, all.replica, all.proposer, all.clients, all.writes, bench.forwarder, bench.sharding.requests)
+        for (shard, isOwn) in [(0, true), (1, false)] {
+            let client: ClientConnection = bench.client()
+            watches.breakWatch(in: ShardID(shard), of: client)
+            #expect(client.hasReplicatedState == isOwn)
+            #expect(client.shardRouting.hasHosts != isOwn)
+        }
+        #expect(watches.replacingRemoved([0, 1, 2].map(ShardID.init), of: bench.client()) == [ShardID(1), .first])
+    }
+
+    @Test func blockCollectsItsNeedsAndKeepsItsFirstError() {
+        let destinations: Destinations = Destinations(
+            bench.context, bench.components.replica, bench.components.clients, bench.links)
+        let client: ClientConnection = bench.client("WATCH a")
+        var needs: TransactionNeeds = TransactionNeeds()
+        func add(_ line: String) {
+            let (command, arguments): (Command, Arguments) = bench.command(line)
+            destinations.add(command, arguments, to: &needs, from: client)
+        }
+        for line in ["UNWATCH", "DEBUG DIGEST", "SCRIPT FLUSH"] { add(line) }
+        #expect(needs.error?.contains("DEBUG DIGEST") == true)
+        #expect([needs.shards.isEmpty, needs.publishes, needs.subscribes] == [true, false, false])
+        for digit in ["2", "1", "33"] { add("EVALSHA \(String(repeating: digit, count: 40)) 0") }
+        #expect(needs.orderedScripts.map { $0[0] } == Array("12".utf8))
+        // The only shard with slots may lose some before EXEC.
+        bench.context.topology.learn(bench.links.slots.assigning(.all, to: .first, epoch: 1))
+        add("DBSIZE")
+        #expect(needs.isAcrossShards)
+        #expect([1, 2].map { destinations.exists(ShardID($0)) } == [true, false])
+        let changes: UInt64 = bench.context.topology.changes
+        #expect(destinations.needs(of: Arguments(), [], from: client).mapChanges == changes)
+        #expect(bench.client("MULTI", "INCR b").transaction?.sharding.mapChanges == changes)
+    }
+
+    @Test func sourceIsNotSuppliedToAShardThatIsDown() {
+        let all: NodeComponents = bench.components
+        let sources: ScriptSources = ScriptSources(bench.context, all.replica, all.proposer, bench.forwarder)
+        sources.remember(bench.command("EVAL return 0").1)
+        let digits: [UInt8] = SHA1.digits(of: SHA1.hash(ByteView("return")))
+        digits.withView { sources.supply($0, to: .first) }
+        #expect(sources.isSupplyingOwnShard)
+        bench.resume()
+        #expect(!sources.isSupplyingOwnShard)
+        bench.session.detach()
+        bench.pass(milliseconds: 5_000)
+        digits.withView { sources.supply($0, to: ShardID(1)) }
+        #expect(bench.session.isIdle)
+    }
+}
