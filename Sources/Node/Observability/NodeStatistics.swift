@@ -99,6 +99,7 @@ struct NodeStatistics {
         bytesIn = 0
         commandsDispatched = 0
         commandsForwardedToShards = 0
+        commandsResent = 0
         (crossShardTransactions, crossShardReads, crossShardReadFallbacks) = (0, 0, 0)
         errors = []
         errorReplies = 0
