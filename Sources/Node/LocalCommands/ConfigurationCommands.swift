@@ -127,6 +127,8 @@ struct ConfigurationCommands: LocalCommandFamily {
     private func configResetStat() {
         recorder.flush()
         context.statistics.resetCounters()
+        let driver: DriverStatistics = context.driverStatistics
+        context.statistics.socketsAtReset = (driver.bytesWritten, driver.reads, driver.writes)
         machine.resetStatistics()
         connection.writer.ok()
     }

@@ -19,6 +19,8 @@ struct NodeStatistics {
     /// Files that were read back exactly as written but can't be loaded. Each one is a bug.
     var invalidFilesWritten: UInt64 = 0
     var bytesIn: UInt64 = 0
+    /// The driver's socket counters at the last CONFIG RESETSTAT. Only the driver writes the counters themselves.
+    var socketsAtReset: (bytesWritten: UInt64, reads: UInt64, writes: UInt64) = (0, 0, 0)
     /// Commands dispatched for this node's clients.
     var commandsDispatched: UInt64 = 0
     /// Commands that this node's state machine executed, for the clients of any node.

@@ -134,7 +134,9 @@ extension InfoSection {
             },
             .gauge("instantaneous_ops_per_sec", "Recent rate of commands per second.") { Int($0.rates.commands) },
             .counter("total_net_input_bytes", "Bytes received from clients.") { $0.statistics.bytesIn },
-            .counter("total_net_output_bytes", "Bytes sent to clients and peers.") { $0.driver.bytesWritten },
+            .counter("total_net_output_bytes", "Bytes sent to clients and peers.") {
+                $0.driver.bytesWritten - $0.statistics.socketsAtReset.bytesWritten
+            },
             .number("instantaneous_input_kbps", .gauge, "Recent input rate from clients, in KiB/s.") {
                 .decimal($0.rates.bytesIn * 100 / 1024, digits: 2)
             },
@@ -169,8 +171,8 @@ extension InfoSection {
                 $0.statistics.clientsClosedForOutputLimit
             },
             .counter("total_error_replies", "Error replies sent to clients or scripts.") { $0.statistics.errorReplies },
-            .counter("total_reads_processed", "Socket reads.") { $0.driver.reads },
-            .counter("total_writes_processed", "Socket writes.") { $0.driver.writes },
+            .counter("total_reads_processed", "Socket reads.") { $0.driver.reads - $0.statistics.socketsAtReset.reads },
+            .counter("total_writes_processed", "Socket writes.") { $0.driver.writes - $0.statistics.socketsAtReset.writes },
             .counter("acl_access_denied_auth", "Logins rejected for a wrong user name or password.") {
                 $0.statistics.denials[Denial.Reason.auth.rawValue]
             },
