@@ -97,6 +97,10 @@ final class HTTPEndpoints: NodeComponent {
 
     func afterProposing() {
         if nextSampleAt <= context.now.instant { sampleHistory() }
+    }
+
+    /// A probe also times out while the node is inactive.
+    func finishTurn() {
         while let first = probes.first, first.until <= context.now.instant {
             probes.removeFirst()
             answer(first.request, HTTPResponse(.unavailable, "not ready: no majority has answered in time\n"))

@@ -292,7 +292,7 @@ import Testing
         #expect(bench.get("/ready") == "")
         for (milliseconds, answers): (UInt64, [String]) in [(999, []), (1, ["not ready: no majority has answered in time\n"])] {
             bench.pass(milliseconds: milliseconds)
-            bench.components.http.afterProposing()
+            bench.components.http.finishTurn()
             #expect(bench.context.effects.answers.map(\.response.body) == answers)
         }
         bench.context.lifecycle.awaitedRecords = 1
