@@ -1,0 +1,110 @@
+import Base
+import Consensus
+import Testing
+
+@testable import Database
+@testable import Node
+
+/// Both sides of the thresholds in docs/internals/memory.md.
+@Suite struct MemoryThresholdTests {
+    private let bench: Bench
+    private var memory: MemoryManager { bench.components.memory }
+    private var machine: StateMachine { bench.replica.machine }
+
+    init() throws {
+        bench = try Bench { $0.limits.proposalWindowBytes = 100 }
+        bench.joinCluster()
+    }
+
+    private func measure(resident: Int = 0, limit: Int?) {
+        var sample: MemorySample = MemorySample()
+        (sample.residentBytes, sample.privateFreeBytes) = (resident, limit.map { $0 - resident })
+        memory.measured(sample)
+    }
+
+    @Test func eachPartOfTheBudgetIsRenewedAlone() throws {
+        try bench.execute("KV.SET-PARAMETER maxmemory 400")
+        let report: MemoryReport = MemoryReport(limitBytes: 1000, dataLimitBytes: 400)
+        // The data, the current bytes below maxmemory and below the node's limit, and the KiB of working memory.
+        let kept: [[Int]] = [[0, 300, 250, 768], [0, 500, 150, 1280], [400, -5, 0, 1024], [401, 0, -9, 1024]]
+        let renewed: [[Int]] = [
+            [0, 299, 200, 1024], [0, 400, 251, 1024], [0, 400, 200, 767], [400, 1, 0, 1024], [399, 0, 0, 1024],
+        ]
+        for row in kept + [[399, 1, 0, 1024]] + renewed {
+            var current: MemoryBudget = MemoryBudget()
+            (current.maxmemoryCeiling, current.nodeCeiling, current.workBytes) = (row[1], row[2], row[3] << 10)
+            machine.execution.budget = current
+            let next: MemoryBudget? = MemoryGovernor().budget(for: machine, data: row[0], limitingNode: (NodeID(1), report))
+            expectEqual(next != nil, renewed.contains(row), "\(row)")
+        }
+        machine.execution.budget = MemoryBudget()
+        expectEqual(MemoryGovernor().budget(for: machine, data: 410, limitingNode: (NodeID(1), report))?.nodeRemaining, -10)
+        for limit: Int in [1 << 59 - 1, 1 << 59] {
+            try bench.execute("KV.SET-PARAMETER maxmemory \(limit)")
+            machine.execution.budget = MemoryBudget()
+            expectEqual(MemoryGovernor().budget(for: machine, data: 0, limitingNode: nil) == nil, limit == 1 << 59)
+        }
+    }
+
+    @Test func warningsBeginWithTheLastByte() {
+        bench.takeLog()
+        for (node, maxmemory, text): (Int, Int, String) in [(1, 1, ""), (1, 0, "…maxmemory"), (0, 1, "…add memory")] {
+            (machine.execution.budget.nodeCeiling, machine.execution.budget.maxmemoryCeiling) = (node, maxmemory)
+            measure(limit: nil)
+            expectLines([memory.warning], text)
+            expectEqual(bench.takeLog().count, 1 - node)
+        }
+        machine.execution.budget = MemoryBudget()
+        measure(limit: 1_000_000)
+        let input: ByteBuffer = bench.connect().input
+        input.append(text: String(repeating: "x", count: 650_000 - memory.report.usedBytes(data: machine.dataBytes)))
+        for text in ["", "memory is low…"] {
+            measure(limit: 1_000_000)
+            expectLines([memory.warning], text)
+            input.append(byte: 0)
+        }
+        expectEqual(bench.context.payloads.unusedBytesMax, 15_625)
+    }
+
+    @Test func onlyALowNodeShrinksTheEmptyBuffersOfIdleClients() {
+        let clients: [ClientConnection] = [1, 2, 3].map(bench.connect)
+        for (client, left) in zip(clients, [0, 0, 1]) {
+            client.output.append(text: String(repeating: String(repeating: "x", count: 1024), count: 4096))
+            client.output.truncate(to: left)
+        }
+        clients[1].proposalsInFlight = 1
+        for isLow in [false, true] {
+            measure(limit: 1)
+            expectEqual(clients.map { $0.output.capacity < 4 << 20 }, [isLow, false, false])
+        }
+    }
+
+    @Test func readsAreReportedEarlyAboveAQuarterOfTheQueueButNotOnAFullLink() throws {
+        try bench.execute("KV.SET-PARAMETER maxmemory 100000000 maxmemory-policy allkeys-lfu lfu-log-factor 0")
+        for key in 0..<16 { try bench.execute("SET \(key) v") }
+        let links: [PeerLink] = [bench.link(to: 1), bench.link(to: 3)]
+        for (link, count) in zip(links, [101, 100]) { link.output.buffer.append([UInt8](repeating: 0, count: count)) }
+        _ = bench.read("GET 0")
+        memory.afterProposing()
+        expectEqual(links.map(\.output.count), [101, 141])
+        for _ in 0..<128 { _ = bench.read("MGET 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15") }
+        for left in [2048 * 13, 0] {
+            memory.afterProposing()
+            expectEqual(machine.execution.usage.queuedBytes, left)
+            _ = bench.read("GET 0")
+        }
+    }
+
+    @Test func evictionBeginsAboveTheTargetAndTakesAtMost4096Keys() throws {
+        try bench.execute("MSET " + (0..<16_400).map { "\($0) v" }.joined(separator: " "))
+        try bench.execute("KV.SET-PARAMETER maxmemory 255 maxmemory-policy allkeys-lru")
+        let sizes: [Int] = [255, 256, 1 << 30].map { (data: Int) in
+            var governor: MemoryGovernor = MemoryGovernor()
+            return encodedBytes {
+                governor.chooseEvictions(
+                    from: machine, data: data, limitingNode: nil, at: machine.time, random: &bench.context.random, into: $0)
+            }.count
+        }
+        expectEqual(sizes, [0, max(1, sizes[1]), 4096 * sizes[1]])
+    }
+}
