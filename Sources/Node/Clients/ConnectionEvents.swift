@@ -63,7 +63,8 @@ final class ConnectionEvents: NodeComponent {
         if connection.output.isEmpty { blocked.confirmSent(connection) }
         transactions.drop(connection)
         // A command that is going into the log in fragments is executed first.
-        if !writes.isSendingLargeCommand(of: connection) { subscribers.reportClosed(connection) }
+        if writes.isSendingLargeCommand(of: connection) { return subscribers.deferReport(of: connection) }
+        subscribers.reportClosed(connection)
     }
 
     func inputEnded(_ id: ConnectionID) {

@@ -20,6 +20,8 @@ final class Subscribers: NodeComponent {
     private var pushedThrough: UInt64 = 0
     private var reportedThrough: UInt64 = 0
     private var reportedAt: Instant = Instant(nanoseconds: 0)
+    /// A closed subscriber whose departure waits for the last fragment of its large command.
+    private var departing: ClientConnection?
 
     init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ gate: ReplyGate) {
         self.context = context
@@ -199,8 +201,15 @@ final class Subscribers: NodeComponent {
         connection.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
     }
 
+    /// Keeps the position of a connection that has just closed, until `reportClosed` is called.
+    func deferReport(of closed: ClientConnection) {
+        closed.openThrough = min(closed.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
+        departing = closed
+    }
+
     /// Proposes to remove a closed connection from the state machine, and to store its position for resuming.
     func reportClosed(_ closed: ClientConnection) {
+        if departing === closed { departing = nil }
         closed.routing?.disconnect(closed.id)
         if !closed.hasReplicatedState && !closed.isWatching { return }
         // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
@@ -232,7 +241,9 @@ final class Subscribers: NodeComponent {
     private func proposeProgress() {
         reportedAt = context.now.instant
         var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
-        for connection in clients.all where !connection.registeredName.isEmpty {
+        var connections: [ClientConnection] = clients.all
+        if let departing { connections.append(departing) }
+        for connection in connections where !connection.registeredName.isEmpty {
             position = min(position, connection.openThrough)
             if !connection.output.isEmpty, let left = connection.sentThrough { position = min(position, left) }
         }

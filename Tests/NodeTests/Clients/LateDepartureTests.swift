@@ -1,0 +1,26 @@
+import Base
+import Database
+import Testing
+
+@testable import Node
+
+/// A subscriber's departure is logged after the last fragment of its large command.
+@Suite struct LateDepartureTests: ClientSuite {
+    let bench: Bench
+
+    @Test(arguments: [10, 200]) func aSubscriberThatLeavesDuringACommandMissesNoMessage(bytes: Int) throws {
+        let node: Self = try Self { $0.limits.unfragmentedBytesMax = 100 }
+        let (old, new) = (node.client(), node.client())
+        node.send("HELLO 3 SETNAME n;SUBSCRIBE c", old)
+        node.applyProposals()
+        node.bench.pass(milliseconds: 100)
+        node.send("*3;$3;SET;$1;k;$\(bytes);\(filler(bytes))", old)
+        node.parts.connections.closed(old.id)
+        try node.bench.execute("PUBLISH c m")
+        node.bench.pass(milliseconds: 100)
+        node.parts.writes.continueLargeCommand()
+        node.send("CLIENT SETNAME n;SUBSCRIBE c", new)
+        node.applyProposals()
+        expectEqual(node.bench.takeOutput(of: new), "[subscribe c :1] [message c m]")
+    }
+}
