@@ -100,7 +100,7 @@ extension SlotMove {
         else { return nil }
         let numbers: [UInt64] = (0..<10).map { words.integer(at: $0 * 8, as: UInt64.self) }
         guard numbers.allSatisfy({ $0 < StateLoader.counterLimit }), numbers[1] < Keyspace.positionEnd,
-            numbers[6] <= SlotMove.pauseLimits.upperBound
+            numbers[6] <= SlotMove.pauseLimits.upperBound, head[3] < KeyCursor.end.database || numbers[1] == 0
         else { return nil }
         self.init(
             phase: phase, isSource: head[1] == 1, peer: ShardID(Int(head[2])), id: numbers[0], slots: slots,
