@@ -33,8 +33,10 @@ extension Exercise {
             ConfigCommandDrills.self, FirstUserDrills.self, InfoFieldDrills.self, LatencyReportDrills.self,
             ListenerReplyDrills.self, LoginDrills.self, ShardReportDrills.self, UserRuleDrills.self,
             // Shards
+            CrossShardCommandDrills.self, CrossShardFormatDrills.self,
             CrossShardWaitDrills.self, ForwardingDrills.self, RemoteTrackingDrills.self, ShardChannelDrills.self,
             ShardLinkDrills.self, ShardOutageDrills.self, ShardRoutingDrills.self, ShardScriptDrills.self,
+            TwoPhaseCommitDrills.self,
         ]
     }
 

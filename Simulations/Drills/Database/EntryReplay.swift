@@ -62,7 +62,7 @@ final class EntryReplay {
     func apply(_ batches: [UInt8], discards: Bool = false, afterItem: () -> Void = {}) -> String {
         let (output, reader): (ByteBuffer, ReplyReader) = (ByteBuffer(capacity: 256), ReplyReader())
         payload(batches).withView { payload in
-            state.begin(payload: payload, index: state.appliedIndex.next, term: Term(2))
+            state.begin(payload: payload, index: state.appliedIndex.next, term: max(Term(2), state.appliedTerm))
             while state.nextItem() {
                 state.execute(reply: ReplyWriter(output, version: state.current.version, discards: discards))
                 afterItem()
