@@ -27,7 +27,8 @@ extension Exercise {
             DigestDrills.self, DiskReserveDrills.self, LogRecoveryDrills.self, LogSegmentDrills.self, RebuildDrills.self,
             SavingDrills.self, StateRecoveryDrills.self, StateTransferDrills.self, StorageDrills.self,
             // Operations
-            EvictionDrills.self, MemoryBudgetDrills.self, MovePacingDrills.self, SnapshotFileDrills.self,
+            DeclaredKeyDrills.self, EvictionDrills.self, GuestFeedDrills.self, MemoryBudgetDrills.self, MovePacingDrills.self,
+            MoveProtocolDrills.self, ShardFormatDrills.self, ShardLayoutDrills.self, SnapshotFileDrills.self,
             SnapshotManifestDrills.self, SnapshotMarkerDrills.self,
             // Reports
             ConfigCommandDrills.self, FirstUserDrills.self, InfoFieldDrills.self, LatencyReportDrills.self,
