@@ -83,7 +83,7 @@ import Testing
             2> ECHO a => a
             =>
             CLIENT REPLY skip =>
-            RESET => +RESET
+            RESET =>
             PING => +PONG
             INFO memory => # Memory…
             CLUSTER INFO => -ERR This instance has cluster support disabled for a connection that has asked INFO …
