@@ -120,6 +120,8 @@ final class BlockedClients: NodeComponent {
     /// Call when a command has popped an element without blocking, and its reply begins at `start` in the output. If the reply
     /// must not be sent yet, removes it from the output and returns false.
     func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int) -> Bool {
+        // The reply was discarded. The element is put back when the connection has closed.
+        if connection.isClosing && connection.repliesAreOff { return false }
         if context.lifecycle.hasEndedIncarnation {
             connection.output.truncate(to: start)
             closeUnanswered(connection)

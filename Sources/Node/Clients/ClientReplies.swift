@@ -237,6 +237,10 @@ final class ClientReplies: ReplySink {
         tracker.invalidateAll()
         authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.drainedSequence)
+        // These don't get the skipped messages (`ClientTable.recipient`).
+        for connection in clients.all where connection.isClosing && connection.maySubscribe {
+            clients.closeForUnknownOutcome(connection)
+        }
     }
 
     /// The state file has skipped the entry that would have told them.

@@ -55,6 +55,15 @@ final class ClientTable: NodeComponent {
     /// The connection, unless it is gone or closing.
     func open(_ number: UInt64) -> ClientConnection? { connections[number].flatMap { $0.isClosing ? nil : $0 } }
 
+    /// The connection for a message or an invalidation, unless it is gone or closing. A closing one misses the push, so it gets
+    /// no further replies: they would suggest that it has all earlier pushes.
+    func recipient(_ number: UInt64) -> ClientConnection? {
+        guard let connection = connections[number] else { return nil }
+        if !connection.isClosing { return connection }
+        closeForUnknownOutcome(connection)
+        return nil
+    }
+
     func add(_ connection: ClientConnection) {
         check(connections[connection.id.rawValue] == nil, "a connection's number is used once")
         connections[connection.id.rawValue] = connection

@@ -117,13 +117,14 @@ final class Subscribers: NodeComponent {
 
     /// Writes a message, given in RESP2 form, to a client.
     func push(_ message: ByteView, to number: UInt64) {
-        guard let connection = clients.open(number), !isMuted(connection) else { return }
+        guard let connection = clients.recipient(number), !isMuted(connection) else { return }
         pushUnmuted(message, to: connection)
     }
 
     /// Tracking is local to the node. A client can turn it on again while its RESET is still on its way through the log.
     func pushInvalidation(_ message: ByteView, to connection: ClientConnection) {
-        if !connection.isClosing { pushUnmuted(message, to: connection) }
+        if connection.isClosing { return clients.closeForUnknownOutcome(connection) }
+        pushUnmuted(message, to: connection)
     }
 
     @inline(__always)

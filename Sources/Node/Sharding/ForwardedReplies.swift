@@ -96,7 +96,7 @@ final class ForwardedReplies {
             let message: ByteView = record.bytes.dropFirst(Int(record.subject) * 8)
             for position in 0..<Int(record.subject) {
                 // After RESET, a connection has no subscriptions here although the shard may not know that yet.
-                guard let connection = clients.open(record.bytes.integer(at: position * 8, as: UInt64.self)),
+                guard let connection = clients.recipient(record.bytes.integer(at: position * 8, as: UInt64.self)),
                     connection.routing?.isSubscribed(in: session) == true
                 else { continue }
                 subscribers.pushUnmuted(message, to: connection)

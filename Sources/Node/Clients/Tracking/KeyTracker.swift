@@ -309,7 +309,7 @@ final class KeyTracker: NodeComponent {
     /// Sends an invalidation, whose keys `body` writes, to a client or to its REDIRECT target.
     private func sendInvalidation(_ connection: ClientConnection, _ tracking: ClientTracking, _ body: (ReplyWriter) -> Void) {
         let message = ByteBuffer(capacity: 64)
-        guard let target = tracking.redirection == 0 ? connection : clients.open(tracking.redirection) else {
+        guard let target = tracking.redirection == 0 ? connection : clients.recipient(tracking.redirection) else {
             tracking.isBroken = true
             if connection.version == .two { return }
             let writer = ReplyWriter(message, version: .three)

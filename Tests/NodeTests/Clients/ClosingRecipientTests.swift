@@ -1,0 +1,41 @@
+import Base
+import Database
+import Testing
+
+@testable import Node
+
+/// A close can take long, for a slow reader or during a strict snapshot. Commands in flight may be executed meanwhile.
+@Suite struct ClosingRecipientTests: ClientSuite {
+    let bench: Bench
+
+    /// The confirmation's offset would make the client resume after the message that it never got.
+    @Test(arguments: ["nothing", "message", "invalidation", "state file"]) func noReplyFollowsAMissedPush(missed: String) throws {
+        let connection = client()
+        send("HELLO 3;SUBSCRIBE c", connection)
+        applyProposals()
+        send("KV.SUBSCRIBE c", connection)
+        clients.close(connection, .afterOutput)
+        switch missed {
+        case "message": parts.subscribers.push(ByteView("*0\r\n"), to: connection.id.rawValue)
+        case "invalidation": parts.subscribers.pushInvalidation(ByteView("*0\r\n"), to: connection)
+        case "state file": parts.replies.stateMachineReplaced(parts.replica.machine)
+        default: break
+        }
+        applyProposals()
+        expectEqual(bench.takeOutput(of: connection).isEmpty, missed != "nothing")
+    }
+
+    @Test func anElementIsPutBackIfItsReplyIsDropped() throws {
+        let (connection, other) = (client(), client())
+        send("RPUSH jobs job", other)
+        applyProposals()
+        send("BLPOP jobs 0", connection)
+        clients.closeForUnknownOutcome(connection)
+        applyProposals()
+        expectEqual(bench.takeOutput(of: connection), "")
+        parts.connections.closed(connection.id)
+        send("LPOP jobs", other)
+        applyProposals()
+        expectEqual(bench.takeOutput(of: other), "job")
+    }
+}
