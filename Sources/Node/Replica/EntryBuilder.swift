@@ -9,6 +9,8 @@ final class EntryBuilder: NodeComponent {
     private let replica: Replica
     /// The buffer in which the `Proposer` builds this node's batches.
     let ownBuffer: BatchBuffer
+    /// The term that the batches and notes below belong to.
+    private var term: Term = .zero
     /// This node's batches for the next entry, in order, and their size. They stay where they are until the entry is proposed.
     private var ownBatches: [BatchBuffer.Slice] = []
     private var ownBytes: Int = 0
@@ -41,6 +43,11 @@ final class EntryBuilder: NodeComponent {
         self.replica = replica
         ownBuffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
         forwarded = BatchBuffer(pool: context.payloads, limits: context.options.limits)
+    }
+
+    /// Batches are dropped only for a new term, because their owners would not send them again in the same one.
+    func enter(_ current: Term) {
+        if exchange(&term, with: current) != current { leaderChanged() }
     }
 
     /// Drops the state of an earlier leadership. The nodes that own the dropped batches propose them again.
@@ -79,6 +86,8 @@ final class EntryBuilder: NodeComponent {
         let (header, batch, peer) = (received.header, received.bytes, received.header.owner)
         // The sender will learn of the current leader and send the batch again.
         guard replica.raft.role == .leader, replica.raft.term == received.term else { return markCoverage("proposedToOldLeader") }
+        // A diverged leader collects batches before its `Proposer` sends any.
+        enter(received.term)
         let last: UInt64 = received.lastNumber
         let known: Int? = proposedThrough.firstIndex { $0.node == peer }
         if let known, proposedThrough[known].incarnation == header.incarnation {

@@ -20,6 +20,8 @@ final class Proposer: NodeComponent, DeliveryHost {
     private(set) var queue: ProposalQueue
     /// The leader and term that `queue.sentThrough` refers to.
     private var sentTo: (leader: NodeID, term: Term)?
+    /// The last term in which this node sent its commands to itself.
+    private var ledTerm: Term?
     /// Commands up to this number may predate that leader, or the current link to it.
     private var unconfirmedThrough: UInt64 = 0
     /// A leader heard from this node at this instant or later, and everything committed by then is applied. The delivery lease
@@ -115,8 +117,10 @@ final class Proposer: NodeComponent, DeliveryHost {
             sentTo = (leader, term)
             unconfirmedThrough = lastNumber
             if replica.sink.hasBlockedClients { propose(.nodeReturned) }
-            queue.leaderChanged()
-            entries.leaderChanged()
+            // A leader that has resynced within its term still has the batches that it took before.
+            if ledTerm != term { queue.leaderChanged() }
+            if leader == context.id { ledTerm = term }
+            entries.enter(term)
         }
         let windowBytes: Int = context.options.limits.proposalWindowBytes
         if leader == context.id {
