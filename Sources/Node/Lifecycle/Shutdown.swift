@@ -83,6 +83,8 @@ final class Shutdown: NodeComponent {
     /// Tells the state machine that this node's connections are closing, so that it pops no more elements for them. Pending
     /// deliveries get time to be sent first.
     private func endIncarnation() {
+        // A command that is going into the log in fragments could subscribe or block after the end.
+        if writes.hasLargeCommand { return }
         if context.now.instant + .milliseconds(1_000) < activeDeadline,
             clients.all.contains(where: { !$0.pendingDeliveries.isEmpty })
         {
