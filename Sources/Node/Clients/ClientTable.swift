@@ -103,6 +103,7 @@ final class ClientTable: NodeComponent {
         context.statistics.clientsClosedForOutputLimit += 1
         connection.output.removeAll()
         close(connection, .atOnce)
+        closeForUnknownOutcome(connection)
     }
 
     // MARK: replies

@@ -60,7 +60,8 @@ struct ClientCommands: LocalCommandFamily {
     private func clientReply() {
         let mode = arguments[2]
         if mode.equalsIgnoringCase("on") {
-            connection.repliesAreOff = false
+            // A closing connection may have missed replies or pushes.
+            if !connection.isClosing { connection.repliesAreOff = false }
             connection.skipsReply = false
             connection.writer.ok()
         } else if mode.equalsIgnoringCase("off") {

@@ -44,7 +44,7 @@ final class ForwardedReplies {
         defer { session.partialRecords.removeAll() }
         // Check first: the records would be sent again, and must not be processed twice.
         guard areWellFormed(records, session) else { return false }
-        if header.followsGap { closeWaitingClients(of: session, because: "replies or messages for them may have been lost") }
+        if header.followsGap { noteGap(in: session) }
         reader = ByteReader(records)
         while let record = FeedRecord(&reader) { take(record, of: session) }
         giveUpWrites(through: header.appliedNumber, of: session)
@@ -241,6 +241,14 @@ final class ForwardedReplies {
         if closed == 0 { return }
         context.log(
             .warning, "closed \(closed) clients: shard \(session.shard) may have executed their commands, but no reply arrived")
+    }
+
+    private func noteGap(in session: ShardSession) {
+        closeWaitingClients(of: session, because: "replies or messages for them may have been lost")
+        // No reply may follow a missed message (`ClientTable.recipient`).
+        for connection in clients.all where connection.routing?.isSubscribed(in: session) == true {
+            clients.closeForUnknownOutcome(connection)
+        }
     }
 
     private func closeWaitingClients(of session: ShardSession, because reason: String) {

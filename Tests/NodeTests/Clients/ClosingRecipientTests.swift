@@ -25,6 +25,25 @@ import Testing
         expectEqual(bench.takeOutput(of: connection).isEmpty, missed != "nothing")
     }
 
+    /// The client would take a later reply for one of those that were dropped.
+    @Test(arguments: ["INCR n", "MULTI;INCR n;CLIENT REPLY ON;EXEC"]) func noReplyFollowsDroppedOutput(commands: String) {
+        let connection = client()
+        send(commands, connection)
+        clients.closeForOutputLimit(connection)
+        applyProposals()
+        expectEqual(connection.output.view.text, "")
+    }
+
+    @Test(arguments: [false, true]) func noReplyFollowsAGapInAnotherShardsMessages(wasClosing: Bool) throws {
+        let guest = try GuestBench()
+        let connection = guest.client("HELLO 3", "SSUBSCRIBE a")
+        guest.resume()
+        guest.cluster.run(milliseconds: 5)
+        if wasClosing { guest.components.clients.close(connection, .afterOutput) }
+        guest.feed(applied: guest.last, gap: true)
+        expectEqual([connection.isClosing, connection.writer.discards], [true, true])
+    }
+
     @Test func anElementIsPutBackIfItsReplyIsDropped() throws {
         let (connection, other) = (client(), client())
         send("RPUSH jobs job", other)
