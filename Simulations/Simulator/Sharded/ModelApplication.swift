@@ -19,6 +19,8 @@ final class ModelApplication: Application {
             let keys: PrivateKeys = PrivateKeys(client, owner: link.number, tags: tags + otherTags)
             keySets[client.index] = keys
             client.send("HELLO \(keys.usesRESP3 ? 3 : 2)", .setup, to: buffer)
+            // A connection must read its own writes in every mode, and nothing else writes these keys.
+            client.send("KV.CONSISTENCY " + keys.choice(["LINEARIZABLE", "LOCAL"]), .setup, to: buffer)
             return client.send("SELECT \(keys.database)", .setup, to: buffer)
         }
         for _ in 0..<keys.number(1...3) { sendStep(keys, to: buffer) }

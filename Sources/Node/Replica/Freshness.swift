@@ -28,6 +28,9 @@ struct Freshness {
     /// Whether the state is known to include every write that was acknowledged at least `bound` ago.
     func isWithin(_ bound: Nanoseconds, at now: Instant) -> Bool { applied.map { now - $0.requestedAt < bound } ?? false }
 
+    /// Whether the state is known to include everything that was committed by that instant.
+    func includes(_ instant: Instant) -> Bool { applied.map { $0.requestedAt > instant } ?? false }
+
     /// The index and time for local reads; nil if the state may be too stale. The time is the leader's, so TTLs don't depend on
     /// this node's wall clock.
     func grant(within bound: Nanoseconds, at now: Instant) -> (index: LogIndex, wall: WallTime)? {

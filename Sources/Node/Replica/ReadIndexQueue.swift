@@ -84,10 +84,12 @@ final class ReadIndexQueue: NodeComponent {
         replica.isRefusingCommands && !isFresh(within: stalenessBound(of: connection))
     }
 
-    /// 0 unless the connection's reads are local.
+    /// 0 unless the connection's reads are local, and this node's state includes what it has written through other shards.
     private func stalenessBound(of connection: ClientConnection) -> Nanoseconds {
         let mode: ReadMode = connection.readMode
         guard mode.consistency ?? parameters.consistency == .local else { return Nanoseconds(0) }
+        if let ended = connection.routing?.transactionEndedAt, !freshness.includes(ended) { return Nanoseconds(0) }
+        if let learned = context.topology.learnedAt, !freshness.includes(learned) { return Nanoseconds(0) }
         return .milliseconds(UInt64(mode.stalenessMilliseconds ?? parameters.stalenessMilliseconds))
     }
 

@@ -23,6 +23,8 @@ final class ConnectionRouting {
     var subscribesThrough: UInt64 = 0
     /// It has lost its login while it waits for the reply to a command for several shards.
     var closesAfterReply: Bool = false
+    /// When another shard last answered a transaction with a part in this node's shard, which the node may not have applied yet.
+    var transactionEndedAt: Instant?
     /// The other shards whose logs have commands of the connection.
     private var written: [ShardSession] = []
 

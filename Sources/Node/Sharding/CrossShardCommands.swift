@@ -121,10 +121,12 @@ final class CrossShardCommands {
         context.statistics.crossShardTransactions += 1
         for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
         for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
+        let mayOvertakeReplica: Bool = plan.home != context.id.shard && plan.shards.contains(context.id.shard)
         requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
             if bytes.map(TransactionReply.isMoved) == true {
                 return bounced.retry(kind, words, database: selected, watched: watched, of: id)
             }
+            if mayOvertakeReplica { clients[id]?.shardRouting.transactionEndedAt = context.now.instant }
             // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
             watches.release(watched, of: id)
             guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }

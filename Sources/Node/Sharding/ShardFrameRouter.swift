@@ -100,7 +100,9 @@ final class ShardFrameRouter: PeerTransportDelegate {
             forwarder.noteChange(of: node.id.shard)
         case .slotMap:
             guard let map = SlotMap(frame.payload) else { return false }
-            if node.status?.role.status == .member && links.isInCluster(node) { context.topology.learn(map) }
+            if node.status?.role.status == .member && links.isInCluster(node) {
+                context.topology.learn(map, at: context.now.instant)
+            }
         case .snapshot:
             // As on a link within the shard, Raft's messages must precede the markers. An inactive node must send none.
             if context.lifecycle.isActive { raft.drain() }

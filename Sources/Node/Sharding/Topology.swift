@@ -12,6 +12,8 @@ final class Topology {
     private(set) var hasLinks: Bool
     /// Counts the changes of `slots` and `isSharded`.
     private(set) var changes: UInt64 = 0
+    /// When the node last took newer owners from another shard. Its own state may still have an old copy of a returned slot.
+    private(set) var learnedAt: Instant?
     /// Called after such a change, and when the state machine has stored other members. It gets the earlier `isSharded`.
     var didChange: (Bool) -> Void = { _ in }
     private var followed: (generation: UInt64, changes: UInt64?)?
@@ -40,10 +42,10 @@ final class Topology {
     }
 
     /// Takes what a node of another shard knows.
-    func learn(_ map: SlotMap) {
+    func learn(_ map: SlotMap, at now: Instant) {
         let merged: SlotMap = slots.merging(map)
         if merged == slots { return }
-        slots = merged
+        (slots, learnedAt) = (merged, now)
         changes += 1
     }
 }

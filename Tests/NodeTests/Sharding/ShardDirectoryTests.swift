@@ -86,7 +86,8 @@ import Testing
     @Test func leaderAnnouncesOnlyChangesOfItsOwnSlotsAndAtOnce() throws {
         let bench: GuestBench = try GuestBench(shards: 3)
         for (slot, epoch, frames): (Int, UInt64, Int) in [(16_383, 1, 0), (0, 2, 1)] {
-            bench.context.topology.learn(bench.links.slots.assigning(SlotSet([slot..<slot + 1]), to: ShardID(1), epoch: epoch))
+            bench.context.topology.learn(
+                bench.links.slots.assigning(SlotSet([slot..<slot + 1]), to: ShardID(1), epoch: epoch), at: bench.now)
             bench.sharding.directory.afterProposing()
             #expect(bench.sent(.slotMap).count == frames)
             #expect(bench.context.isTurnWanted == (frames > 0))

@@ -119,7 +119,7 @@ import Testing
         for digit in ["2", "1", "33"] { add("EVALSHA \(String(repeating: digit, count: 40)) 0") }
         #expect(needs.orderedScripts.map { $0[0] } == Array("12".utf8))
         // The only shard with slots may lose some before EXEC.
-        bench.context.topology.learn(bench.links.slots.assigning(.all, to: .first, epoch: 1))
+        bench.context.topology.learn(bench.links.slots.assigning(.all, to: .first, epoch: 1), at: bench.now)
         add("DBSIZE")
         #expect(needs.isAcrossShards)
         #expect([1, 2].map { destinations.exists(ShardID($0)) } == [true, false])
