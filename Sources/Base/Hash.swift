@@ -26,7 +26,11 @@ package struct SeededHash: Sendable {
     }
 
     @inlinable
-    package func hash(_ view: ByteView) -> UInt64 {
+    package func hash(_ view: ByteView) -> UInt64 { inlinedHash(view) }
+
+    /// For the hottest callers. With a short key, a call costs almost as much as the hash.
+    @inlinable @inline(__always)
+    package func inlinedHash(_ view: ByteView) -> UInt64 {
         let count = view.count
         var state = initial
         var a: UInt64

@@ -21,7 +21,12 @@ extension Arguments {
     package func take(_ other: Views, from first: Int, count length: Int, over base: ByteView? = nil) {
         check(isRange(first, length, within: other.count), "the argument range is within bounds")
         removeAll(over: base ?? other.state.pointee.base)
-        extend(by: length).update(from: other.state.pointee.slots + first, count: length)
+        let target: UnsafeMutablePointer<Slot> = extend(by: length)
+        let source: UnsafeMutablePointer<Slot> = other.state.pointee.slots + first
+        guard length >= 2 && length <= 4 else { return target.update(from: source, count: length) }
+        // For most commands, the first two slots and the last two are all of them. That is cheaper than calling memmove.
+        let last: Int = length &- 1
+        (target[0], target[1], target[last &- 1], target[last]) = (source[0], source[1], source[last &- 1], source[last])
     }
 
     /// Appends the arguments of another list, and copies their bytes to `buffer` in one piece. `buffer` becomes the base.

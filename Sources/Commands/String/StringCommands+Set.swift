@@ -102,9 +102,11 @@ extension StringCommands {
     private static func set(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count == 3 {
-            execution.setString(arguments[1], arguments[2])
-            execution.notify(.string, "set", arguments[1])
-            return execution.reply.ok()
+            let key: ByteView = arguments[1]
+            execution.setString(key, arguments[2])
+            execution.notify(.string, "set", key)
+            if !execution.reply.discards { execution.reply.ok() }
+            return
         }
         guard let options = SetOptions(arguments, from: 3, isSet: true, allowsCondition: execution.clusterVersion >= .fifth)
         else { return execution.syntaxError() }

@@ -22,9 +22,10 @@ struct KeyPrefetcher {
 
     /// Adds a key to the window and requests its slot. The keyspace must not change before `prefetchEntries`.
     @inline(__always)
-    mutating func note(_ key: ByteView, in keyspace: Keyspace) {
+    mutating func note(_ key: ByteView, in keyspace: Unmanaged<Keyspace>) {
         if key.count > KeyPrefetcher.keyBytesMax { return }
-        let location = keyspace.locate(keyspace.hashOf(key))
+        let hash: UInt64 = keyspace._withUnsafeGuaranteedRef { $0.hasher }.inlinedHash(key)
+        let location: Keyspace.Location = keyspace._withUnsafeGuaranteedRef { $0.locate(hash) }
         let home: UnsafePointer<UInt64> = location.subtable.slotAddress(of: location.tag)
         prefetch(home, lines: 1)
         searches[count] = (home, location.tag)

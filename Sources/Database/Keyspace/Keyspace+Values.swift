@@ -37,7 +37,7 @@ extension Keyspace {
         if form == .encoded, value.count <= 20, let number = parseInteger(value) {
             return setInteger(key, number, expiryTime: expiryTime, stamp: stamp)
         }
-        let hash = hashOf(key)
+        let hash: UInt64 = hasher.inlinedHash(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)

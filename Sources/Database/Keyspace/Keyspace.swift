@@ -13,7 +13,7 @@ import Base
 package final class Keyspace {
     /// The hash's seed; part of the replicated state, the same for all databases of a group.
     package private(set) var seed: UInt64
-    private var hasher: SeededHash
+    private(set) var hasher: SeededHash
     /// The number of keys, including expired ones that are not yet removed.
     package internal(set) var count = 0
     /// The allocated size of all keys and collections, excluding the hash table.

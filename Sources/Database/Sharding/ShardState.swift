@@ -146,7 +146,6 @@ extension StateMachine {
     func beginSession(of sender: NodeID, _ incarnation: Incarnation) {
         if sessions[sender]?.incarnation ?? Incarnation(0) >= incarnation { return }
         sessions.begin(sender, incarnation)
-        if let owner = open?.owner { open?.session = sessions.position(of: owner) }
     }
 
     /// For a restored cluster: gives every other shard the members from 1 to `nodeCount`, without addresses.

@@ -1,12 +1,24 @@
 import Base
 
 /// Tracks which numbered proposals of a node's current incarnation are applied, so that each executes once (docs/design.md,
-/// section 5).
-struct Session: Equatable {
+/// section 5). It is a class, so that the open entry can count each item without going through the table.
+final class Session {
     let node: NodeID
-    var incarnation: Incarnation
+    fileprivate(set) var incarnation: Incarnation
     /// Number of the last item applied; 0 before the first.
-    var lastApplied: UInt64
+    fileprivate(set) var lastApplied: UInt64
+
+    fileprivate init(node: NodeID, incarnation: Incarnation, lastApplied: UInt64) {
+        (self.node, self.incarnation, self.lastApplied) = (node, incarnation, lastApplied)
+    }
+
+    /// Marks item `number` as applied if it is the next one. Otherwise returns false.
+    @inline(__always)
+    func advance(to number: UInt64) -> Bool {
+        guard number == lastApplied + 1 else { return false }
+        lastApplied = number
+        return true
+    }
 }
 
 /// The sessions of all nodes, sorted by node id.
@@ -23,9 +35,9 @@ struct SessionTable {
 
     /// Starts a session for a node's new incarnation, replacing its previous session.
     mutating func begin(_ node: NodeID, _ incarnation: Incarnation) {
-        for index in sessions.indices where sessions[index].node == node {
-            check(sessions[index].incarnation < incarnation, "a node's incarnation only increases")
-            sessions[index] = Session(node: node, incarnation: incarnation, lastApplied: 0)
+        if let session = self[node] {
+            check(session.incarnation < incarnation, "a node's incarnation only increases")
+            (session.incarnation, session.lastApplied) = (incarnation, 0)
             return
         }
         let position = sessions.firstIndex { node < $0.node } ?? sessions.count
@@ -33,23 +45,6 @@ struct SessionTable {
     }
 
     mutating func removeAll(where isRemoved: (NodeID) -> Bool) { sessions.removeAll { isRemoved($0.node) } }
-
-    /// The position of a node's session. It is valid until the next `begin`.
-    func position(of node: NodeID) -> Int {
-        guard let position = sessions.firstIndex(where: { $0.node == node }) else {
-            unreachable("items are applied in a session")
-        }
-        return position
-    }
-
-    /// Marks item `number` as applied if it is the session's next one. Otherwise returns false.
-    @inline(__always)
-    mutating func advance(at position: Int, to number: UInt64) -> Bool {
-        let session: Session = sessions[position]
-        guard number == session.lastApplied + 1 else { return false }
-        sessions[position].lastApplied = number
-        return true
-    }
 
     /// The digest of all sessions.
     var digest: Digest {

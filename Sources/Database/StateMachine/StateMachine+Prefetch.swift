@@ -11,9 +11,7 @@ extension StateMachine {
     package func prefetchKeys(_ next: () -> (database: Int, key: ByteView)?) {
         for _ in 0..<KeyPrefetcher.window {
             guard let found = next() else { break }
-            Unmanaged.passUnretained(execution.keyspaces[found.database])._withUnsafeGuaranteedRef {
-                prefetcher.note(found.key, in: $0)
-            }
+            prefetcher.note(found.key, in: .passUnretained(execution.keyspaces[found.database]))
         }
         prefetcher.prefetchEntries()
     }
@@ -25,15 +23,14 @@ extension StateMachine {
         window.fill(from: reader, batchEnd: batchEnd)
         if window.count < 2 { return }
         let (scriptCalls, views): (ScriptCallFilter, Arguments.Views) = (table.scriptCalls, window.arguments.views)
-        var index: Int = 0
-        prefetchKeys {
-            if index == window.count { return nil }
+        for index in 0..<window.count {
             let decoded: ItemWindow.Decoded = window[index]
-            index &+= 1
             let isScript: Bool = decoded.argumentCount > 3 && scriptCalls.matches(views[decoded.firstArgument, in: decoded.bytes])
             let place: Int = isScript ? 3 : min(1, decoded.argumentCount &- 1)
-            return (decoded.item.database, views[decoded.firstArgument &+ place, in: decoded.bytes])
+            let key: ByteView = views[decoded.firstArgument &+ place, in: decoded.bytes]
+            prefetcher.note(key, in: .passUnretained(execution.keyspaces[decoded.item.database]))
         }
+        prefetcher.prefetchEntries()
     }
 
     /// Prefetches for the next commands of the transaction in `arguments`, starting at argument `first`.

@@ -34,10 +34,10 @@ import RESP
         var index: LogIndex
         var term: Term
         var reader: ByteReader
-        /// The proposer of the current batch, and the position of its session.
+        /// The proposer of the current batch, and its session. No session is removed while an entry is open.
         var owner: NodeID = NodeID(0)
         var incarnation: Incarnation = Incarnation(0)
-        var session: Int = 0
+        var session: Unmanaged<Session>?
         var batchEnd: Int = CommandBatch.payloadHeaderBytes
         /// The number of the batch's next item, and how many items remain.
         var nextNumber: UInt64 = 0
@@ -187,7 +187,7 @@ import RESP
             open!.reader.offset = decoded.bytes.start + decoded.bytes.count - open!.reader.view.start
             open!.nextNumber &+= 1
             open!.itemsLeft &-= 1
-            if !sessions.advance(at: open!.session, to: number) {
+            if !open!.session!._withUnsafeGuaranteedRef({ $0.advance(to: number) }) {
                 markCoverage("carriedOutOnce")
                 execution.statistics.itemsSkipped += 1
                 continue
@@ -230,7 +230,8 @@ import RESP
         } else {
             sessions.begin(batch.owner, batch.incarnation)
         }
-        (entry.owner, entry.incarnation, entry.session) = (batch.owner, batch.incarnation, sessions.position(of: batch.owner))
+        (entry.owner, entry.incarnation) = (batch.owner, batch.incarnation)
+        entry.session = sessions[batch.owner].map(Unmanaged.passUnretained)
         (entry.nextNumber, entry.itemsLeft) = (batch.first, batch.count)
         if let feeds { isGuestBatch = feeds.feed(of: batch.owner, batch.incarnation) != nil }
         return true

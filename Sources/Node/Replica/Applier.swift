@@ -118,19 +118,18 @@ final class Applier: NodeComponent {
         if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }
         let isApplied: Bool = machine.apply(entry, marker: marker, resuming: { sink.resumeItem(payload: $0) }) {
             context.statistics.commandsApplied += 1
-            let item: StateMachine.Item = machine.current
             var mustDeliver: Bool = false
-            if item.owner == context.id && item.incarnation == context.incarnation {
-                mustDeliver = sink.executeOwn(item, on: machine)
+            if machine.current.owner == context.id && machine.current.incarnation == context.incarnation {
+                mustDeliver = sink.executeOwn(machine.current, on: machine)
             } else {
                 machine.executeForOtherNode(discarding: discardingWriter)
             }
             if machine.isSuspended { return true }
-            if case .internalCommand = item.kind {
+            if case .internalCommand = machine.current.kind {
                 if !replica.followClusterVersion() { return false }
-                digests.observe(machine.arguments, from: item.owner)
+                digests.observe(machine.arguments, from: machine.current.owner)
             }
-            if mustDeliver || !deliveries.list.isEmpty { sink.deliver(after: item) }
+            if mustDeliver || !deliveries.list.isEmpty { sink.deliver(after: machine.current) }
             return true
         }
         if isApplied && machine.execution.isSharded { replica.followTopology() }
