@@ -33,6 +33,7 @@ struct Startup {
         for warning in options.warnings { logger.log(.warning, warning) }
         do {
             let server = try start()
+            SchedulerSlice.shorten()
             return code(of: server.runNode())
         } catch let error as StorageError {
             logger.log(.error, "can't start: \(error); \(advice(on: error))")
