@@ -187,7 +187,7 @@ package final class Node {
     }
 
     /// Whether the driver may defer polling clients until a peer or the disk has an event. This holds if all recent client
-    /// commands were writes, and new writes can't be proposed before that event (docs/internals/write-path.md).
+    /// commands were writes, and the next entry is held back (docs/internals/write-path.md).
     package var canDeferClientPolling: Bool {
         components.entries.isHeldBack && context.now.instant - components.recorder.bypassedLogAt > .milliseconds(10)
     }

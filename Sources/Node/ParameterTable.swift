@@ -74,6 +74,10 @@ enum ParameterTable {
             parameter("save", .text, ""),
             parameter("appendonly", .boolean, "yes"),
             parameter("appendfsync", .choice(["everysec", "always", "no"]), "always"),
+            node(
+                "commit-delay-us", .integer(0...1_000), "500", "microseconds",
+                "The longest time that a busy leader waits for more writes, so that they share an fsync. "
+                    + "From 0 (off) to 1000."),
             parameter("no-appendfsync-on-rewrite", .boolean, "no"),
             parameter("auto-aof-rewrite-percentage", anyCount, "100"),
             parameter("auto-aof-rewrite-min-size", .memory(0...Int64.max), String(64 << 20)),

@@ -51,6 +51,8 @@ struct ServerConfiguration {
     private(set) var trackedKeysMax = 1_000_000
     /// Seconds after which an idle client is closed; 0 for never.
     private(set) var timeoutSeconds = 0
+    /// The upper bound of `CommitDelay`.
+    private(set) var commitDelay: Nanoseconds = .microseconds(500)
 
     /// Commands that take longer are kept in the slow log; nil for none.
     private(set) var slowTime: Nanoseconds? = .milliseconds(10)
@@ -172,6 +174,7 @@ struct ServerConfiguration {
         case "loglevel": driver.logLevel = LogLine.Level(parameter: value)
         case "tracking-table-max-keys": trackedKeysMax = Int(value) ?? trackedKeysMax
         case "timeout": timeoutSeconds = Int(value) ?? timeoutSeconds
+        case "commit-delay-us": commitDelay = UInt64(value).map(Nanoseconds.microseconds) ?? commitDelay
         case "slowlog-log-slower-than":
             let microseconds = Int64(value) ?? 10_000
             slowTime = microseconds < 0 ? nil : .microseconds(UInt64(min(microseconds, Int64.max / 1000)))

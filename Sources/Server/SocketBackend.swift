@@ -183,7 +183,12 @@ package final class SocketBackend: NetworkBackend {
             count = coracle_epoll_wait_nanoseconds(epoll, events, Int32(options.eventsMax), timeout)
             if count < 0 && (coracle_errno() == ENOSYS || coracle_errno() == EPERM) { hasNanosecondWait = false }
         }
-        if !hasNanosecondWait {
+        if !hasNanosecondWait && rest.rawValue > 0 && rest < .milliseconds(1) {
+            // epoll_wait would round a commit delay up to a millisecond.
+            var watched: pollfd = pollfd(fd: epoll, events: Int16(POLLIN), revents: 0)
+            _ = coracle_poll_nanoseconds(&watched, 1, Int64(rest.rawValue))
+            count = epoll_wait(epoll, events, Int32(options.eventsMax), 0)
+        } else if !hasNanosecondWait {
             // Rounded up: waking early would spin the loop until the deadline.
             let timeout =
                 deadline == .never ? -1 : Int32(clamping: rest.rawValue / 1_000_000 + (rest.rawValue % 1_000_000 == 0 ? 0 : 1))

@@ -131,7 +131,7 @@ import Testing
         slowlog-max-len 128 0 long; latency-monitor-threshold 0 0 long; pubsub-history-messages 1000 0 1000000;
         pubsub-history-bytes 1048576 0 67108864; pubsub-history-seconds 300 0 604800;
         script-max-instructions 2000000000 10000 1000000000000; script-max-bytes 268435456 1048576 4294967296;
-        tracking-table-max-keys 1000000 0 long; maxmemory-clients 0 0 0; acllog-max-len 128 0 10000
+        tracking-table-max-keys 1000000 0 long; maxmemory-clients 0 0 0; acllog-max-len 128 0 10000; commit-delay-us 500 0 1000
         """
 
     @Test func numericParametersAcceptExactlyTheirRange() {

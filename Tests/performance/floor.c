@@ -2,9 +2,10 @@
 //
 //     floor PORT DIRECTORY write|confirm|lease REQUEST_BYTES VALUE_BYTES
 //
-// It counts requests by their fixed size. It doesn't parse, copy, checksum or store them, and it has no timers.
+// It counts requests by their fixed size. It doesn't parse, copy, checksum or store them.
 //   write    One batch is in flight. It goes to one follower at once, and to the other after 64 batches or 2 MiB. Each process
 //            writes it as kvd does: whole blocks into a zeroed file, with O_DIRECT, O_DSYNC and io_submit. Two of three commit it.
+//            A small batch waits for kvd's commit delay, but without its exception for a single client.
 //   confirm  A batch of reads waits for a round trip to one follower.
 //   lease    Reads are answered at once.
 // Prints the ids of the three processes when it is ready. The followers exit with the leader.
@@ -14,13 +15,17 @@
 #include <fcntl.h>
 #include <linux/aio_abi.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #define MUST(call) ({ long result_ = (long)(call); if (result_ < 0) err(1, "%s", #call); result_; })
@@ -35,6 +40,12 @@ static aio_context_t context;
 
 static void watch(int epoll, int descriptor, int events) {
     MUST(epoll_ctl(epoll, EPOLL_CTL_ADD, descriptor, &(struct epoll_event){events | EPOLLET, {.fd = descriptor}}));
+}
+
+static long nanoseconds(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
 static void open_log(int node) {
@@ -116,6 +127,7 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
     static struct batch open, in_flight, committed;
     static long partial[SOCKETS];
     long sealed = 0, end = 8, batches = 0, due[2] = {0}, sent[2] = {0}, acknowledged[2] = {0};
+    long sent_at = 0, delay_end = 0, previous_total = 0, delay = 0;
     int peer_poller = MUST(epoll_create1(0));
     watch(poller, listener, EPOLLIN);
     watch(peer_poller, notifier, EPOLLIN);
@@ -125,7 +137,8 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
         // Like kvd, don't wake up for clients while the next batch of writes can't be sent. The timeout is needed too:
         // an event can reach `peer_poller` before it reaches `poller`, and its edge is not repeated.
         int is_deferring = is_writing_mode && open.total;
-        if (is_deferring) epoll_wait(peer_poller, events, 3, 1);
+        if (is_deferring && delay > 0) ppoll(0, 0, &(struct timespec){0, MIN(delay, 100000)}, 0);
+        else if (is_deferring) epoll_wait(peer_poller, events, 3, 1);
         int count = epoll_wait(poller, events, SOCKETS, is_deferring ? 0 : -1);
         for (int index = 0; index < count; index++) {
             int socket = events[index].data.fd;
@@ -160,10 +173,15 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
         }
         if (is_lease) answer(&open);
         int copies = (!is_writing_mode || durable == sealed) + (acknowledged[0] == sealed) + (acknowledged[1] == sealed);
-        if (in_flight.total && copies >= 2) committed = in_flight, in_flight = (struct batch){0};
+        if (in_flight.total && copies >= 2) {
+            committed = in_flight, in_flight = (struct batch){0};
+            previous_total = is_writing_mode ? committed.total : 0;
+            if (previous_total >= 8) delay_end = nanoseconds(), delay_end += MIN((delay_end - sent_at) / 2, 500000);
+        }
+        delay = !in_flight.total && previous_total >= 8 && 4 * open.total < 3 * previous_total ? delay_end - nanoseconds() : 0;
         // The second follower may lag by half of the ring.
-        if (open.total && !in_flight.total && (!is_writing_mode || due[1] - acknowledged[1] < RING / 2)) {
-            if (is_writing_mode) end = (end + BLOCK - 1) / BLOCK * BLOCK;
+        if (open.total && !in_flight.total && delay <= 0 && (!is_writing_mode || due[1] - acknowledged[1] < RING / 2)) {
+            if (is_writing_mode) end = (end + BLOCK - 1) / BLOCK * BLOCK, sent_at = nanoseconds();
             *(long *)AT(sealed) = due[0] = end;
             sealed = end, end += 8;
             if (is_writing_mode && (++batches % 64 == 0 || sealed - due[1] >= RING / 8)) due[1] = sealed;
@@ -181,6 +199,8 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
 int main(int count, char **arguments) {
     if (count != 6) errx(64, "usage: floor PORT DIRECTORY write|confirm|lease REQUEST_BYTES VALUE_BYTES");
     MUST(chdir(arguments[2]));
+    // kvd's scheduler slice: a `struct sched_attr` with only its size, nice value and runtime set.
+    if (prctl(PR_GET_SECCOMP) <= 0) syscall(SYS_sched_setattr, 0, (int[12]){48, [4] = nice(0), [6] = 300000}, 0);
     is_writing_mode = !strcmp(arguments[3], "write");
     int value_bytes = atoi(arguments[5]), on = 1, links[2], followers[2];
     char *reply = "+OK\r\n";

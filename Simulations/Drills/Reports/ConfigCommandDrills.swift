@@ -19,7 +19,7 @@ final class ConfigCommandDrills: ReportDrill, DrillSuite {
         maxclients,10000,1,10000 timeout,0 tcp-keepalive,300 proto-max-bulk-len,536870912,1048576,536870912,size \
         client-query-buffer-limit,1073741824,1048576,max,size slowlog-log-slower-than,10000,-1,max slowlog-max-len,128,0,max \
         latency-monitor-threshold,0,0,max latency-tracking,yes,no busy-reply-threshold,5000 \
-        tracking-table-max-keys,1000000,0,max acllog-max-len,128,0,10000 loglevel,verbose,error
+        tracking-table-max-keys,1000000,0,max acllog-max-len,128,0,10000 loglevel,verbose,error commit-delay-us,500,0,1000
         """,
         .cluster: """
         hash-max-ziplist-entries,512 hash-max-listpack-value,64 list-max-listpack-size,-2,-2147483648,2147483647 \

@@ -33,8 +33,9 @@ final class EntryBuilder: NodeComponent {
     private var expiryEntry: LogIndex?
     /// The latest timestamp that this node has given to an entry.
     private(set) var lastStamp: WallTime = WallTime(microseconds: 0)
-    /// The next entry is held back, because it could not be sent yet anyway.
+    /// The next entry is held back, because it could not be sent yet anyway or for the commit delay.
     private(set) var isHeldBack: Bool = false
+    private var delay: CommitDelay = CommitDelay()
     private var wantsEmptyEntry: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica) {
@@ -64,12 +65,14 @@ final class EntryBuilder: NodeComponent {
         forwarded.removeAll()
         payloadOwners.removeAll()
         waitingBatches.removeAll()
+        delay = CommitDelay()
     }
 
     // MARK: batches
 
     /// Takes a batch of this node's own commands.
     func add(_ batch: BatchBuffer.Slice) {
+        batch.withView { delay.add(batch: $0) }
         if waitingBatches.isEmpty && fits(batch.count) { addOwn(batch) } else { waitingBatches.append((context.id, batch)) }
     }
 
@@ -101,6 +104,7 @@ final class EntryBuilder: NodeComponent {
         } else {
             proposedThrough.append((peer, header.incarnation, last))
         }
+        delay.add(batch: batch)
         if waitingBatches.isEmpty && fits(batch.count) { return addForwarded(batch, from: peer) }
         waitingBatches.append((peer, forwarded.detachedCopy(of: batch)))
     }
@@ -161,6 +165,9 @@ final class EntryBuilder: NodeComponent {
         guard isLeading else { return }
         if payloadBytes == 0 && (isExpiryDue || wantsEmptyEntry) { beginPayload() }
         wantsEmptyEntry = false
+        if delay.awaitsWindow && !replica.isWindowFull {
+            delay.windowOpened(at: context.now.instant, limit: context.configuration.commitDelay)
+        }
         isHeldBack = payloadBytes > 0 && shouldKeepBatching
         if isHeldBack { return }
         while payloadBytes > 0 && proposePayload() {
@@ -172,7 +179,12 @@ final class EntryBuilder: NodeComponent {
     }
 
     /// While the replication window is full, the entry could not be sent anyway, so it keeps collecting commands.
-    private var shouldKeepBatching: Bool { payloadBytes < context.options.limits.entryBytesMax && replica.isWindowFull }
+    private var shouldKeepBatching: Bool {
+        payloadBytes < context.options.limits.entryBytesMax && (replica.isWindowFull || delayEnd != nil)
+    }
+
+    /// An entry that can't grow is not delayed.
+    private var delayEnd: Instant? { waitingBatches.isEmpty ? delay.end(after: context.now.instant) : nil }
 
     /// Whether no entry is being built, and no other node waits for a commit.
     var isIdle: Bool { payloadBytes == 0 && proposedFor.isEmpty }
@@ -187,6 +199,7 @@ final class EntryBuilder: NodeComponent {
         switch replica.propose(byteCount: bytes, { buildPayload(time: stamp, seed: seed) }) {
         case .appended(let index, _):
             lastStamp = stamp
+            delay.proposed(at: context.now.instant)
             if isExpiryDue { expiryEntry = index }
             for node in payloadOwners { proposedFor.append((index, node)) }
             payloadOwners.removeAll(keepingCapacity: true)
@@ -236,8 +249,10 @@ final class EntryBuilder: NodeComponent {
         return deadline <= context.now.wall
     }
 
+    var activeDeadline: Instant { isHeldBack ? delayEnd ?? .never : expiryDeadline }
+
     /// When the next expiry needs an entry. An entry that is already waiting will advance the time by itself.
-    var activeDeadline: Instant {
+    private var expiryDeadline: Instant {
         guard replica.canServe, expiryEntry == nil, payloadBytes == 0, let deadline = replica.machine.nextExpiryTime else {
             return .never
         }
