@@ -54,3 +54,8 @@ for round in (arguments.contains("LARGE") ? -2 : 0)..<count / (clients.count * p
     check(exchange.replies.view.text == expected, "every command gets the same reply")
     exchange.replies.removeAll()
 }
+// A follower learns of the last commit only from the next heartbeat.
+for _ in 0..<10 where exchange.counted?.node.machine.appliedIndex != leader.node.machine.appliedIndex {
+    exchange.turn(microseconds: 30_000)
+}
+check(exchange.counted?.node.machine.appliedIndex == leader.node.machine.appliedIndex, "the counted node has applied everything")
