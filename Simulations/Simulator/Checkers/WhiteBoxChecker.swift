@@ -180,6 +180,7 @@ final class WhiteBoxChecker: GroupComponent {
 
     /// A leader must not hold a lease once a later term has a leader, whether or not a read arrives just then.
     private func checkLeases(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        if raft.term == newestLedTerm { return }
         let isNew: Bool = raft.term > newestLedTerm
         newestLedTerm = max(newestLedTerm, raft.term)
         for holder in isNew ? group : [machine] {

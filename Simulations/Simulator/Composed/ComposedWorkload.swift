@@ -31,7 +31,7 @@ final class ComposedWorkload: Component {
     private var features: [any Feature] = []
     private var members: [Client] = []
     /// The current conversation of each client, by the client's index.
-    private var conversations: [Int: Conversation] = [:]
+    private var conversations: NumberMap<Conversation> = NumberMap()
     /// The urgent steps that woken clients are about to send, by the client's index.
     private var reactions: [Int: [Words]] = [:]
 
@@ -85,7 +85,7 @@ final class ComposedWorkload: Component {
         }
         conditions[machine.index]?.observe(node, at: now, hasHistory: !timeline.latest.pubSub.history.wasOff)
         for client in members where client.link?.machines[1] == machine.index {
-            guard let conversation = conversations[client.index], conversation.conditions.generation == machine.generation else {
+            guard let conversation = conversations[UInt64(client.index)], conversation.conditions.generation == machine.generation else {
                 continue
             }
             do { try conversation.checkDelay(node) } catch { violation = error }
@@ -110,7 +110,7 @@ final class ComposedWorkload: Component {
         timeline.users.learnIDs(from: node)
         if contendedChanges != changes { wakeClients() }
         if timeline.latest.users.changeCount > 0 {
-            for client in members where client.link != nil { try conversations[client.index]?.checkDeletedUser() }
+            for client in members where client.link != nil { try conversations[UInt64(client.index)]?.checkDeletedUser() }
         }
         try blocking.observe(node, on: machine)
         try conditions[machine.index]?.checkPushes(of: node)
@@ -125,7 +125,7 @@ final class ComposedWorkload: Component {
     private func wakeClients() {
         guard phase == .safety, options.latencyBound == nil else { return }
         for client in members where client.waiting.isEmpty && reactions[client.index] == nil {
-            guard let conversation = conversations[client.index], conversation.link === client.link else { continue }
+            guard let conversation = conversations[UInt64(client.index)], conversation.link === client.link else { continue }
             let draw: Draw = Draw(
                 client: client, conversation: conversation, model: timeline.latest, features: features, isReaction: true)
             reactions[client.index] = drawUrgentBatch(draw)
@@ -135,12 +135,12 @@ final class ComposedWorkload: Component {
 
     /// Draws a client's next pipeline.
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if conversations[client.index]?.link !== link, let conditions = link.machines[1].flatMap({ conditions[$0] }) {
-            do { try conversations[client.index]?.end() } catch { violation = error }
-            conversations[client.index] = Conversation(link, timeline: timeline, conditions: conditions)
+        if conversations[UInt64(client.index)]?.link !== link, let conditions = link.machines[1].flatMap({ conditions[$0] }) {
+            do { try conversations[UInt64(client.index)]?.end() } catch { violation = error }
+            conversations[UInt64(client.index)] = Conversation(link, timeline: timeline, conditions: conditions)
             reactions[client.index] = nil
         }
-        guard let conversation = conversations[client.index] else { return }
+        guard let conversation = conversations[UInt64(client.index)] else { return }
         let draw: Draw = Draw(client: client, conversation: conversation, model: timeline.latest, features: features)
         let batch: [Words] = reactions.removeValue(forKey: client.index) ?? drawBatch(draw)
         for words in batch {
@@ -163,7 +163,7 @@ final class ComposedWorkload: Component {
     /// is not: its read index makes a follower apply entries that the leader had no reason to announce.
     func awaitsOnlyEntries(_ link: Link, committedAt: Instant, bound: Nanoseconds) -> Bool {
         guard link.use != .any, let client = clients.first(where: { $0.link === link }) else { return false }
-        guard let conversation = conversations[client.index] else { return client.waiting.isEmpty }
+        guard let conversation = conversations[UInt64(client.index)] else { return client.waiting.isEmpty }
         return !conversation.mayGetOtherOutput(committedAt: committedAt, bound: bound)
     }
 
@@ -174,7 +174,7 @@ final class ComposedWorkload: Component {
 
     /// The client has read to the end of its connection.
     func noteEnd(of link: Link, _ client: Client) {
-        guard let conversation = conversations[client.index], conversation.link === link else { return }
+        guard let conversation = conversations[UInt64(client.index)], conversation.link === link else { return }
         do { try conversation.checkEnd() } catch { violation = error }
     }
 
@@ -197,7 +197,7 @@ final class ComposedWorkload: Component {
     }
 
     private var missingPush: String? {
-        let open: [Conversation] = clients.compactMap { conversations[$0.index] }.filter { !$0.link.ends[0].isGone }
+        let open: [Conversation] = clients.compactMap { conversations[UInt64($0.index)] }.filter { !$0.link.ends[0].isGone }
         return open.lazy.compactMap { $0.missingPush(of: $0.session, through: .max, broadcasts: .max)?.text }.first
     }
 
@@ -266,7 +266,7 @@ final class ComposedWorkload: Component {
 
     /// Checks what a client has received, and removes the answered command from those that it waits for.
     func take(_ received: TypedReply, _ client: Client) throws(Violation) {
-        guard let conversation = conversations[client.index] else { unreachable("a connected client has a conversation") }
+        guard let conversation = conversations[UInt64(client.index)] else { unreachable("a connected client has a conversation") }
         note(
             "client \(client.index), connection \(conversation.link.number): \(conversation.requests.first?.words ?? []) → \(received)"
         )

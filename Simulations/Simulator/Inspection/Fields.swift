@@ -46,10 +46,15 @@ struct Fields {
 
     /// Items such as `name:value` or `name=value`.
     init(_ text: String, items: Unicode.Scalar, sides: Unicode.Scalar) {
-        for item in Array(text.utf8).split(separator: UInt8(ascii: items)) {
-            guard let middle = item.firstIndex(of: UInt8(ascii: sides)) else { continue }
-            values[String(decoding: item[..<middle], as: UTF8.self)] = String(
-                decoding: item[(middle + 1)...].dropLast(item.last == 0x0D ? 1 : 0), as: UTF8.self)
+        var text: String = text
+        text.withUTF8 { bytes in
+            let parts: [Slice<UnsafeBufferPointer<UInt8>>] = bytes.split(separator: UInt8(ascii: items))
+            values.reserveCapacity(parts.count)
+            for item in parts {
+                guard let middle = item.firstIndex(of: UInt8(ascii: sides)) else { continue }
+                values[String(decoding: item[..<middle], as: UTF8.self)] = String(
+                    decoding: item[(middle + 1)...].dropLast(item.last == 0x0D ? 1 : 0), as: UTF8.self)
+            }
         }
     }
 

@@ -43,6 +43,7 @@ final class Machine {
 
     let index: Int
     let id: NodeID
+    let shard: ShardID
     let identity: NodeIdentity
     let disk: SimulatedDisk
     let harness: NodeHarness = NodeHarness()
@@ -144,7 +145,7 @@ final class Machine {
 
     init(index: Int, identity: NodeIdentity, disk: SimulatedDisk, clock: SimulatedClock, random: RandomGenerator) {
         self.index = index
-        id = identity.nodeID
+        (id, shard) = (identity.nodeID, identity.nodeID.shard)
         self.identity = identity
         self.disk = disk
         self.clock = clock
@@ -152,7 +153,6 @@ final class Machine {
     }
 
     var isUp: Bool { node != nil }
-    var shard: ShardID { id.shard }
     /// Its number in its shard, from 1.
     var number: Int { Machine.number(of: id) }
 

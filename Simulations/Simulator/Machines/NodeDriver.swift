@@ -467,7 +467,7 @@ final class NodeDriver: Component {
         let count = min(room, unsent)
         var bytes: [UInt8] = buffer?.view.slice(0, count).array ?? []
         buffer?.consume(count)
-        frames?.take(upTo: count) { bytes += $0.rawBuffer }
+        frames?.take(upTo: count) { if bytes.isEmpty { bytes = $0.array } else { bytes += $0.rawBuffer } }
         checkers.inspector.noteSent(bytes, from: link.ends[side], of: machine)
         checkers.snapshots.noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { workloads.composed.blocking.noteSent(bytes, on: link) }

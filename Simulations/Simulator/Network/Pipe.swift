@@ -40,6 +40,8 @@ struct Pipe {
         endsAt = lastDue
     }
 
+    var isOpenAndEmpty: Bool { inFlight == 0 && endsAt == nil }
+
     /// When the next chunk, or the end, arrives.
     var nextDue: Instant? { chunks.isEmpty ? endsAt : chunks[0].due }
 

@@ -118,6 +118,8 @@ package final class Keyspace {
     /// The number of keys with a TTL.
     package var expiringCount: Int { heap.count }
 
+    @inline(__always) var mayHaveExpiries: Bool { count > 0 && (heap.count > 0 || fieldExpiries != nil) }
+
     /// The earliest expiry time of any key or hash field, in milliseconds since 1970.
     package var nextExpiryTime: Int64? {
         let key = heap.first?.expiryTime

@@ -4,7 +4,7 @@ import RESP
 /// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a line to `all`.
 package struct ClusterParameter: Sendable {
     /// The values of all parameters.
-    package struct Values {
+    package struct Values: Equatable {
         package var collections = CollectionLimits()
         package var history = HistoryLimits()
         package var scripts = ScriptLimits()
@@ -14,7 +14,17 @@ package struct ClusterParameter: Sendable {
         package var reads: ReadParameters = ReadParameters()
         package var crossShard: CrossShardParameters = CrossShardParameters()
         var budget: MemoryBudget = MemoryBudget()
+
+        var serialized: [Serialized] {
+            var values: Values = self
+            return zip(ClusterParameter.all, ClusterParameter.defaults).compactMap { parameter, initial in
+                let value: Int = parameter.path(&values, nil)
+                return parameter.isAlwaysSerialized || value != initial ? (parameter.name, value) : nil
+            }
+        }
     }
+
+    typealias Serialized = (name: StaticString, value: Int)
 
     /// The name for CONFIG SET; the same as in Redis if Redis has the parameter.
     package let name: StaticString
@@ -53,7 +63,7 @@ package struct ClusterParameter: Sendable {
         } + later
 
     /// The default value of each parameter in `all`.
-    fileprivate static let defaults: [Int] = all.map { parameter in
+    private static let defaults: [Int] = all.map { parameter in
         var values: Values = Values()
         return parameter.path(&values, nil)
     }
@@ -130,14 +140,11 @@ extension StateMachine {
     }
 
     /// The parameters to serialize.
-    var serializedParameters: [(name: StaticString, value: Int)] {
-        var values: ClusterParameter.Values = execution.parameters
-        var recorded: [(name: StaticString, value: Int)] = []
-        recorded.reserveCapacity(ClusterParameter.all.count + 1)
-        for (parameter, initial) in zip(ClusterParameter.all, ClusterParameter.defaults) {
-            let value = parameter.path(&values, nil)
-            if parameter.isAlwaysSerialized || value != initial { recorded.append((parameter.name, value)) }
-        }
+    var serializedParameters: [ClusterParameter.Serialized] { execution.parameters.serialized + internalParameters }
+
+    /// State that is serialized like a parameter, but that users can't set.
+    var internalParameters: [ClusterParameter.Serialized] {
+        var recorded: [ClusterParameter.Serialized] = []
         if execution.clusterVersion != .first {
             recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
         }

@@ -19,6 +19,9 @@ package final class DigestCache {
     /// Indexed by a hash of the key's address. After a collision, the displaced key is read again.
     private var slots = Array(repeating: (stamp: Stamp(), digest: Digest()), count: 1 << slotBits)
     private let empty: Digest
+    private var values: ClusterParameter.Values?
+    private var serializedValues: [ClusterParameter.Serialized] = []
+    let scratch: ByteBuffer = ByteBuffer(capacity: 32)
 
     package init(_ machine: StateMachine) {
         self.machine = machine
@@ -30,7 +33,10 @@ package final class DigestCache {
     /// The same as `machine.digest()`.
     package func digest() -> Digest {
         check(machine.open == nil, "the digest is computed between entries")
-        var digest = machine.headDigest
+        if case let current = machine.execution.parameters, current != values {
+            (values, serializedValues) = (current, current.serialized)
+        }
+        var digest: Digest = machine.headDigest(parameters: serializedValues + machine.internalParameters)
         for keyspace in machine.execution.databases {
             digest.append(keyspace.count == 0 ? empty : keyspace.digest(withVersions: true, cache: self))
         }

@@ -55,7 +55,7 @@ extension StateMachine {
     private var earliest: (expiryTime: Int64, keyspace: Keyspace)? {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
         let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.configuration.isExpirySuspended
-        for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)...] where keyspace.count > 0 {
+        for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)...] where keyspace.mayHaveExpiries {
             guard var expiryTime = keyspace.nextExpiryTime else { continue }
             if expiryTime <= time.milliseconds, hasLocks(in: keyspace) {
                 guard let next = execution.nextUnlockedExpiry(in: keyspace, time: time.milliseconds) else { continue }

@@ -50,7 +50,9 @@ extension StateMachine {
     package func hasFragments(of node: NodeID) -> Bool { fragments.partials.contains { $0.owner == node } }
 
     /// The digest of all replicated state except the keys.
-    var headDigest: Digest {
+    var headDigest: Digest { headDigest(parameters: serializedParameters) }
+
+    func headDigest(parameters: [ClusterParameter.Serialized]) -> Digest {
         var digest = sessions.digest
         digest.append(fragments.digest)
         digest.append(seed)
@@ -58,7 +60,7 @@ extension StateMachine {
         digest.append(appliedIndex.rawValue)
         digest.append(appliedTerm.rawValue)
         digest.append(execution.changes)
-        for parameter in serializedParameters { digest.append(UInt64(bitPattern: Int64(parameter.value))) }
+        for parameter in parameters { digest.append(UInt64(bitPattern: Int64(parameter.value))) }
         digest.append(execution.configuration.removesExpiredKeys ? 1 : 0)
         return digest
     }
@@ -75,7 +77,7 @@ extension Keyspace {
     /// The digest of all keys, independent of their order.
     package func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
         var sum = Digest()
-        let number = ByteBuffer(capacity: 32)
+        let number: ByteBuffer = cache?.scratch ?? ByteBuffer(capacity: 32)
         forEachSubtable { subtable in
             subtable.forEachEntry { entry in
                 if let known = cache?[entry] { return sum.add(known) }

@@ -28,9 +28,11 @@ final class CommandTraits {
         var holders = [Bool](repeating: false, count: table.indexCount)
         var admitted: [Bool] = holders
         for command in table.indexed {
-            holders[command.index] =
-                command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
-                || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
+            switch (locals[command.index], command.access) {
+            case (.aclSave, _), (.configSet, _), (_, .migrate), (_, .once), (_, .setParameter), (_, .setUser), (_, .dryRun):
+                holders[command.index] = true
+            default: holders[command.index] = command.flags.contains(.noAuth)
+            }
             admitted[command.index] = holders[command.index] || hasClusterPort && ClusterPort.handles(command)
         }
         secretHolders = holders

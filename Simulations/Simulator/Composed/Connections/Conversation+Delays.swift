@@ -20,7 +20,7 @@ extension Conversation {
     /// Call at the end of each turn of the connection's node.
     func checkDelay(_ node: Node) throws(Violation) {
         guard let request = requests.first, case .server(_, _, let id) = link.ends[1],
-            link.pipes.allSatisfy({ $0.inFlight == 0 && $0.endsAt == nil }), !link.closesAfterOutput, node.isActive,
+            link.pipes[0].isOpenAndEmpty, link.pipes[1].isOpenAndEmpty, !link.closesAfterOutput, node.isActive,
             !conditions.machine.isStopping, node.output(of: id)?.isEmpty == true, node.openSnapshots.isEmpty
         else {
             (wait.since, wait.overdueTurns) = (nil, 0)
@@ -52,7 +52,11 @@ extension Conversation {
     /// When the node must have answered; nil if the reply may depend on other nodes.
     private func dueTime(of words: Words, since: Instant) -> Instant? {
         let isStatus: Bool =
-            ["PING", "ECHO", "SELECT", "MULTI", "HELLO", "WAIT", "WAITAOF"].contains(words[0]) || words == ["CLIENT", "GETNAME"]
+            switch words[0] {
+            case "PING", "ECHO", "SELECT", "MULTI", "HELLO", "WAIT", "WAITAOF": true
+            default: words.count == 2 && words == ["CLIENT", "GETNAME"]
+            }
+        if !isStatus && conditions.leaderlessSince == nil { return nil }
         if login.stale != nil || words.contains("AUTH") || session.isSilent(words) { return nil }
         guard session.userID == 0, session.queued == nil, isStatus else {
             // Without a leader, a command is refused or its connection is closed. Logins are retried every 50 ms.
