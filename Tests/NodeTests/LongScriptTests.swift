@@ -43,6 +43,21 @@ import Testing
         #expect(digests.allSatisfy { $0 == digests[0] }, sourceLocation: sourceLocation)
     }
 
+    /// The client would take the script's reply for one that was dropped, or get a part of the transaction's array.
+    @Test(arguments: [long, "MULTI\r\n\(long)\r\nCLIENT ID\r\nEXEC", "EVAL_RO \"for i = 1, 1000000 do end return 1\" 0"])
+    func aSuspendedScriptSendsNoReplyAfterDroppedOutput(commands: String) throws {
+        let machine = cluster.machines[leader]
+        let (client, node) = (cluster.connect(machine), try #require(machine.node))
+        cluster.send(commands + "\r\n", client, machine)
+        for _ in 0..<300 where !node.machine.isSuspended { cluster.settle(rounds: 1) }
+        try #require(node.machine.isSuspended)
+        _ = cluster.take(client, machine)
+        // The driver never sees this close, like one that waits for a slow reader.
+        node.components.clients.closeForOutputLimit(try #require(node.components.clients[client]))
+        finish()
+        #expect(cluster.take(client, machine) == "")
+    }
+
     @Test func raftKeepsRunningWhileAScriptBlocksApply() throws {
         let machine = cluster.machines[leader]
         let (first, reader, writer) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))

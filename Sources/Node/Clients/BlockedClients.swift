@@ -121,7 +121,7 @@ final class BlockedClients: NodeComponent {
     /// must not be sent yet, removes it from the output and returns false.
     func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int) -> Bool {
         // The reply was discarded. The element is put back when the connection has closed.
-        if connection.isClosing && connection.repliesAreOff { return false }
+        if connection.hasOutputGap { return false }
         if context.lifecycle.hasEndedIncarnation {
             connection.output.truncate(to: start)
             closeUnanswered(connection)

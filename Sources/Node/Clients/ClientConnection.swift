@@ -177,6 +177,9 @@ final class ClientConnection {
     /// Whether the reply to a node-local command is deferred. Later commands wait for it.
     var hasDeferredReply: Bool { if case .none = waiting { false } else { true } }
 
+    /// It may have missed a reply or a push, so it must get no further reply (`ClientTable.closeForUnknownOutcome`).
+    var hasOutputGap: Bool { isClosing && repliesAreOff }
+
     /// The writer for the next reply.
     var writer: ReplyWriter { ReplyWriter(output.end, version: version, discards: repliesAreOff || skipsReply) }
 

@@ -182,6 +182,7 @@ final class ClientReplies: ReplySink {
         if machine.isSuspended { return suspend(own.connection, discards: own.discards, from: start) }
         suspended = nil
         if isConnected { finish(item, own.connection, discards: own.discards, from: start, machine) }
+        clients.dropReplyAfterGap(own.connection, from: start)
     }
 
     func resumeRead() -> Bool {

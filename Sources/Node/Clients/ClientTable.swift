@@ -226,6 +226,11 @@ final class ClientTable: NodeComponent {
     @inline(__always)
     func limitReply(_ connection: ClientConnection) { connection.output.limitGrowth(to: memoryLimit) }
 
+    /// Call when a suspended script has written its reply. Its writer does not know if the client has missed output since.
+    func dropReplyAfterGap(_ connection: ClientConnection, from start: Int) {
+        if connection.hasOutputGap { connection.output.truncate(to: min(start, connection.output.count)) }
+    }
+
     /// Replaces a reply that did not fit with an error.
     @inline(__always)
     func endReplyLimit(_ connection: ClientConnection, from start: Int, wasExecuted: Bool) {

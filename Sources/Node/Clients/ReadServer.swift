@@ -479,6 +479,7 @@ final class ReadServer: NodeComponent {
         if clients[read.connection.id] === read.connection {
             arguments.replace(with: read.commandArguments)
             finish(read.connection, read.command, database: read.database, since: read.since, from: start, machine)
+            clients.dropReplyAfterGap(read.connection, from: start)
         } else if !machine.takeAbandonedScript() {
             machine.execution.events.removeAll()
             machine.execution.deliveries.removeAll()
