@@ -73,10 +73,12 @@ import Testing
         let connection: ClientConnection = node.tracked()
         for _ in 0..<2 {
             node.bench.loseLeader()
+            expectEqual(node.parts.tracker.deadline, node.after(100))
             for (pause, output): (UInt64, String) in [(99, ""), (1, ">[invalidate nil]"), (1, "")] {
                 node.bench.pass(milliseconds: pause)
                 expectEqual(node.endTurn(connection), output)
             }
+            expectEqual(node.parts.tracker.deadline, .never)
             node.bench.follow()
             expectEqual(node.endTurn(connection), "")
         }

@@ -296,12 +296,14 @@ final class KeyTracker: NodeComponent {
     }
 
     /// Without a leader this node receives no changes, so it invalidates all keys after `cachesWithoutLeader`.
+    var deadline: Instant {
+        guard clientCount > 0, !hasFlushedWithoutLeader, let since = replica.leaderlessSince else { return .never }
+        return since + context.options.cachesWithoutLeader
+    }
+
     private func flushIfLeaderless() {
-        guard let since = replica.leaderlessSince else {
-            hasFlushedWithoutLeader = false
-            return
-        }
-        if hasFlushedWithoutLeader || context.now.instant - since < context.options.cachesWithoutLeader { return }
+        if replica.leaderlessSince == nil { hasFlushedWithoutLeader = false }
+        if context.now.instant < deadline { return }
         hasFlushedWithoutLeader = true
         invalidateAll()
     }
