@@ -173,8 +173,8 @@ final class Resender: NodeComponent {
         // The connection's other watches are there. If the key has moved, the watch is broken.
         if command.placement == .watch || command.placement == .unwatch { return route(to: earlier, command) }
         if command.name == "sunsubscribe" { return route(to: earlier, command) }
-        // Another shard may pop no more elements for a node that is stopping.
-        if context.lifecycle.hasEndedIncarnation && command.flags.contains(.blocking) {
+        // The shards have removed the waiters and subscribers of a node that is stopping, and would keep a later one.
+        if context.lifecycle.hasEndedIncarnation && (command.flags.contains(.blocking) || command.changesSubscriptions) {
             return .refused(Resender.stoppingError)
         }
         scripts = destinations.scriptHash(command, arguments).map { [$0] } ?? []
@@ -203,6 +203,7 @@ final class Resender: NodeComponent {
         if let error = needs.error {
             return Destination.refused(error).lacksClusterPort && forwarder.isStarting ? .later : .refused(error)
         }
+        if context.lifecycle.hasEndedIncarnation && needs.subscribes { return .refused(Resender.stoppingError) }
         scripts = needs.orderedScripts
         if reader.id != nil && needs.shards.isEmpty { needs.add([.first]) }
         let watched: [ShardID] = watches.replacingRemoved(entry.watched, of: connection)

@@ -112,6 +112,11 @@ import Testing
         expect(bounce("LPOP a", of: bounce("BLPOP a 0")), [0, 0, 1], "-CLUSTERDOWN this node is stopping…")
     }
 
+    @Test(arguments: [nil, 0] as [UInt8?]) func aStoppingNodeResendsNoSubscription(flags: UInt8?) {
+        context.lifecycle.hasEndedIncarnation = true
+        expect(bounce("SUBSCRIBE x", flags: flags), [0, 0, 0], "-…CLUSTERDOWN this node is stopping…")
+    }
+
     @Test func fullDiskRefusesOnlyTheCommandsThatNeedIt() throws {
         let leader: RemoteNode = node.sharding.links[ShardID(2)].nodes[0]
         var status: ShardStatus = try #require(leader.status)
