@@ -103,6 +103,23 @@ import Testing
         same([heap.memoryBytes, Int(heap.expiryTimeSum)], [3072, 0])
     }
 
+    @Test func theHeapStaysOrderedWhenInnerKeysChange() {
+        var random = RandomGenerator(seed: 1)
+        let (heap, entries) = (ExpiryHeap(), (0..<100).map { entry("\($0)") })
+        for entry in entries {
+            entry.expiryField = Int64(random.next(below: 1000))
+            heap.insert(entry, hash: 0)
+        }
+        for _ in 0..<500 {
+            let changed = entries[Int(random.next(below: 100))]
+            changed.expiryField = Int64(random.next(below: 1000))
+            heap.expiryChanged(changed)
+            heap.checkInvariants()
+            same(heap.first?.expiryTime, entries.map(\.expiryField).min())
+        }
+        for entry in entries { LazyFreeQueue.free(entry) }
+    }
+
     @Test func theLeaderLooksPastAtMost1024ExpiredKeys() {
         driver.run("debug set-active-expire 0")
         for number in 0..<1024 { set(number, .at(1)) }
