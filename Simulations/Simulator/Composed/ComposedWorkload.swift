@@ -85,7 +85,8 @@ final class ComposedWorkload: Component {
         }
         conditions[machine.index]?.observe(node, at: now, hasHistory: !timeline.latest.pubSub.history.wasOff)
         for client in members where client.link?.machines[1] == machine.index {
-            guard let conversation = conversations[UInt64(client.index)], conversation.conditions.generation == machine.generation else {
+            guard let conversation = conversations[UInt64(client.index)], conversation.conditions.generation == machine.generation
+            else {
                 continue
             }
             do { try conversation.checkDelay(node) } catch { violation = error }

@@ -107,7 +107,9 @@ final class Membership: NodeComponent {
 
     /// The nodes given at start-up whose addition this node's log has not reached yet.
     var nodesAheadOfLog: [NodeID] {
-        context.options.members.compactMap { $0.id != context.id && isNewerThanLog($0.id) && transport[$0.id] == nil ? $0.id : nil }
+        context.options.members.compactMap {
+            $0.id != context.id && isNewerThanLog($0.id) && transport[$0.id] == nil ? $0.id : nil
+        }
     }
 
     /// A new node replays the log from its start, and meanwhile knows only members that may be long gone. If it is removed during
