@@ -100,6 +100,23 @@ package enum WorkerProcess {
         return nil
     }
 
+    /// Call in a worker. It then exits within a second of its parent, even if it writes nothing.
+    package static func exitWithParent() {
+        signal(SIGALRM) { _ in
+            var output: pollfd = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+            if poll(&output, 1, 0) > 0 { _exit(71) }
+            alarm(1)
+        }
+        // The signal mask is inherited.
+        var signals: sigset_t = sigset_t()
+        sigaddset(&signals, SIGALRM)
+        sigprocmask(SIG_UNBLOCK, &signals, nil)
+        alarm(1)
+    }
+
+    /// Whether a signal from outside ended a worker, not a failure of its own.
+    package static func wasKilled(_ status: Int32) -> Bool { [SIGHUP, SIGINT, SIGKILL, SIGTERM].contains(status) }
+
     /// Waits for a worker that has closed its output to exit, and returns its status.
     package static func end(_ process: pid_t, _ output: Int32) -> Int32 {
         close(output)

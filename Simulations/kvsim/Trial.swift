@@ -31,7 +31,10 @@ struct Trial {
             }
         }
 
-        mutating func end(status: Int32) { if status != 0 { failure = current } }
+        mutating func end(status: Int32) {
+            exitIfKilled(status)
+            if status != 0 { failure = current }
+        }
 
         /// Identifies the kind of failure: the failed check or the assertion message.
         var signature: String? { failure.map { $0.kind?.rawValue ?? report.first ?? "" } }

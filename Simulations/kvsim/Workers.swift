@@ -60,6 +60,11 @@ private func run(_ seed: UInt64, _ request: Request) throws(StartingPointError) 
     return found.enumerated().map { ($1, $0 < simulation.markSteps.count ? simulation.markSteps[$0] : nil) }
 }
 
+/// A search must not count a killed worker as having found a bug.
+func exitIfKilled(_ status: Int32) {
+    if WorkerProcess.wasKilled(status) { exit(fail("a worker was killed by signal \(status); repeat the search", 71)) }
+}
+
 /// A run and the check that it failed.
 struct Failure {
     var seed: UInt64
@@ -146,7 +151,8 @@ struct Workers {
             exit(71)
         }
         if status == 0 { return }
-        let isKilled: Bool = [SIGHUP, SIGINT, SIGKILL, SIGTERM].contains(status)
+        if request.fault != nil { exitIfKilled(status) }
+        let isKilled: Bool = WorkerProcess.wasKilled(status)
         let message: String = "the process stopped (status \(status)): " + (isKilled ? "it was killed" : "an assertion failed")
         if request.isJSON {
             let which = "\"seed\":\(run.seed),\"variant\":\(run.variant),\"fork\":\(run.fork)"

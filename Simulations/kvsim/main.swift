@@ -215,8 +215,12 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
                 return fail("--nodes can't be combined with --from: the snapshot determines the nodes", usageExitCode)
             }
         }
-        if let trial = Trial.fromEnvironment(request) { return try trial.work() }
+        if let trial = Trial.fromEnvironment(request) {
+            WorkerProcess.exitWithParent()
+            return try trial.work()
+        }
         if let stride = WorkerStride.fromEnvironment() {
+            WorkerProcess.exitWithParent()
             _ = request.fault?.plant()
             return try work(request, stride)
         }

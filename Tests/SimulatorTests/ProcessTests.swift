@@ -54,6 +54,50 @@ import Testing
         #expect(result.code == 71 && result.errors.contains("a worker stopped before its first seed"))
     }
 
+    /// Starts a very long run, and returns once its worker is busy with a seed.
+    private func startLongRun(_ arguments: [String]) throws -> (parent: Foundation.Process, worker: pid_t, errors: FileHandle) {
+        let (process, errors) = (Foundation.Process(), Foundation.Pipe())
+        process.executableURL = URL(filePath: try #require(Self.program))
+        process.arguments = ["3", "--duration", "36000000"] + arguments
+        (process.standardOutput, process.standardError) = (FileHandle.nullDevice, errors)
+        try process.run()
+        while true {
+            try #require(process.isRunning)
+            for id in try FileManager.default.contentsOfDirectory(atPath: "/proc").compactMap({ pid_t($0) }) {
+                let fields = Self.status(of: id)
+                if fields.count > 11, pid_t(fields[1]) == process.processIdentifier, Int(fields[11]) ?? 0 >= 30 {
+                    return (process, id, errors.fileHandleForReading)
+                }
+            }
+            usleep(50_000)
+        }
+    }
+
+    /// The fields of /proc/ID/stat after the name: 0 is the state, 1 the parent, and 11 the user time in ticks.
+    private static func status(of id: pid_t) -> [Substring] {
+        let text = (try? String(contentsOfFile: "/proc/\(id)/stat", encoding: .utf8)) ?? ""
+        return text.split(separator: ")").last?.split(separator: " ") ?? []
+    }
+
+    @Test(arguments: [["--fault", "staleRead"], ["--quiet-cluster", "--shrink"]]) func killedWorkerFindsNoBug(arguments: [String])
+        throws
+    {
+        let run = try startLongRun(arguments)
+        kill(run.worker, SIGKILL)
+        let errors = String(decoding: run.errors.readDataToEndOfFile(), as: UTF8.self)
+        run.parent.waitUntilExit()
+        #expect(run.parent.terminationStatus == 71 && errors.contains("a worker was killed"))
+    }
+
+    @Test func workerExitsWithItsParent() throws {
+        let run = try startLongRun(["--quiet-cluster"])
+        kill(run.parent.processIdentifier, SIGKILL)
+        func isRunning() -> Bool { Self.status(of: run.worker).first ?? "Z" != "Z" }
+        for _ in 0..<600 where isRunning() { usleep(100_000) }
+        #expect(!isRunning())
+        if isRunning() { kill(run.worker, SIGKILL) }
+    }
+
     @Test(.long) func sameSeedGivesTheSameHashInAnotherProcess() throws {
         let here = (41...43 as ClosedRange<UInt64>).map {
             Simulation(RunOptions(seed: $0, duration: .milliseconds(800))).run().summary
