@@ -126,9 +126,9 @@ def draw(root: Path, directory: Path, order: list[Site], count: int) -> tuple[li
 
 
 def built(copy: Path, name: str) -> str | None:
-    """The digest of the code of the last build, if that succeeded. Programs can differ although their code is the same."""
+    """The digest of the copy's code, if the last build was of that code. Programs can differ although their code is the same."""
     stamp = copy / f".built-{name}"
-    return stamp.read_text() if stamp.exists() else None
+    return stamp.read_text() if stamp.exists() and stamp.read_text() == digest(copy, BUILDS[name][1])[:12] else None
 
 
 def forget(copy: Path, name: str) -> None:
