@@ -20,6 +20,11 @@ final class RaftChecker: GroupComponent {
         super.init(world, shard: shard)
     }
 
+    /// Checks a leadership that began and ended within one turn. The node's log may have been overwritten since.
+    func checkEndedLeadership(of machine: Machine, in term: Term) throws(Violation) {
+        try require { () throws(InvariantViolation) in try elections.leads(machine.id, in: term) }
+    }
+
     /// Checks a node that has just become leader.
     func checkElection(_ machine: Machine, _ raft: Raft) throws(Violation) {
         try require { () throws(InvariantViolation) in

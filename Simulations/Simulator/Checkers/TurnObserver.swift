@@ -18,6 +18,14 @@ final class TurnObserver: Component {
         super.init(world)
     }
 
+    func noteLogged(_ message: String, by machine: Machine) {
+        note("node \(machine.id) logs: \(message)")
+        let prefix: String = "leads term "
+        if message.hasPrefix(prefix), let term = UInt64(message.dropFirst(prefix.count)) {
+            machine.seen.wonTerms.append(Term(term))
+        }
+    }
+
     func observe(_ machine: Machine) throws(Violation) {
         if options.isSharded { try workloads.sharded.observe(machine) }
         guard let node = machine.node else { return }
@@ -48,6 +56,7 @@ final class TurnObserver: Component {
         }
         if leads && machine.seen.ledTerm != raft.term {
             machine.seen.ledTerm = raft.term
+            machine.seen.leaderships += 1
             try checkers[machine].raft.checkElection(machine, raft)
             try checkers[machine].members.checkRemoved(machine, raft)
             note("node \(machine.id) leads term \(raft.term) with log through \(raft.lastIndex)")
@@ -56,6 +65,11 @@ final class TurnObserver: Component {
         } else if raft.lastTerm != machine.seen.lastTerm {
             // Logs can diverge only where a term begins, so compare them only when the last term changes.
             try checkers[machine].raft.compareLogs(machine, raft)
+        }
+        while let term = machine.seen.wonTerms.popLast() {
+            if term == machine.seen.ledTerm { continue }
+            machine.seen.leaderships += 1
+            try checkers[machine].raft.checkEndedLeadership(of: machine, in: term)
         }
         (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
         machine.seen.isInScript = node.machine.isSuspended

@@ -126,8 +126,6 @@ final class NodeRecord {
     var closedLinks: Int = 0
     var turns: Int = 1
     var diskFree: Int?
-    private(set) var leaderships: Int = 0
-    private var ledTerm: Term = .zero
     /// The entries that Raft itself has appended on this leader since the last INFO: membership changes, and no-op entries such as
     /// the one that a resyncing peer must reach.
     var raftEntries: Int = 0
@@ -184,8 +182,7 @@ final class NodeRecord {
     }
 
     func beginTurn(_ machine: Machine, _ node: Node, _ now: Now) {
-        if machine.seen.ledTerm != ledTerm { (ledTerm, leaderships) = (machine.seen.ledTerm, leaderships + 1) }
-        if ledTerm == machine.seen.term && countedThrough != node.lastIndex { countRaftEntries(node.raft) }
+        if machine.seen.ledTerm == machine.seen.term && countedThrough != node.lastIndex { countRaftEntries(node.raft) }
         if node.stateFilesWritten != saves.count { saves = (node.stateFilesWritten, Int(lastTurnAt.wall.milliseconds / 1000)) }
         lastTurnAt = now
         (hasJustInstalled, installs) = (node.stateReplacements != installs, node.stateReplacements)

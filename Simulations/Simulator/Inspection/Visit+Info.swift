@@ -54,7 +54,7 @@ extension Visit {
         let applied: Int = Int(node.machine.appliedIndex.rawValue)
         let role: String = raft.role == .leader ? "leader" : raft.role == .follower ? "follower" : "candidate"
         let (wall, slack) = (Int(now.wall.microseconds), wallSlack ?? 0)
-        let wasLeader: Bool = record.leaderships > 0
+        let wasLeader: Bool = machine.seen.leaderships > 0
         expect(
             info,
             [
@@ -70,7 +70,7 @@ extension Visit {
                 "lease_read_fallbacks": Between(0, wasLeader ? .max : 0),
                 "local_read_batches": Between(0, world.options.readModeClientCount > 0 ? .max : 0),
                 "local_read_fallbacks": Between(0, world.options.readModeClientCount > 0 ? .max : 0),
-                "leaderships": record.leaderships, "entries_proposed": Between(0, wasLeader ? .max : 0),
+                "leaderships": machine.seen.leaderships, "entries_proposed": Between(0, wasLeader ? .max : 0),
                 "entry_bytes_proposed": Between(info.number("entries_proposed"), wasLeader ? .max : 0),
                 "entries_applied": Between(applied - record.appliedAtStart, applied, if: node.stateFilesInstalled == 0),
                 "digest_checked_index": Between(min(info.number("digest_checks"), 1), Int(raft.commitIndex.rawValue)),

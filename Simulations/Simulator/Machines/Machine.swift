@@ -36,6 +36,9 @@ final class Machine {
         var lastTerm = Term.zero
         var isInScript = false
         var ledTerm = Term.zero
+        var leaderships: Int = 0
+        /// The terms that the node has won in its last turn, according to its log lines. It may have lost them in the same turn.
+        var wonTerms: [Term] = []
         var role = Role.follower
         /// Kept only while there is a trace.
         var traced: (hardState: HardState, last: WhiteBoxState.Position, installs: UInt64)?

@@ -298,7 +298,7 @@ final class NodeDriver: Component {
     private func executeEffects(_ machine: Machine) throws(Violation) {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
-        for line in effects.log { note("node \(machine.id) logs: \(line.message)") }
+        for line in effects.log { observer.noteLogged(line.message, by: machine) }
         if options.isScripted { machine.harness.record(effects) }
         machine.logLineCount += UInt64(effects.log.count)
         for line in effects.log where line.level >= .warning {
