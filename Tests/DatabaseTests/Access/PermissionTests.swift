@@ -80,6 +80,17 @@ import Testing
         }
     }
 
+    @Test(arguments: ["-@all", "nocommands", "-select", "-@connection"])
+    func aLaterChangeRevokesAFirstArgument(rule: String) throws {
+        let before = try user("+select|1")
+        #expect(driver.run("acl setuser u \(rule)") == "+OK")
+        let after = try #require(driver.machine.users[name: [0x75]])
+        let denials: [Bool?] = [before, after].map { user in
+            driver.resolve(LogDriver.words("select 1")) { user.denial(of: $0, $1, .standard) != nil }
+        }
+        #expect(denials == [false, true])
+    }
+
     @Test func aUserIsRestrictedUnlessOneSelectorAllowsEverything() throws {
         let rows: KeyValuePairs<String, [Bool]> = [
             "~* &* +@all": [false, true], "(~* &* +@all)": [false, true], "~* +@all": [true, true], "&* +@all ~a": [true, false],

@@ -83,6 +83,16 @@ import Testing
         }
     }
 
+    @Test func anIdleLogIsSealedOnce() {
+        bench.completeLogWrites()
+        bench.disk.noteAppend()
+        for (pause, awaitsSeal): (UInt64, Bool) in [(1000, true), (1, false)] {
+            bench.pass(milliseconds: pause)
+            bench.components.logWriter.finishTurn()
+            expectEqual(bench.disk.appendedAt != nil, awaitsSeal)
+        }
+    }
+
     @Test func everyRecordAboutPeersIsSealedLaterAndAResyncStartsAfresh() {
         let rejoin: RejoinGuard = bench.components.rejoin
         func appends(_ body: () -> Void) -> Bool {

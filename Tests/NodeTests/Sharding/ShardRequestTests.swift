@@ -65,6 +65,18 @@ import Testing
         #expect([applied.isClosing, pending.isClosing] == [true, false])
     }
 
+    @Test func anOutageEndsOwnWritesInOrder() {
+        let (client, (set, arguments)) = (bench.client(), bench.command("SET b 1"))
+        var ended: [Int] = []
+        for number in 0..<3 {
+            bench.sharding.requests.write(.command, set, arguments, in: .first, for: client) { _ in ended.append(number) }
+        }
+        bench.components.disk.noteLog(isBlocked: true)
+        bench.pass(milliseconds: 60_000)
+        bench.sharding.requests.afterProposing()
+        #expect(ended == [0, 1, 2])
+    }
+
     @Test func transactionLimitsWaitToTheQuorumOfEveryShard() {
         #expect(bench.client("MSET b 1 a 1").routing?.replicasMax == 0)
     }
