@@ -305,6 +305,40 @@ import Testing
         #expect(cluster.take(listener, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2", "3"])
     }
 
+    /// The old connection's departure, which causes the replay, is among the entries that the state file replaces.
+    @Test(arguments: [false, true]) func aLateReplayArrivesOnceDespiteAStateFileInstall(isSkipped: Bool) throws {
+        let cluster = try MiniCluster(3) { options in
+            options.log.segmentBytes = 1 << 16
+            (options.stateFiles.logBytesMin, options.stateFiles.tailBytes) = (1 << 16, 1 << 14)
+        }
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let (machine, away) = (cluster.machines[leader], (leader + 1) % 3)
+        let behind = cluster.machines[away]
+        let (writer, old, new) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(behind))
+        let subscribe = "CLIENT SETNAME reader\r\nSUBSCRIBE news\r\n"
+        for (text, client, host) in [
+            (subscribe, old, machine), ("PUBLISH news <1>\r\n", writer, machine), (subscribe, new, behind),
+        ] {
+            cluster.send(text, client, host)
+            cluster.run(milliseconds: 10)
+        }
+        if isSkipped { cluster.silent = [away] }
+        cluster.disconnect(old, machine)
+        cluster.run(milliseconds: 100)
+        cluster.silent = [away]
+        cluster.run(milliseconds: 1500)
+        cluster.send("PUBLISH news <2>\r\n", writer, machine)
+        for _ in 1...100 {
+            cluster.send("SET key \(String(repeating: "v", count: 2000))\r\n", writer, machine)
+            cluster.run(milliseconds: 1)
+        }
+        cluster.silent = []
+        cluster.run(milliseconds: 2000)
+        #expect(behind.node?.stateFilesInstalled == 1)
+        #expect(cluster.take(new, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2"])
+    }
+
     /// A state file replaces entries that the node never applied. Its subscribers still get the messages and keyspace events of
     /// those entries, although their node was marked absent and there are no other subscribers.
     @Test(.long) func missedMessagesAreDeliveredAfterAStateFileInstall() throws {

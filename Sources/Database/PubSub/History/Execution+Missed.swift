@@ -133,12 +133,16 @@ extension StateMachine {
     /// and stay here if the script is dropped.
     package var drainedSequence: UInt64 { execution.deliveries.sequenceBeforeMessages ?? changes }
 
-    /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions.
+    /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions. It starts earlier if the
+    /// entries after `changes` include a replay for the client.
     package func sendMissed(to client: ClientReference, after changes: UInt64) {
         var missed: [MissedMessages] = []
         for kind in TopicKind.allCases {
             for name in execution.pubSub.subscriptions.names(of: client, kind) {
-                missed.append(MissedMessages(kind: kind, topic: name, after: changes))
+                let member: NamedSubscriptions.Member? = name.withView {
+                    execution.indexes.namedSubscribers.member(kind, $0, client, execution)
+                }
+                missed.append(MissedMessages(kind: kind, topic: name, after: member?.position(having: changes) ?? changes))
             }
         }
         execution.send(missed, to: client)

@@ -56,7 +56,7 @@ final class NamedSubscribers {
     }
 
     /// Reads a subscription from its system key; nil if it does not exist or the client has no name.
-    private func member(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution)
+    func member(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution)
         -> NamedSubscriptions.Member?
     {
         guard let name = names.number(of: client), let number = execution.pubSub.subscriptions.find(kind, topic)?.number,
