@@ -305,6 +305,24 @@ import Testing
         #expect(cluster.take(listener, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2", "3"])
     }
 
+    @Test(arguments: ["", "SUBSCRIBE news\r\n"]) func anOffsetSubscriberGetsNoLateReplayByName(earlier: String) throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let machine = cluster.machines[leader]
+        let (writer, old, new) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
+        let subscribe = "CLIENT SETNAME reader\r\n\(earlier)KV.SUBSCRIBE news FROM 0\r\n"
+        for (text, client) in [(subscribe, old), ("PUBLISH news <1>\r\n", writer), (subscribe, new)] {
+            cluster.send(text, client, machine)
+            cluster.run(milliseconds: 10)
+        }
+        cluster.disconnect(old, machine)
+        cluster.run(milliseconds: 100)
+        cluster.send("PUBLISH news <2>\r\n", writer, machine)
+        cluster.run(milliseconds: 10)
+        #expect(cluster.take(new, machine).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2"])
+    }
+
     /// The old connection's departure, which causes the replay, is among the entries that the state file replaces.
     @Test(arguments: [false, true]) func aLateReplayArrivesOnceDespiteAStateFileInstall(isSkipped: Bool) throws {
         let cluster = try MiniCluster(3) { options in

@@ -263,8 +263,15 @@ final class NamedSubscribers {
         let value = ByteBuffer(capacity: 16)
         value.append(integer: sequence)
         if sequence < execution.changes { value.append(integer: execution.changes) }
+        setPosition(kind, topic, client, value.view, execution)
+    }
+
+    /// Stores the value of a subscription's system key. An empty value means that the client has missed no message.
+    fileprivate func setPosition(
+        _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ value: ByteView, _ execution: Execution
+    ) {
         unindex(kind, topic, client, execution)
-        execution.setSystemKey(.subscription, execution.systemKeys.subscription(kind, topic, client), value.view)
+        execution.setSystemKey(.subscription, execution.systemKeys.subscription(kind, topic, client), value)
         if let added = member(kind, topic, client, execution) { index.insert(added) }
     }
 
@@ -349,5 +356,11 @@ extension Execution {
     /// The messages to replay to a client that has just subscribed (`NamedSubscribers`); nil if there are none.
     package func resumeSubscription(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
         indexes.namedSubscribers.resume(kind, topic, client, self)
+    }
+
+    /// For a subscriber that counts offsets: a replay for an earlier connection of its name would make its count too high.
+    package func excludeFromLateReplays(_ channel: ByteView, _ client: ClientReference) {
+        if indexes.namedSubscribers.member(.channel, channel, client, self) == nil { return }
+        indexes.namedSubscribers.setPosition(.channel, channel, client, .empty, self)
     }
 }

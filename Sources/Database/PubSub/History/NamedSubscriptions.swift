@@ -25,7 +25,7 @@ struct NamedSubscriptions {
         /// The client gets every message after this sequence number.
         let since: UInt64
         let connection: UInt64
-        /// The sequence number at which its missed messages were sent; nil if it subscribed before it had a name.
+        /// The sequence number at which its missed messages were sent; nil if it subscribed by offset, or without a name.
         let sent: UInt64?
 
         var client: ClientReference {
