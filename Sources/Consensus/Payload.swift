@@ -4,19 +4,31 @@ import Base
 /// `SharedPayload`, which they use in place.
 @usableFromInline
 package struct Payload: Sendable {
-    private let bytes: [UInt8]
-    package let shared: SharedPayload?
+    /// One reference, so that a copy is one retain.
+    private enum Storage {
+        case array([UInt8])
+        case shared(SharedPayload)
+    }
 
-    package init(_ bytes: [UInt8]) { (self.bytes, shared) = (bytes, nil) }
-    init(_ shared: SharedPayload) { (bytes, self.shared) = ([], shared) }
+    private let storage: Storage
 
-    @usableFromInline package var count: Int { shared?.view.count ?? bytes.count }
+    package init(_ bytes: [UInt8]) { storage = .array(bytes) }
+    init(_ shared: SharedPayload) { storage = .shared(shared) }
+
+    package var shared: SharedPayload? { if case .shared(let shared) = storage { shared } else { nil } }
+
+    @usableFromInline package var count: Int { view.count }
 
     /// The bytes as an array. For a shared payload this is a copy.
-    package var array: [UInt8] { shared?.view.array ?? bytes }
+    package var array: [UInt8] { if case .array(let bytes) = storage { bytes } else { withView { $0.array } } }
 
     /// Valid only while this value is alive.
-    @usableFromInline var view: ByteView { shared?.view ?? bytes.withView { $0 } }
+    @usableFromInline var view: ByteView {
+        switch storage {
+        case .array(let bytes): bytes.withView { $0 }
+        case .shared(let shared): shared.view
+        }
+    }
 
     @inlinable @inline(__always)
     package func withView<Result>(_ body: (ByteView) throws -> Result) rethrows -> Result {

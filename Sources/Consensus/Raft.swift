@@ -287,7 +287,7 @@ package struct Raft: Sendable {
         check(
             entries.first?.index == emittedIndex.next && entries.last?.index == commitIndex,
             "committed entries are emitted once, in order")
-        pending.committed.append(contentsOf: entries)
+        for entry in entries { pending.committed.append(entry) }
         emittedIndex = commitIndex
     }
 }

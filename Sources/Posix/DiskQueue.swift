@@ -139,7 +139,7 @@ package final class DiskQueue {
             waiting.clear()
             firstWaiting = 0
         }
-        if !operations.isEmpty { waiting.append(contentsOf: operations) }
+        for operation in operations { waiting.append(operation) }
     }
 
     /// Whether completed operations are waiting to be taken, in which case the owner must not sleep.

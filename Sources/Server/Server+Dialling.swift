@@ -56,7 +56,6 @@ struct Dialler {
 
     /// The earliest deadline of a pending DNS lookup. The backend tracks the deadlines of connects.
     var nextDeadline: Instant {
-        if dials.isEmpty { return .never }
         var earliest = Instant.never
         for dial in dials.values where dial.phase != .connecting { earliest = min(earliest, dial.deadline) }
         return earliest

@@ -184,7 +184,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private var wakeTime: Instant {
         // The first turn executes the effects of recovery immediately.
         if isFirstTurn || !deferredEvents.isEmpty || disk.hasFinished { return now.instant }
-        var wake = min(handler.nextDeadline, dialler.nextDeadline, shutdownDeadline)
+        var wake = min(handler.nextDeadline, shutdownDeadline)
+        if !dialler.dials.isEmpty { wake = min(wake, dialler.nextDeadline) }
         if !closing.isEmpty { wake = closing.values.reduce(wake, min) }
         if !web.isEmpty { wake = web.values.reduce(wake) { min($0, $1.deadline) } }
         if !unacknowledged.isEmpty { wake = min(wake, now.instant + options.arrivalPoll) }

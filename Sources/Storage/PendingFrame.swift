@@ -49,9 +49,9 @@ final class PendingFrame {
         self.sequence = sequence
         recordCount = 0
         recordsChecksum = 0
-        entries.removeAll(keepingCapacity: true)
-        durable.removeAll(keepingCapacity: true)
-        retiredSegments.removeAll()
+        entries.clear()
+        durable.clear()
+        retiredSegments.clear()
     }
 
     /// Appends a record. If it is the first and its payload is `shared`, the frame is built around that payload. Otherwise the

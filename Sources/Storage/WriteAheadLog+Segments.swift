@@ -70,8 +70,8 @@ extension WriteAheadLog {
 
     /// Renumbers the spares whose numbers are below the current segment's, which happens after an oversized segment.
     func renumberSpares(into operations: inout [DiskOperation]) {
-        guard let current = segments.last else { return }
-        for spare in spares.indices where spares[spare].creation == nil && spares[spare].file.number < current.number {
+        guard let current = segments.last?.number else { return }
+        for spare in spares.indices where spares[spare].creation == nil && spares[spare].file.number < current {
             markCoverage("spareOvertaken")
             spares[spare].file = renamed(spares[spare].file, into: &operations)
         }

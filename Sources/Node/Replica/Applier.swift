@@ -39,7 +39,7 @@ final class Applier: NodeComponent {
         self.marker = marker
     }
 
-    func enqueue(_ entries: [Entry]) { committed.append(contentsOf: entries) }
+    func enqueue(_ entries: [Entry]) { for entry in entries { committed.append(entry) } }
 
     /// Drops the entries that an installed state file covers.
     func skip(through index: LogIndex) { committed.removeAll { $0.index <= index } }
@@ -73,7 +73,7 @@ final class Applier: NodeComponent {
             return
         }
         sink.didApplyEntries()
-        batch.removeAll(keepingCapacity: true)
+        batch.clear()
         check(committed.isEmpty, "no entry is committed while a batch is being applied")
         swap(&batch, &committed)
     }

@@ -148,7 +148,7 @@ final class EntryBuilder: NodeComponent {
     }
 
     private func clearPayload() {
-        ownBatches.removeAll(keepingCapacity: true)
+        ownBatches.clear()
         (ownBytes, payloadBytes) = (0, 0)
     }
 
@@ -202,7 +202,7 @@ final class EntryBuilder: NodeComponent {
             delay.proposed(at: context.now.instant)
             if isExpiryDue { expiryEntry = index }
             for node in payloadOwners { proposedFor.append((index, node)) }
-            payloadOwners.removeAll(keepingCapacity: true)
+            payloadOwners.clear()
             context.statistics.queueTime.record(context.now.instant - payloadSince)
             proposedAt.append((index, context.now.instant))
             context.statistics.entriesProposed += 1
