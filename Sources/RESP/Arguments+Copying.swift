@@ -15,12 +15,10 @@ extension Arguments {
     }
 
     /// Replaces the arguments with a range of another list's arguments, without copying their bytes.
-    ///
-    /// - Parameter base: the bytes that their offsets refer to, if that is not the other list's base.
     @inlinable @inline(__always)
-    package func take(_ other: Views, from first: Int, count length: Int, over base: ByteView? = nil) {
+    package func take(_ other: Views, from first: Int, count length: Int) {
         check(isRange(first, length, within: other.count), "the argument range is within bounds")
-        removeAll(over: base ?? other.state.pointee.base)
+        removeAll(over: other.state.pointee.base)
         let target: UnsafeMutablePointer<Slot> = extend(by: length)
         let source: UnsafeMutablePointer<Slot> = other.state.pointee.slots + first
         guard length >= 2 && length <= 4 else { return target.update(from: source, count: length) }

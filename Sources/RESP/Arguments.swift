@@ -133,20 +133,23 @@ package final class Arguments {
         extend(by: 1).pointee = Slot(offset: offset, count: length)
     }
 
-    /// Adds arguments that follow each other from offset 0, and returns their total size. If `lengths` returns nil or 4 GiB or more,
-    /// it adds none and returns nil.
+    /// Replaces the arguments with ones that follow each other from offset 0, and returns their total size. Call `rebase` before reading
+    /// them.
+    ///
+    /// - Parameter lengths: returns a length below 4 GiB. If it returns nil, this returns nil and leaves the list empty.
     @inlinable @inline(__always)
-    package func appendConsecutive(_ added: Int, lengths: () -> UInt64?) -> Int? {
-        check(isIndex(added, below: 1 << 30), "the total size of the arguments fits an Int")
-        let slots: UnsafeMutablePointer<Slot> = extend(by: added)
+    package func setConsecutive(_ newCount: Int, lengths: () -> Int?) -> Int? {
+        check(isIndex(newCount, below: 1 << 30), "the total size of the arguments fits an Int")
+        removeAll(over: state.pointee.base)
+        let slots: UnsafeMutablePointer<Slot> = extend(by: newCount)
         var total: Int = 0
-        for index in 0..<added {
-            guard let length = lengths(), length >> 32 == 0 else {
-                state.pointee.count &-= added
+        for index in 0..<newCount {
+            guard let length = lengths() else {
+                state.pointee.count = 0
                 return nil
             }
-            slots[index] = Slot(offset: total, count: Int(truncatingIfNeeded: length))
-            total &+= Int(truncatingIfNeeded: length)
+            slots[index] = Slot(offset: total, count: length)
+            total &+= length
         }
         return total
     }

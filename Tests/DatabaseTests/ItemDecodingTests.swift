@@ -43,13 +43,13 @@ import Testing
         #expect(found > 500 && map.find(ByteView("GeT"))?.takeUnretainedValue().name == "get")
     }
 
-    @Test func itemsOfAnySizeAreAppliedInOrderAcrossBatchesAndWindows() {
+    @Test func itemsOfAnySizeAreAppliedInOrderAcrossBatches() {
         var random = RandomGenerator(seed: 2)
         let (payload, items) = (ByteBuffer(), ByteBuffer())
         CommandBatch.beginPayload(time: WallTime(microseconds: 1), seed: 2, to: payload)
         var expected: [[[UInt8]]] = []
         for _ in 0..<60 {
-            // A batch of an earlier incarnation is skipped, and may already be in the window.
+            // A batch of an earlier incarnation is skipped.
             let (count, isStale) = (
                 [0, 1, 2, 15, 16, 17, 40][random.index(below: 7)], !expected.isEmpty && random.chance(1, in: 4)
             )

@@ -42,6 +42,24 @@ import Testing
         table.pointer.deallocate()
     }
 
+    /// The search has three parts: without branches, linear and binary. The distances cover all of them.
+    @Test(arguments: [0, 100, 511]) func aKeyIsFoundAtEveryDistanceFromItsHomeSlot(home: Int) {
+        let (table, entries) = (Subtable.allocate(depth: 0), (0..<40).map { entry("\($0)") })
+        // Pairs of keys share a tag, and every other tag is unused.
+        func tag(_ index: Int) -> UInt64 { UInt64(home << 7 + index / 2 * 2) }
+        for count in 1...entries.count {
+            same(table.insert(entries[count - 1], tag: tag(count - 1)), true)
+            for index in entries.indices {
+                let first: UnsafeRawPointer? = index / 2 * 2 < count ? UnsafeRawPointer(entries[index / 2 * 2].pointer) : nil
+                same(table.find(entries[index].key, tag: tag(index)), index < count ? home + index : -1)
+                same(table.find(entries[index].key, tag: tag(index) + 1), -1)
+                same([0, 1].map { table.firstEntryAddress(with: tag(index) + $0) }, [first, nil])
+            }
+        }
+        entries.forEach(LazyFreeQueue.free)
+        table.pointer.deallocate()
+    }
+
     @Test(arguments: [[80, 80, 0], [81, 80, 1], [79, 81, 1], [160, 0, 0], [161, 0, 1]])
     func aSubtableOfAtMost80KeysMergesIntoOneOfAtMost160(row: [Int]) {
         for number in 0..<411 { set(number) }

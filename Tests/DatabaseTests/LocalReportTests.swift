@@ -65,21 +65,6 @@ import Testing
         same([8, 9].map { new.serializedValue(at: WallTime(microseconds: $0)) }, [9, nil])
     }
 
-    @Test(arguments: [(1, 16), (511, 2), (512, 1)]) func upTo16ItemsOr512ArgumentsAreDecodedAhead(arguments: Int, items: Int) {
-        let batch: [UInt8] = TestMachine().segment([(0, Array(repeating: [1], count: arguments))], first: 1)
-        Array(repeatElement(batch, count: 17).joined()).withView { bytes in
-            var window: ItemWindow = ItemWindow()
-            var reader: ByteReader = ByteReader(bytes)
-            reader.offset = 28
-            for _ in 0..<2 { window.fill(from: reader, batchEnd: batch.count) }
-            same([window.count, window.arguments.count], [items, items * arguments])
-            let offsets: [Int] = (0..<17).map { 28 + $0 * batch.count }
-            same(([29] + offsets).compactMap { window.take(at: $0)?.start }, Array(offsets.prefix(items)))
-            window.removeAll()
-            same(window.count, 0)
-        }
-    }
-
     @Test func theDigestCacheHoldsAKeyUntilItOrItsGroupsChange() throws {
         let driver: LogDriver = LogDriver("xadd k 1-0 f v")
         let (cache, entry) = (DigestCache(driver.machine), try #require(driver.machine.entry(of: ByteView("k"), 0)))

@@ -174,16 +174,29 @@ package enum CommandBatch {
     package static func item(_ source: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
         guard source.offset < end else { return nil }
         var reader: ItemReader = ItemReader(source.view.slice(source.offset, end - source.offset))
-        arguments.removeAll(over: .empty)
-        guard let (item, bytes) = item(&reader, appendingTo: arguments) else { return nil }
-        arguments.rebase(bytes)
+        guard let item = item(&reader, arguments: arguments) else { return nil }
         source.offset = end - reader.remaining
         return item
     }
 
-    /// Reads an item and appends its arguments, whose offsets refer to the returned bytes. Nil if the item is malformed.
+    /// The same for an item that must end within the reader's bytes.
     @inline(__always)
-    static func item(_ reader: inout ItemReader, appendingTo arguments: Arguments) -> (item: Item, bytes: ByteView)? {
+    static func item(_ source: inout ItemReader, arguments: Arguments) -> Item? {
+        var reader: ItemReader = source
+        guard let (item, count) = itemHeader(&reader),
+            let total = arguments.setConsecutive(count, lengths: { reader.length() }), let bytes = reader.bytes(total)
+        else {
+            arguments.removeAll(over: .empty)
+            return nil
+        }
+        arguments.rebase(bytes)
+        source = reader
+        return item
+    }
+
+    /// Reads an item up to the lengths of its arguments. Nil if that part is malformed.
+    @inline(__always)
+    static func itemHeader(_ reader: inout ItemReader) -> (item: Item, argumentCount: Int)? {
         guard var first = reader.byte() else { return nil }
         var user: UInt64 = 0
         if _slowPath(first == userMark) {
@@ -191,14 +204,11 @@ package enum CommandBatch {
             (user, first) = (id, next)
         }
         guard let kind = ItemKind(rawValue: first >> 4 & 7), let connection = reader.variable(), let count = reader.variable(),
-            count &- 1 < UInt64(min(argumentsMax, reader.remaining))
-        else { return nil }
-        guard
-            let total = arguments.appendConsecutive(Int(truncatingIfNeeded: count), lengths: { reader.variable() }),
-            let bytes = reader.bytes(total)
+            count &- 1 < UInt64(truncatingIfNeeded: min(argumentsMax, reader.remaining))
         else { return nil }
         let version: RESPVersion = first & protocolBit == 0 ? .two : .three
-        return (Item(kind: kind, database: Int(first & 0xF), connection: connection, version: version, user: user), bytes)
+        let item: Item = Item(kind: kind, database: Int(first & 0xF), connection: connection, version: version, user: user)
+        return (item, Int(truncatingIfNeeded: count))
     }
 
     /// Whether `batch` is exactly one well-formed batch. The leader checks batches from other nodes before it proposes them,

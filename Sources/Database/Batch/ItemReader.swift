@@ -33,6 +33,13 @@ struct ItemReader {
         return value
     }
 
+    /// An argument's length, which is below 4 GiB.
+    @inline(__always)
+    mutating func length() -> Int? {
+        guard let value = variable(), value >> 32 == 0 else { return nil }
+        return Int(truncatingIfNeeded: value)
+    }
+
     @inline(__always)
     mutating func bytes(_ count: Int) -> ByteView? {
         if count < 0 || count > remaining { return nil }

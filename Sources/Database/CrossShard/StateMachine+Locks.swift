@@ -17,7 +17,7 @@ extension StateMachine {
                 resume(item)
             } else if nextLoggedItem() {
                 if transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments) {
-                    open?.itemIsOpen = false
+                    cursor.itemIsOpen = false
                     if current.connection != 0 { feeds?.append(.parked, current.number, 0, to: current.client) { _ in } }
                     continue
                 }
@@ -29,7 +29,7 @@ extension StateMachine {
                 return false
             }
             if !shard.mayBounce || !bounceCurrentItem(shard.bounces) { return true }
-            open?.itemIsOpen = false
+            cursor.itemIsOpen = false
         }
     }
 

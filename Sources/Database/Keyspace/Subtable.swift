@@ -15,6 +15,8 @@ struct Subtable {
     static let entriesMax = 410
     /// Two siblings with at most this many entries together are merged.
     static let mergedEntriesMax = 160
+    /// How many slots a search compares without a branch.
+    static var nearSlots: Int { 4 }
     /// A search that is this far from its home slot continues as a binary search.
     private static let linearProbesMax: Int = 16
     static let headerBytes = 16
@@ -89,39 +91,54 @@ struct Subtable {
 
     /// The address of a tag's home slot. Overflow slots always follow it (see `slots`).
     @inline(__always)
-    func slotAddress(of tag: UInt64) -> UnsafePointer<UInt64> { UnsafePointer(base + Subtable.home(tag)) }
+    func slotAddress(of tag: UInt64) -> UnsafeRawPointer { UnsafeRawPointer(base + Subtable.home(tag)) }
+
+    /// The address of the first entry with this tag, or nil. It doesn't read the entry.
+    @inline(__always)
+    func firstEntryAddress(with tag: UInt64) -> UnsafeRawPointer? {
+        let index: Int = firstSlot(notBelow: tag)
+        guard index < Subtable.slots, base[index] >> 48 == tag else { return nil }
+        return UnsafeRawPointer(bitPattern: UInt(base[index] & 0xFFFF_FFFF_FFFF))
+    }
 
     /// The slot that holds `key`, or -1.
     @inline(__always)
     func find(_ key: ByteView, tag: UInt64) -> Int {
-        var index = Subtable.home(tag)
-        while index < Subtable.slots {
-            let slot = base[index]
-            if slot == 0 || slot >> 48 > tag { return -1 }
-            if slot >> 48 == tag, let pointer = UnsafeMutableRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)),
-                StoredKey(pointer: pointer).key.equals(key)
-            {
-                return index
-            }
-            index = probe(after: index, tag: tag)
+        var index: Int = firstSlot(notBelow: tag)
+        while index < Subtable.slots, base[index] >> 48 == tag,
+            let pointer = UnsafeMutableRawPointer(bitPattern: UInt(base[index] & 0xFFFF_FFFF_FFFF))
+        {
+            if StoredKey(pointer: pointer).key.equals(key) { return index }
+            index &+= 1
         }
         return -1
     }
 
-    /// The next slot that a search for `tag` must look at.
+    /// Whether a slot is filled and has a smaller tag. The subtraction turns an empty slot into the largest value.
     @inline(__always)
-    private func probe(after index: Int, tag: UInt64) -> Int {
-        index == Subtable.home(tag) &+ Subtable.linearProbesMax ? skipTags(below: tag, from: index &+ 1) : index &+ 1
+    private func isBelow(_ tag: UInt64, at index: Int) -> Bool { base[index] &- 1 < tag << 48 }
+
+    /// The first slot, from the tag's home on, that is empty or has no smaller tag; `slots` if there is none.
+    ///
+    /// The smaller tags have no gap between them, so counting them finds their end. The distance is random, and the CPU would
+    /// mispredict a loop over it.
+    @inline(__always)
+    private func firstSlot(notBelow tag: UInt64) -> Int {
+        let home: Int = Subtable.home(tag)
+        var distance: Int = 0
+        for offset in 0..<Subtable.nearSlots { distance &+= isBelow(tag, at: home &+ offset) ? 1 : 0 }
+        return distance < Subtable.nearSlots ? home &+ distance : skipTags(below: tag)
     }
 
-    /// Keys that arrive in hash order, as in a move, fill hundreds of slots in a row. From a tag's home slot on, the smaller tags
-    /// have no gap between them, so a binary search finds their end.
+    /// `firstSlot` beyond the near slots. Keys that arrive in hash order, as in a move, fill hundreds of slots in a row.
     @inline(never)
-    private func skipTags(below tag: UInt64, from first: Int) -> Int {
-        var (low, high): (Int, Int) = (first, Subtable.slots)
+    private func skipTags(below tag: UInt64) -> Int {
+        let home: Int = Subtable.home(tag)
+        for index in home + Subtable.nearSlots..<home + Subtable.linearProbesMax where !isBelow(tag, at: index) { return index }
+        var (low, high): (Int, Int) = (home + Subtable.linearProbesMax, Subtable.slots)
         while low < high {
             let middle: Int = (low + high) / 2
-            if base[middle] != 0 && base[middle] >> 48 < tag { low = middle + 1 } else { high = middle }
+            if isBelow(tag, at: middle) { low = middle + 1 } else { high = middle }
         }
         return low
     }
@@ -130,8 +147,8 @@ struct Subtable {
     func insert(_ entry: StoredKey, tag: UInt64) -> Bool {
         let address = UInt64(UInt(bitPattern: entry.pointer))
         check(address >> 48 == 0 && tag < 1 << 16, "an address has 48 bits, a tag 16")
-        var index = Subtable.home(tag)
-        while index < Subtable.slots, base[index] != 0, base[index] >> 48 <= tag { index = probe(after: index, tag: tag) }
+        var index: Int = firstSlot(notBelow: tag)
+        while index < Subtable.slots, base[index] != 0, base[index] >> 48 == tag { index += 1 }
         var free = index
         while free < Subtable.slots, base[free] != 0 { free += 1 }
         if free >= Subtable.slots { return false }

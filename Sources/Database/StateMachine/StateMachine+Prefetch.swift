@@ -1,46 +1,56 @@
 import Base
 import RESP
 
-/// Prefetches the keys of the next commands, so that their cache misses overlap (`KeyPrefetcher`). This never affects results.
+/// Feeds the `KeyPrefetcher` with the keys of log items, transactions and reads. This never affects results.
 extension StateMachine {
-    /// The maximum number of keys prefetched together.
-    package static let prefetchedKeysMax = KeyPrefetcher.window
+    /// How many commands execute between two steps of the prefetcher. Larger steps request more cache lines than a core can load
+    /// at once. A power of two.
+    @inlinable package static var prefetchStep: Int { 4 }
 
-    /// Prefetches keys from `next` until it returns nil, at most `prefetchedKeysMax`.
-    @inline(__always)
-    package func prefetchKeys(_ next: () -> (database: Int, key: ByteView)?) {
-        for _ in 0..<KeyPrefetcher.window {
-            guard let found = next() else { break }
-            prefetcher.note(found.key, in: .passUnretained(execution.keyspaces[found.database]))
+    /// Prefetches for a list of commands. Call it before each command whose index is a multiple of `prefetchStep`.
+    ///
+    /// - Parameter key: returns the likely key of the command at an index.
+    package func prefetchKeys(before index: Int, of count: Int, key: (Int) -> (database: Int, key: ByteView)) {
+        func step(from first: Int, keys: Int) {
+            prefetcher.requestEntries()
+            for position in min(first, count)..<min(first + keys, count) {
+                let found: (database: Int, key: ByteView) = key(position)
+                addPrefetchedKey(found.key, database: found.database)
+            }
+            prefetcher.requestSlots()
         }
-        prefetcher.prefetchEntries()
+        if index == 0 { step(from: 0, keys: KeyPrefetcher.depth) }
+        step(from: index + KeyPrefetcher.depth, keys: KeyPrefetcher.step)
     }
 
-    /// Decodes the next items of the open entry, and prefetches their likely keys: the first argument after the name, or the third for
-    /// EVAL, FCALL and their variants.
+    /// One step for the open entry, which adds the keys of the lookahead's next `count` items.
     @inline(never)
-    func decodeAhead(from reader: ByteReader, batchEnd: Int) {
-        window.fill(from: reader, batchEnd: batchEnd)
-        if window.count < 2 { return }
-        let (scriptCalls, views): (ScriptCallFilter, Arguments.Views) = (table.scriptCalls, window.arguments.views)
-        for index in 0..<window.count {
-            let decoded: ItemWindow.Decoded = window[index]
-            let isScript: Bool = decoded.argumentCount > 3 && scriptCalls.matches(views[decoded.firstArgument, in: decoded.bytes])
-            let place: Int = isScript ? 3 : min(1, decoded.argumentCount &- 1)
-            let key: ByteView = views[decoded.firstArgument &+ place, in: decoded.bytes]
-            prefetcher.note(key, in: .passUnretained(execution.keyspaces[decoded.item.database]))
+    func prefetchItems(_ count: Int) {
+        let scriptCalls: ScriptCallFilter = table.scriptCalls
+        prefetcher.requestEntries()
+        for _ in 0..<count {
+            guard let (database, key) = lookahead.next(scriptCalls) else { break }
+            addPrefetchedKey(key, database: database)
         }
-        prefetcher.prefetchEntries()
+        prefetcher.requestSlots()
     }
 
-    /// Prefetches for the next commands of the transaction in `arguments`, starting at argument `first`.
+    /// Prefetches for the next `KeyPrefetcher.depth` commands of the transaction in `arguments`, starting at argument `first`. Most
+    /// transactions are too short for a pipeline, so both stages run at once.
     func prefetchAhead(_ item: TransactionItem.Reader, from first: Int) {
         var (item, first) = (item, first)
         let views = arguments.views
-        prefetchKeys {
-            if first == views.count - 1 { return nil }
-            defer { first += item.next() }
-            return (execution.database, views[first + 1])
+        prefetcher.requestEntries()
+        for _ in 0..<KeyPrefetcher.depth where first < views.count - 1 {
+            addPrefetchedKey(views[first + 1], database: execution.database)
+            first += item.next()
         }
+        prefetcher.requestSlots()
+        prefetcher.requestEntries()
+    }
+
+    @inline(__always)
+    private func addPrefetchedKey(_ key: ByteView, database: Int) {
+        prefetcher.add(key, in: .passUnretained(execution.keyspaces[database]))
     }
 }

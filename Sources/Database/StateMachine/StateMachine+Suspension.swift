@@ -19,7 +19,9 @@ extension StateMachine {
     ///   - payload: the entry's payload, at the same address as in `begin`.
     ///   - willReply: called before the script replies, if it finishes.
     package func resumeScript(payload: ByteView, willReply: () -> Void = {}) {
-        check(open?.reader.view.start == payload.start, "a suspended entry resumes with its payload at the same address")
+        check(
+            open != nil && cursor.reader.payload.start == payload.start,
+            "a suspended entry resumes with its payload at the same address")
         execution.resumeScript(willReply)
     }
 

@@ -29,21 +29,29 @@ import RESP
         }
     }
 
-    /// The entry that is being applied, and the position of the next item in it.
+    /// The entry that is being applied.
     struct OpenEntry {
         var index: LogIndex
         var term: Term
-        var reader: ByteReader
+    }
+
+    /// The position of the next item in the open entry. It is not part of the optional `OpenEntry`, which would be unwrapped a
+    /// dozen times for each item.
+    struct Cursor {
+        var reader: EntryReader = EntryReader()
+        /// How many items have been decoded.
+        var decodedCount: Int = 0
         /// The proposer of the current batch, and its session. No session is removed while an entry is open.
         var owner: NodeID = NodeID(0)
         var incarnation: Incarnation = Incarnation(0)
         var session: Unmanaged<Session>?
-        var batchEnd: Int = CommandBatch.payloadHeaderBytes
         /// The number of the batch's next item, and how many items remain.
         var nextNumber: UInt64 = 0
         var itemsLeft: Int = 0
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
+
+        var isAtLastItem: Bool { itemsLeft == 1 && reader.isInLastBatch }
     }
 
     /// The maximum number of expired keys removed at the end of an entry.
@@ -63,6 +71,8 @@ import RESP
     package internal(set) var time = WallTime(microseconds: 0)
     var sessions = SessionTable()
     var open: OpenEntry?
+    /// Valid while an entry is open.
+    var cursor: Cursor = Cursor()
     /// Incarnations that first appeared in the open entry. The clients of their predecessors have yet to be cleaned up.
     private var newIncarnations: [(owner: NodeID, incarnation: Incarnation)] = []
     var fragments = FragmentTable()
@@ -93,7 +103,7 @@ import RESP
     var feedBytesMax: Int = GuestFeeds.defaultBytesMax
 
     var table: CommandTable
-    var window: ItemWindow = ItemWindow()
+    var lookahead: KeyLookahead = KeyLookahead(EntryReader())
     var prefetcher = KeyPrefetcher()
 
     /// Creates an empty state.
@@ -124,18 +134,15 @@ import RESP
         execution.origin.beginEntry(index, format: payload[0], time: time)
         execution.scripting.quota.entryBegins(index)
         execution.random = RandomGenerator(seed: header.seed)
-        var reader = ByteReader(payload)
-        reader.offset = CommandBatch.payloadHeaderBytes
-        open = OpenEntry(index: index, term: term, reader: reader)
-        window.removeAll()
+        (open, cursor) = (OpenEntry(index: index, term: term), Cursor(reader: EntryReader(payload)))
+        lookahead = KeyLookahead(cursor.reader)
     }
 
     /// Advances to the next item to execute and sets `current`, `arguments` and `resolution`. Returns false at the end of the
     /// entry.
     package func nextItem() -> Bool {
-        // The entry is changed in place: a copy out and back for every item is expensive.
         check(open != nil, "items are read between begin and end")
-        check(!open!.itemIsOpen && !execution.isSuspended, "every item is executed")
+        check(!cursor.itemIsOpen && !execution.isSuspended, "every item is executed")
         return execution.isSharded ? nextItemInShard() : nextLoggedItem()
     }
 
@@ -155,7 +162,7 @@ import RESP
         execution.origin.setItem(item)
         resolved = item.kind == .command ? unretainedTable._withUnsafeGuaranteedRef { $0.command(for: arguments.views) } : nil
         if resolved == nil { failedResolution = item.kind == .command ? table.resolve(arguments) : .unknownCommand }
-        open!.itemIsOpen = true
+        cursor.itemIsOpen = true
     }
 
     var resolvedCommand: Command? { resolved?.takeUnretainedValue() }
@@ -174,33 +181,34 @@ import RESP
     @inline(__always)
     private func advance() -> Item? {
         while true {
-            if open!.itemsLeft == 0 {
+            if cursor.itemsLeft == 0 {
                 if !beginBatch() { return nil }
                 continue
             }
-            guard let decoded = window.take(at: open!.reader.offset) else {
-                decodeAhead(from: open!.reader, batchEnd: open!.batchEnd)
-                check(window.count > 0, "a committed item can be decoded")
-                continue
+            if cursor.decodedCount & (KeyPrefetcher.step - 1) == 0 && !cursor.isAtLastItem {
+                if cursor.decodedCount == 0 { prefetchItems(KeyPrefetcher.depth) }
+                prefetchItems(KeyPrefetcher.step)
             }
-            let number: UInt64 = open!.nextNumber
-            open!.reader.offset = decoded.bytes.start + decoded.bytes.count - open!.reader.view.start
-            open!.nextNumber &+= 1
-            open!.itemsLeft &-= 1
-            if !open!.session!._withUnsafeGuaranteedRef({ $0.advance(to: number) }) {
+            guard var item = CommandBatch.item(&cursor.reader.items, arguments: arguments) else {
+                unreachable("a committed item can be decoded")
+            }
+            let number: UInt64 = cursor.nextNumber
+            cursor.decodedCount &+= 1
+            cursor.nextNumber &+= 1
+            cursor.itemsLeft &-= 1
+            if !cursor.session!._withUnsafeGuaranteedRef({ $0.advance(to: number) }) {
                 markCoverage("carriedOutOnce")
                 execution.statistics.itemsSkipped += 1
                 continue
             }
-            arguments.take(window.arguments.views, from: decoded.firstArgument, count: decoded.argumentCount, over: decoded.bytes)
-            var item: CommandBatch.Item = decoded.item
             if !item.kind.isUnfragmented {
-                guard let whole = fragments.take(item.kind, of: open!.owner, arguments) else { continue }
+                guard let whole = fragments.take(item.kind, of: cursor.owner, arguments) else { continue }
                 item = whole
             }
             execution.statistics.itemsExecuted &+= 1
             return Item(
-                kind: item.kind, owner: open!.owner, incarnation: open!.incarnation, number: number, connection: item.connection,
+                kind: item.kind, owner: cursor.owner, incarnation: cursor.incarnation, number: number,
+                connection: item.connection,
                 database: item.database, version: item.version, user: item.user)
         }
     }
@@ -208,17 +216,12 @@ import RESP
     /// Reads the next batch's header, and skips the batch if it comes from an earlier incarnation. False at the end of the payload.
     @inline(never)
     private func beginBatch() -> Bool {
-        var entry: OpenEntry = open!
-        check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes")
-        if entry.reader.remaining == 0 { return false }
-        guard let batch = CommandBatch.batchHeader(&entry.reader) else {
-            unreachable("a committed batch can be decoded")
-        }
-        defer { open = entry }
-        entry.batchEnd = entry.reader.offset + batch.byteCount
+        check(cursor.reader.items.remaining == 0, "a batch's items fill its bytes")
+        if cursor.reader.isInLastBatch { return false }
+        guard let batch = cursor.reader.beginBatch() else { unreachable("a committed batch can be decoded") }
         if let session = sessions[batch.owner] {
             if batch.incarnation < session.incarnation {
-                entry.reader.offset = entry.batchEnd
+                cursor.reader.items = ItemReader(.empty)
                 execution.statistics.itemsSkipped += UInt64(batch.count)
                 return true
             }
@@ -230,9 +233,9 @@ import RESP
         } else {
             sessions.begin(batch.owner, batch.incarnation)
         }
-        (entry.owner, entry.incarnation) = (batch.owner, batch.incarnation)
-        entry.session = sessions[batch.owner].map(Unmanaged.passUnretained)
-        (entry.nextNumber, entry.itemsLeft) = (batch.first, batch.count)
+        (cursor.owner, cursor.incarnation) = (batch.owner, batch.incarnation)
+        cursor.session = sessions[batch.owner].map(Unmanaged.passUnretained)
+        (cursor.nextNumber, cursor.itemsLeft) = (batch.first, batch.count)
         if let feeds { isGuestBatch = feeds.feed(of: batch.owner, batch.incarnation) != nil }
         return true
     }
@@ -243,8 +246,8 @@ import RESP
     ///   - reply: receives the reply. Nodes that don't have the connection pass a writer that discards it.
     ///   - host: for a transaction, on the node that has the connection.
     package func execute(reply: ReplyWriter, host: (any TransactionHost)? = nil) {
-        check(open?.itemIsOpen == true, "an item is executed once")
-        open?.itemIsOpen = false
+        check(open != nil && cursor.itemIsOpen, "an item is executed once")
+        cursor.itemIsOpen = false
         execution.blocking.beginItem()
         switch execution.item.kind {
         case .command: executeCommand(reply)
@@ -293,7 +296,7 @@ import RESP
         guard let entry = open else {
             unreachable("only an open entry is ended")
         }
-        check(!entry.itemIsOpen && entry.reader.remaining == 0, "an entry ends when all its items are done")
+        check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
         if execution.isSharded { execution.shard?.moves.changed.save() }
         var budget = StateMachine.freedPerEntry

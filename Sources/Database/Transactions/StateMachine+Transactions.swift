@@ -61,7 +61,7 @@ extension StateMachine {
     private func runCommands(_ item: TransactionItem.Reader, after done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
         for number in done..<item.commands {
-            if number % KeyPrefetcher.window == 0 { prefetchAhead(item, from: first) }
+            if number % KeyPrefetcher.depth == 0 { prefetchAhead(item, from: first) }
             let count = item.next()
             innerArguments.take(arguments.views, from: first, count: count)
             first += count

@@ -151,7 +151,7 @@ final class ReadServer: NodeComponent {
     @inline(never)
     private func serveRun(of batch: ReadQueue.Batch, for connection: ClientConnection, _ machine: StateMachine) {
         repeat {
-            if batch.served % StateMachine.prefetchedKeysMax == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
+            if batch.served % StateMachine.prefetchStep == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
             batch.select(read, into: arguments)
@@ -164,9 +164,9 @@ final class ReadServer: NodeComponent {
     }
 
     private func prefetchKeys(of batch: ReadQueue.Batch, _ machine: StateMachine) {
-        var (reads, views) = (batch.reads[batch.served...].makeIterator(), batch.arguments.views)
-        machine.prefetchKeys {
-            guard let read = reads.next() else { return nil }
+        let (reads, views): ([ReadQueue.Read], Arguments.Views) = (batch.reads, batch.arguments.views)
+        machine.prefetchKeys(before: batch.served, of: reads.count) { index in
+            let read: ReadQueue.Read = reads[index]
             return (read.database, views[read.first &+ min(1, read.argumentCount &- 1)])
         }
     }

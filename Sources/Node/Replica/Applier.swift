@@ -114,7 +114,7 @@ final class Applier: NodeComponent {
     /// Applies or continues an entry. Returns false if a script is suspended, or if this release does not support the new cluster
     /// version.
     private func apply(_ entry: Entry, to machine: StateMachine, _ sink: any ReplySink) -> Bool {
-        let deliveries: Deliveries = machine.execution.deliveries
+        let (deliveries, discardingWriter): (Deliveries, ReplyWriter) = (machine.execution.deliveries, discardingWriter)
         if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }
         let isApplied: Bool = machine.apply(entry, marker: marker, resuming: { sink.resumeItem(payload: $0) }) {
             context.statistics.commandsApplied += 1

@@ -1,0 +1,73 @@
+import Base
+
+/// Prefetches the keys of the next few commands into the CPU cache. It affects speed only.
+///
+/// A lookup in a large table has two cache misses: one for the slot, and then one for the entry. The prefetcher is a pipeline that
+/// hides both. While `step` commands execute, the CPU loads the entries for the next `step` and the slots for the `step` after those
+/// (docs/internals/write-path.md).
+struct KeyPrefetcher: ~Copyable {
+    /// The keyspace may be resized between the two stages, so no address inside it is kept.
+    private struct Search {
+        var keyspace: Unmanaged<Keyspace>
+        var hash: UInt64
+    }
+
+    static var step: Int { StateMachine.prefetchStep }
+    /// The most keys that can be added before `requestEntries`. That many fill the pipeline at its start.
+    static var depth: Int { 2 * step }
+    /// A longer argument is probably a script or a fragment, not a key, so it is not hashed.
+    private static var keyBytesMax: Int { 256 }
+
+    /// Not an `InlineArray`, which the compiler copies for some reads.
+    private let searches: UnsafeMutablePointer<Search> = .allocate(capacity: KeyPrefetcher.depth)
+    /// A stage computes all its addresses before it requests any. A request that misses the TLB stalls the instructions after it, so
+    /// only adjacent requests overlap.
+    private let addresses: UnsafeMutablePointer<UnsafeRawPointer> = .allocate(capacity: KeyPrefetcher.depth)
+    private var count: Int = 0
+
+    deinit {
+        searches.deallocate()
+        addresses.deallocate()
+    }
+
+    /// Adds a key. Its keyspace must live as long as the prefetcher.
+    @inline(__always)
+    mutating func add(_ key: ByteView, in keyspace: Unmanaged<Keyspace>) {
+        if key.count > KeyPrefetcher.keyBytesMax { return }
+        let index: Int = count
+        check(index < KeyPrefetcher.depth, "the prefetched keys fit their buffer")
+        let hash: UInt64 = keyspace._withUnsafeGuaranteedRef { $0.hasher }.inlinedHash(key)
+        let location: Keyspace.Location = keyspace._withUnsafeGuaranteedRef { $0.locate(hash) }
+        searches[index] = Search(keyspace: keyspace, hash: hash)
+        addresses[index] = location.subtable.slotAddress(of: location.tag)
+        count = index &+ 1
+    }
+
+    /// The first stage: requests the slots of the added keys.
+    @inline(__always)
+    func requestSlots() {
+        for slot in UnsafeBufferPointer(start: addresses, count: count) {
+            prefetch(slot, lines: 1)
+            prefetch(slot + 8 * (Subtable.nearSlots - 1), lines: 1)
+        }
+    }
+
+    /// The second stage: requests the entries of the added keys, and forgets the keys.
+    @inline(__always)
+    mutating func requestEntries() {
+        let addresses: UnsafeMutablePointer<UnsafeRawPointer> = addresses
+        var found: Int = 0
+        for search in UnsafeBufferPointer(start: searches, count: count) {
+            let location: Keyspace.Location = search.keyspace._withUnsafeGuaranteedRef { $0.locate(search.hash) }
+            guard let entry = location.subtable.firstEntryAddress(with: location.tag) else { continue }
+            addresses[found] = entry
+            found &+= 1
+        }
+        count = 0
+        for entry in UnsafeBufferPointer(start: addresses, count: found) {
+            // The first 112 bytes of an allocation that is aligned to 16: two or three lines.
+            prefetch(entry, lines: 2)
+            prefetch(entry + 96, lines: 1)
+        }
+    }
+}
