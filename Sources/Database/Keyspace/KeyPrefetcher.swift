@@ -2,11 +2,11 @@ import Base
 
 /// Prefetches the keys of the next few commands into the CPU cache. It affects speed only.
 ///
-/// A lookup in a large table has two cache misses: one for the slot, and then one for the entry. The prefetcher is a pipeline that
-/// hides both. While `step` commands execute, the CPU loads the entries for the next `step` and the slots for the `step` after those
+/// A lookup in a large table has two cache misses: one for the slot, and then one for the entry. The prefetcher overlaps both
+/// with other work. While four commands execute, the CPU loads the entries of the next four and the slots of the four after those
 /// (docs/internals/write-path.md).
 struct KeyPrefetcher: ~Copyable {
-    /// The keyspace may be resized between the two stages, so no address inside it is kept.
+    /// The keyspace may be resized between the two stages, so the second stage locates the hash again.
     private struct Search {
         var keyspace: Unmanaged<Keyspace>
         var hash: UInt64

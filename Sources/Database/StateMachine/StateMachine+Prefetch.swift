@@ -3,8 +3,8 @@ import RESP
 
 /// Feeds the `KeyPrefetcher` with the keys of log items, transactions and reads. This never affects results.
 extension StateMachine {
-    /// How many commands execute between two steps of the prefetcher. Larger steps request more cache lines than a core can load
-    /// at once. A power of two.
+    /// How many commands execute between two steps of the prefetcher. It must be a power of two. Larger steps measured slower
+    /// (docs/decisions/0007-write-path.md).
     @inlinable package static var prefetchStep: Int { 4 }
 
     /// Prefetches for a list of commands. Call it before each command whose index is a multiple of `prefetchStep`.
