@@ -1,6 +1,29 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
+/// The branch counts of common requests. `Tests/performance/profile` records them.
+let profile: String = "requests.profdata"
+
+/// Flags for profile-guided optimization (docs/decisions/0065-profile-guided-optimization.md). CORACLE_PROFILE=generate builds
+/// with instrumentation instead, and CORACLE_PROFILE=none with neither.
+func profileFlags() -> [String] {
+    // The profile has no values, such as the benchmark's lengths, and no directory names.
+    var llvm: [String] = ["-disable-vp", "-static-func-full-module-prefix=false"]
+    var frontend: String = "-ir-profile-generate"
+    switch Context.environment["CORACLE_PROFILE"] {
+    case "none": return []
+    case "generate": break
+    default:
+        frontend = "-ir-profile-use=\(Context.packageDirectory)/Sources/kvd/\(profile)"
+        // A changed function is compiled without the profile. Rare code is still optimized for speed, not for size.
+        llvm += ["-no-pgo-warn-mismatch", "-pgso=false", "-profile-summary-hot-count=10000", "-enable-ext-tsp-block-placement"]
+        #if arch(x86_64)
+            llvm.append("-enable-split-machine-functions")
+        #endif
+    }
+    return ["-Xfrontend", frontend] + llvm.flatMap { ["-Xllvm", $0] }
+}
+
 /// Warnings are errors everywhere, because warnings that stay get ignored.
 ///
 /// The optimizer's code motion passes are off: in Swift 6.3.1 one of them drops assignments to a local struct of several fields
@@ -16,7 +39,7 @@ let settings: [SwiftSetting] = [
             "-Xllvm", "-sil-disable-pass=send-non-sendable", "-Xllvm", "-sil-disable-pass=mandatory-redundant-load-elimination",
         ], .when(configuration: .release)),
     // Lets the linker place each function by itself (`server`).
-    .unsafeFlags(["-Xfrontend", "-function-sections"], .when(configuration: .release)),
+    .unsafeFlags(["-Xfrontend", "-function-sections"] + profileFlags(), .when(configuration: .release)),
 ]
 
 /// With CORACLE_STATIC=1 (`make archive`), the system libraries are linked statically too.
@@ -49,17 +72,13 @@ func program(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
         linkerSettings: [linking] + own)
 }
 
-/// The functions that every request runs are linked next to each other (docs/decisions/0065-function-order.md).
+/// `lld` keeps the hot code together, and orders it by the profile's call graph.
 func server() -> Target {
-    let list: String = "hot-functions.txt"
     let order: LinkerSetting = .unsafeFlags(
-        [
-            "-use-ld=lld", "-Xlinker", "--symbol-ordering-file=\(Context.packageDirectory)/Sources/kvd/\(list)",
-            "-Xlinker", "--no-warn-symbol-ordering",
-        ], .when(configuration: .release))
+        ["-use-ld=lld", "-Xlinker", "-z", "-Xlinker", "keep-text-section-prefix"], .when(configuration: .release))
     let target: Target = program(
         "kvd", ["ArgumentParsing", "Base", "Storage", "Database", "Commands", "Node", "Posix", "Server"], [order])
-    target.exclude = [list]
+    target.exclude = [profile]
     return target
 }
 
