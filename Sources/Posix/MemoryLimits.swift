@@ -38,8 +38,8 @@ package struct MemoryLimits: Sendable {
     package init(override: Int?, root: String = "") {
         self.override = override
         self.root = root
-        bootID = MemoryLimits.read(root + "/proc/sys/kernel/random/boot_id") ?? ""
-        for line in (MemoryLimits.read(root + "/proc/self/cgroup") ?? "").split(separator: "\n") {
+        bootID = readSystemFile(root + "/proc/sys/kernel/random/boot_id") ?? ""
+        for line in (readSystemFile(root + "/proc/self/cgroup") ?? "").split(separator: "\n") {
             let fields: [Substring] = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard fields.count == 3, fields[1].isEmpty || fields[1].split(separator: ",").contains("memory") else { continue }
             // A container may see only the end of its path, mounted at the top, so every ancestor is tried.
@@ -62,7 +62,7 @@ package struct MemoryLimits: Sendable {
     /// Reads a few small files. Nil if the process's own size can't be read.
     package func measure() -> Measurement? {
         let page: Int = sysconf(Int32(_SC_PAGESIZE))
-        let sizes: [Int] = (MemoryLimits.read(root + "/proc/self/statm") ?? "").split(separator: " ").compactMap { Int($0) }
+        let sizes: [Int] = (readSystemFile(root + "/proc/self/statm") ?? "").split(separator: " ").compactMap { Int($0) }
         guard sizes.count >= 6 else { return nil }
         var result = Measurement(residentBytes: sizes[1] * page)
         if let override {
@@ -73,7 +73,7 @@ package struct MemoryLimits: Sendable {
             (coracle_address_space_limit(), sizes[0] * page), (coracle_data_limit(), sizes[5] * page),
         ]
         result.privateFreeBytes = limits.filter { $0.limit >= 0 }.map { Int($0.limit) - $0.used }.min()
-        result.sharedFreeBytes = MemoryLimits.field("MemAvailable:", MemoryLimits.read(root + "/proc/meminfo")).map { $0 * 1024 }
+        result.sharedFreeBytes = MemoryLimits.field("MemAvailable:", readSystemFile(root + "/proc/meminfo")).map { $0 * 1024 }
         var pool: String = bootID
         for controller in controllers {
             guard let free = free(in: controller), free < result.sharedFreeBytes ?? .max else { continue }
@@ -87,11 +87,11 @@ package struct MemoryLimits: Sendable {
 
     private func free(in controller: Controller) -> Int? {
         func number(_ name: String) -> Int? {
-            MemoryLimits.read("\(controller.directory)/\(name)").flatMap { Int($0.prefix { $0 != "\n" }) }
+            readSystemFile("\(controller.directory)/\(name)").flatMap { Int($0.prefix { $0 != "\n" }) }
         }
         // For "no limit", cgroup v2 reports "max" and cgroup v1 reports a number near 2^63.
         guard let limit = number(controller.limit), limit < 1 << 60, let usage = number(controller.usage) else { return nil }
-        let statistics: String? = MemoryLimits.read("\(controller.directory)/memory.stat")
+        let statistics: String? = readSystemFile("\(controller.directory)/memory.stat")
         let cache: Int = controller.cache.reduce(0) { $0 + (MemoryLimits.field($1, statistics) ?? 0) }
         return limit - max(0, usage - cache)
     }
@@ -103,14 +103,5 @@ package struct MemoryLimits: Sendable {
             if words.count > 1, words[0].count == name.utf8.count { return Int(Substring(words[1])) }
         }
         return nil
-    }
-
-    private static func read(_ path: String) -> String? {
-        let file: Int32 = open(path, O_RDONLY | O_CLOEXEC)
-        if file < 0 { return nil }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
-        let count: Int = Glibc.read(file, &bytes, bytes.count)
-        return count < 0 ? nil : String(decoding: bytes.prefix(count), as: UTF8.self)
     }
 }

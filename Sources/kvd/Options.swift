@@ -111,6 +111,7 @@ struct Options: Sendable {
     var network: NetworkMode
     var diskMode: DiskMode
     var usesDirectIO: Bool
+    var usesHugePages: Bool = true
     var security: SecurityOptions
     var plainAddress: HostAndPort?
     var listeners: ListenerFlags
@@ -197,6 +198,9 @@ extension Options {
         "disk-mode", default: .auto, placeholder: "mode",
         help: "How the log is written: with io_submit ('async', needs direct I/O), by the event loop ('inline') or by a writer "
             + "thread ('thread'). 'auto' picks the best available mode. If io_submit blocks, 'async' and 'auto' use the thread.")
+    private static let hugePages: Option<Switch> = Option(
+        "huge-pages", default: .on, placeholder: "on|off",
+        help: "Move the data into huge pages in the background, if the system's transparent huge pages are set to 'madvise'.")
     private static let directIO = Option<Switch>(
         "direct-io", default: .on, placeholder: "on|off",
         help: "Write the log with O_DIRECT, if the file system supports it.")
@@ -232,7 +236,7 @@ extension Options {
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
-            directIO, clientsMax, memoryLimit,
+            directIO, hugePages, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
         ] + ListenerFlags.all + SecurityFlags.all + ParameterFlags.all,
         action: { Options.checked($0) })
@@ -324,6 +328,7 @@ extension Options {
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
         options.warnings = warnings
         options.logFormat = values[logFormat]
+        options.usesHugePages = values[hugePages] == .on
         if let message = options.listeners.problem(hasHTTP: options.webAddress != nil) {
             return .failure(Problem(message: message))
         }

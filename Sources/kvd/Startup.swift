@@ -10,6 +10,7 @@ struct Startup {
     var options: Options
     let logger: Logger
     private var socketCeiling: Int32 = .max
+    private var memoryLimit: Int?
     private var applyMarker: ApplyMarker?
     private var unixSocketFile: UnixSocketFile?
 
@@ -32,7 +33,9 @@ struct Startup {
         defer { unixSocketFile?.remove() }
         for warning in options.warnings { logger.log(.warning, warning) }
         do {
+            let hugePages: HugePages? = options.usesHugePages ? HugePages() : nil
             let server = try start()
+            hugePages?.start(memoryLimit: memoryLimit ?? 0)
             SchedulerSlice.shorten()
             return code(of: server.runNode())
         } catch let error as StorageError {
@@ -47,9 +50,8 @@ struct Startup {
     private mutating func start() throws -> NodeServer {
         let signals = try SignalInbox()
         raiseLimits()
-        if let limit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes {
-            options.node.scaleBuffers(toMemoryLimit: limit)
-        }
+        memoryLimit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes
+        if let memoryLimit { options.node.scaleBuffers(toMemoryLimit: memoryLimit) }
         let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
