@@ -19,9 +19,12 @@ package struct HugePages: Sendable {
     /// - Parameter root: where /sys is; tests give a directory of their own.
     /// - Returns: nil if the system does not call for it.
     package init?(root: String = "") {
-        // With `always` the kernel does this by itself, and with `never` the administrator wants no huge pages.
-        let setting: String = readSystemFile(root + "/sys/kernel/mm/transparent_hugepage/enabled") ?? ""
-        guard setting.split(whereSeparator: \.isWhitespace).contains("[madvise]"),
+        func setting(_ name: String, is value: Substring) -> Bool {
+            let choices: String = readSystemFile("\(root)/sys/kernel/mm/transparent_hugepage/\(name)") ?? ""
+            return choices.split { $0 == "[" || $0 == "]" }.contains(value)
+        }
+        // With `always` the kernel does this by itself. MADV_COLLAPSE would override an administrator's `never` in either file.
+        guard setting("enabled", is: "madvise"), !setting("defrag", is: "never"),
             sysconf(Int32(_SC_PAGESIZE)) == HugePages.pageBytes
         else { return nil }
         // Another thread's stack and malloc arena would count against these limits.

@@ -66,17 +66,22 @@ import Testing
 }
 
 @Suite struct HugePagesTests {
-    private func hugePages(setting: String?) throws -> HugePages? {
+    private func hugePages(setting: String?, defrag: String = "always defer [madvise] never\n") throws -> HugePages? {
         let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
         defer { try? FileManager.default.removeItem(at: root) }
         let directory = root.appending(path: "sys/kernel/mm/transparent_hugepage")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         try setting?.write(to: directory.appending(path: "enabled"), atomically: false, encoding: .utf8)
+        try defrag.write(to: directory.appending(path: "defrag"), atomically: false, encoding: .utf8)
         return HugePages(root: root.path)
     }
 
     @Test(arguments: ["[always] madvise never\n", "always madvise [never]\n", nil])
     func otherSystemSettingsAreRespected(setting: String?) throws { #expect(try hugePages(setting: setting) == nil) }
+
+    @Test func aBanOnCompactionIsRespected() throws {
+        #expect(try hugePages(setting: "always [madvise] never\n", defrag: "always defer madvise [never]\n") == nil)
+    }
 
     @Test(.enabled(if: getpagesize() == 4096))
     func theKernelReportsResidentPagesAndRefusals() throws {
