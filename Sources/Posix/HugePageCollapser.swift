@@ -2,8 +2,8 @@ import Base
 
 /// Moves a growing heap into huge pages, one region at a time (docs/decisions/0066-huge-pages.md).
 struct HugePageCollapser {
-    enum Outcome {
-        case collapsed
+    enum Outcome: Equatable {
+        case collapsed(duration: Nanoseconds)
         /// The kernel is using one of the region's pages, for example for a disk write.
         case busy
         /// The kernel has no free huge page, or does not support the call.
@@ -11,8 +11,8 @@ struct HugePageCollapser {
     }
 
     static let regionBytes: Int = 2 << 20
-    /// The event loop can't use a region while the kernel copies it, so the copies are spread out.
-    static let pauseAfterCollapse: Nanoseconds = .milliseconds(20)
+    /// The event loop may have to wait while the kernel copies a region, so the pause after a copy is this many times as long.
+    static let pauseFactor: UInt64 = 20
     static let pauseWhenIdle: Nanoseconds = .milliseconds(250)
     /// A refusal may have cost the kernel a memory compaction.
     static let pauseAfterRefusal: Nanoseconds = .milliseconds(60_000)
@@ -44,9 +44,9 @@ struct HugePageCollapser {
             guard let address = waiting.popFirst() else { break }
             let growth: Int = HugePageCollapser.regionBytes - residentBytes(address)
             let outcome: Outcome? = growth <= min(allowance, HugePageCollapser.regionBytes / 2) ? collapse(address) : nil
-            if outcome == .collapsed {
+            if case .collapsed(let duration) = outcome {
                 allowance -= growth
-                return HugePageCollapser.pauseAfterCollapse
+                return min(Nanoseconds(duration.rawValue * HugePageCollapser.pauseFactor), HugePageCollapser.pauseAfterRefusal)
             }
             waiting.append(address)
             if outcome == .refused { return HugePageCollapser.pauseAfterRefusal }

@@ -49,8 +49,9 @@ package struct HugePages: Sendable {
     }
 
     func collapse(regionAt address: Int) -> HugePageCollapser.Outcome {
+        let start: Instant = SystemClock.instant()
         if madvise(UnsafeMutableRawPointer(bitPattern: address), HugePageCollapser.regionBytes, HugePages.collapseAdvice) == 0 {
-            return .collapsed
+            return .collapsed(duration: SystemClock.instant() - start)
         }
         return coracle_errno() == EAGAIN ? .busy : .refused
     }

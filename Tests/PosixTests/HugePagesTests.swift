@@ -1,3 +1,4 @@
+import Base
 import Foundation
 import Testing
 
@@ -5,12 +6,13 @@ import Testing
 
 @Suite struct HugePageCollapserTests {
     private static let region = HugePageCollapser.regionBytes
+    private static let collapsed = HugePageCollapser.Outcome.collapsed(duration: .milliseconds(2))
     private var collapser = HugePageCollapser(heapStart: 10 * region - 100, memoryLimit: 64 * region)
     /// The bytes of each region that are not resident.
     private var untouched: [Int: Int] = [:]
 
     /// Runs one step for a heap that ends in the middle of region `end`, and returns the numbers of the regions that it tried.
-    private mutating func step(end: Int, _ outcome: (Int) -> HugePageCollapser.Outcome = { _ in .collapsed }) -> [Int] {
+    private mutating func step(end: Int, _ outcome: (Int) -> HugePageCollapser.Outcome = { _ in collapsed }) -> [Int] {
         var tried: [Int] = []
         let residentBytes = { [untouched] (address: Int) in Self.region - untouched[address / Self.region, default: 0] }
         _ = collapser.step(heapEnd: end * Self.region + Self.region / 2, residentBytes: residentBytes) { address in
@@ -28,7 +30,7 @@ import Testing
     }
 
     @Test mutating func aBusyRegionIsRetriedAfterTheOthers() {
-        let first = step(end: 13) { $0 == 10 ? .busy : .collapsed }
+        let first = step(end: 13) { $0 == 10 ? .busy : Self.collapsed }
         #expect(first == [10, 11])
         #expect([step(end: 13), step(end: 13), step(end: 13)] == [[12], [10], []])
     }
@@ -57,11 +59,12 @@ import Testing
     }
 
     @Test mutating func thePauseDependsOnTheOutcome() {
-        let pauses = [.refused, .busy, .collapsed].map { (outcome: HugePageCollapser.Outcome) in
-            collapser.step(heapEnd: 11 * Self.region, residentBytes: { _ in Self.region }, collapse: { _ in outcome }).rawValue
+        let pauses = [.refused, .busy, Self.collapsed, .collapsed(duration: .milliseconds(4000))].map {
+            (outcome: HugePageCollapser.Outcome) in
+            collapser.step(heapEnd: 12 * Self.region, residentBytes: { _ in Self.region }, collapse: { _ in outcome }).rawValue
                 / 1_000_000
         }
-        #expect(pauses == [60_000, 250, 20])
+        #expect(pauses == [60_000, 250, 40, 60_000])
     }
 }
 
