@@ -47,7 +47,8 @@ class Run:
 
 
 def execute(command: list, variables: dict[str, str], cpu_max: int, stop_at: re.Pattern | None = None) -> Run:
-    limits = f'ulimit -c 0; ulimit -t {cpu_max}; ulimit -v {MEMORY_KIB_MAX}; exec timeout --foreground {WALL_SECONDS_MAX} "$@"'
+    # A soft limit sends SIGXCPU. A hard one sends SIGKILL, which looks like a kill from outside.
+    limits = f'ulimit -c 0; ulimit -St {cpu_max}; ulimit -v {MEMORY_KIB_MAX}; exec timeout --foreground {WALL_SECONDS_MAX} "$@"'
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CORACLE_")}
     with subprocess.Popen(
         ["sh", "-c", limits, "sh", *command],
@@ -66,8 +67,11 @@ def execute(command: list, variables: dict[str, str], cpu_max: int, stop_at: re.
                 break
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
-    cpu = usage.ru_utime + usage.ru_stime
-    return Run(process.returncode, "".join(lines), cpu, cpu > cpu_max * 0.9 or process.returncode == 124)
+    output = "".join(lines)
+    # kvsim prints the status of its worker process.
+    statuses = {abs(process.returncode), *map(int, re.findall(r"the process stopped \(status (\d+)\)", output))}
+    is_hung = process.returncode == 124 or any(status in (signal.SIGXCPU, 128 + signal.SIGXCPU) for status in statuses)
+    return Run(process.returncode, output, usage.ru_utime + usage.ru_stime, is_hung)
 
 
 class Seeds:
