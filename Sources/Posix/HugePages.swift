@@ -44,7 +44,7 @@ package struct HugePages: Sendable {
         var collapser: HugePageCollapser = HugePageCollapser(heapStart: heapStart, memoryLimit: memoryLimit)
         while true {
             let pause: Nanoseconds = collapser.step(heapEnd: HugePages.heapEnd, residentBytes: residentBytes, collapse: collapse)
-            _ = poll(nil, 0, Int32(pause.rawValue / 1_000_000))
+            _ = poll(nil, 0, SystemClock.milliseconds(until: SystemClock.instant() + pause))
         }
     }
 
