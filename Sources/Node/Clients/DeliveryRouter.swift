@@ -62,8 +62,10 @@ final class DeliveryRouter {
             case .called(let command, let database, let hasFailed, let range):
                 // Script calls count in the statistics only if a client of this incarnation ran the script.
                 if item != nil && !isOwn { continue }
+                // `RunningTransaction` has shown the calls of a transaction's scripts.
+                let line: ByteView = if case .transaction = item?.kind { .empty } else { bytes(range) }
                 recorder.noteScriptCall(
-                    command._withUnsafeGuaranteedRef { $0.index }, database: database, hasFailed: hasFailed, bytes(range))
+                    command._withUnsafeGuaranteedRef { $0.index }, database: database, hasFailed: hasFailed, line)
             case .counted(let command, let outcome):
                 if item == nil || isOwn { recorder.noteScriptCall(command.takeUnretainedValue(), outcome) }
             case .caughtError(let code): if item == nil || isOwn { context.statistics.countError(bytes(code).text) }

@@ -35,14 +35,20 @@ final class CommandRecorder: NodeComponent {
 
     @inline(__always)
     func noteDispatched(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
-        noteDispatchedWithoutMonitoring(command, from: connection)
-        if monitors.isActive { monitors.show(command, arguments, from: connection) }
-    }
-
-    @inline(__always)
-    func noteDispatchedWithoutMonitoring(_ command: Command, from connection: ClientConnection) {
         notePlainDispatched(command, from: connection)
         connection.tracking?.noteCommand()
+        if !monitors.isActive { return }
+        monitors.show(command, arguments, from: connection)
+        // Monitors see a script's calls when it executes, and the connection's next command must not precede them.
+        if command.runsScript || command.kind == .once { connection.awaitsOutcome = true }
+    }
+
+    /// Counts an EXEC. Monitors see it when the transaction executes, so the connection's next command waits for that.
+    @inline(__always)
+    func noteTransactionDispatched(_ exec: Command, from connection: ClientConnection) {
+        notePlainDispatched(exec, from: connection)
+        connection.tracking?.noteCommand()
+        if monitors.isActive { connection.awaitsOutcome = true }
     }
 
     /// The part of `noteDispatched` that applies without monitors and tracking.
@@ -63,6 +69,16 @@ final class CommandRecorder: NodeComponent {
     func noteExecutedInTransaction(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, database: Int) {
         count(command)
         if monitors.isActive { monitors.show(command, arguments, from: connection, database: database) }
+    }
+
+    /// Shows the calls of a script in a transaction, before the transaction's next command.
+    ///
+    /// - Parameter first: the index of the script's first delivery.
+    func showScriptCalls(in deliveries: Deliveries, from first: Int) {
+        if !monitors.isActive { return }
+        for case .called(_, let database, _, let line) in deliveries.list.dropFirst(first) where !line.isEmpty {
+            monitors.showScriptCall(deliveries.bytes.view.slice(line.lowerBound, line.count), database: database)
+        }
     }
 
     /// Monitors see EXEC after the transaction's commands.

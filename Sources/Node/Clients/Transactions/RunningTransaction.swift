@@ -91,6 +91,7 @@ final class RunningTransaction: TransactionHost {
         if command.kind == .select { connection.database = database }
         state?.database = database
         recorder.noteExecutedInTransaction(command, commandArguments, connection, database: database)
+        recorder.showScriptCalls(in: replica.machine.execution.deliveries, from: current.deliveryStart)
         if connection.tracking != nil {
             tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
             tracker.noteFinished(command, by: connection, from: current.deliveryStart)

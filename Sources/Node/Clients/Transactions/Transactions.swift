@@ -308,8 +308,7 @@ final class Transactions: NodeComponent {
         if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
         if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
         if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
-        // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
-        recorder.noteDispatchedWithoutMonitoring(command, from: connection)
+        recorder.noteTransactionDispatched(command, from: connection)
         close(transaction, of: connection, once: id)
         if isLarge {
             return writes.beginLarge(.transaction, transaction.commandArguments, in: transaction.bytes, for: connection)
@@ -323,12 +322,12 @@ final class Transactions: NodeComponent {
         drop(connection)
         transaction.close(watches: connection.isWatching, once: id)
         connection.isWatching = false
-        connection.awaitsOutcome = transaction.changesConnection
+        if transaction.changesConnection { connection.awaitsOutcome = true }
     }
 
     private func takeAsRead(_ exec: Command, _ transaction: QueuedTransaction, _ connection: ClientConnection) -> Dispatch {
         if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
-        recorder.noteDispatchedWithoutMonitoring(exec, from: connection)
+        recorder.noteTransactionDispatched(exec, from: connection)
         recorder.noteBypassedLog()
         drop(connection)
         transaction.close(watches: false, once: nil)
