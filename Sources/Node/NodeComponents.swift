@@ -41,6 +41,7 @@ final class NodeComponents {
     let scheduler: BackgroundScheduler
     let reclaimer: SpaceReclaimer
     let pause: ClientPause
+    let pauseBarrier: PauseBarrier
     let replicaWaits: ReplicaWaits
     let subscribers: Subscribers
     let blocked: BlockedClients
@@ -116,6 +117,7 @@ final class NodeComponents {
         raft = RaftDriver(context, disk, transport, replica, entries, readIndex, applier, store, fetcher, membership, rejoin)
         reclaimer = SpaceReclaimer(context, transport, replica, entries, readIndex, store, saver, space)
         pause = ClientPause(context, replica, clients, recorder)
+        pauseBarrier = PauseBarrier(context, replica, proposer, clients, recorder, pause)
         replicaWaits = ReplicaWaits(context, transport, replica, clients, recorder)
         subscribers = Subscribers(context, replica, proposer, clients, gate)
         let describer = ClientDescriber(context, replica, subscribers)
@@ -150,7 +152,7 @@ final class NodeComponents {
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
             recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown,
-            logExporter, rdbDownloads, sharding.clusterWide)
+            logExporter, rdbDownloads, sharding.clusterWide, pauseBarrier)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
             local, misses)
@@ -215,6 +217,7 @@ final class NodeComponents {
         visitor.visit(scripts)
         visitor.visit(subscribers)
         visitor.visit(replicaWaits)
+        visitor.visit(pauseBarrier)
         visitor.visit(users)
         visitor.visit(authenticator)
         visitor.visit(scheduler)

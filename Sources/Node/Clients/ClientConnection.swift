@@ -11,6 +11,8 @@ final class ClientConnection {
     enum Waiting: Equatable {
         /// DEBUG SLEEP.
         case time(Instant)
+        /// CLIENT PAUSE (`PauseBarrier`).
+        case commandsInFlight
         /// DEBUG RELOAD.
         case selfCheck
         /// SCRIPT KILL of a script in the log.
@@ -62,7 +64,7 @@ final class ClientConnection {
     var isStalled = false
     /// It is listed in `ClientPause.paused`.
     var isPaused: Bool = false
-    /// The meaning of the next command depends on the outcome of the last one, which may block or select a database.
+    /// The next command waits for the outcome of the last one, which may block, select a database or add lines for monitors.
     var awaitsOutcome = false
     /// The state machine holds state for this connection (a blocked command, watched keys, subscriptions) and must be told when
     /// it closes.

@@ -25,6 +25,8 @@ final class ClientPause: NodeComponent {
 
     @inline(__always) var isActive: Bool { pause.map { context.now.instant < $0.until } ?? false }
 
+    var endsAt: Instant? { pause?.until }
+
     /// Of two overlapping pauses, the longer time and the stricter mode apply.
     func begin(until: Instant, holdsReads: Bool) {
         if isActive, let before = pause {

@@ -8,6 +8,8 @@ struct ClientCommands: LocalCommandFamily {
     let clients: ClientTable
     let subscribers: Subscribers
     let pause: ClientPause
+    /// Nil in a transaction, where no reply can be deferred.
+    let barrier: PauseBarrier?
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -102,7 +104,7 @@ struct ClientCommands: LocalCommandFamily {
         if milliseconds < 0 { return replyError("ERR timeout is negative") }
         if milliseconds > Int64.max / 1_000_000 { return replyError("ERR timeout is out of range") }
         pause.begin(until: context.now.instant + .milliseconds(UInt64(milliseconds)), holdsReads: holdsReads)
-        connection.writer.ok()
+        if let barrier { barrier.reply(to: connection) } else { connection.writer.ok() }
     }
 
     private static let clientHelp = [

@@ -20,6 +20,7 @@ final class LocalCommands: ScriptNode {
     private let monitors: MonitorFeed
     private let recorder: CommandRecorder
     private let pause: ClientPause
+    private let pauseBarrier: PauseBarrier
     private let subscribers: Subscribers
     private let tracker: KeyTracker
     private let denials: DenialRecorder
@@ -44,7 +45,8 @@ final class LocalCommands: ScriptNode {
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands
+        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands,
+        _ pauseBarrier: PauseBarrier
     ) {
         self.view = view
         self.archive = archive
@@ -62,6 +64,7 @@ final class LocalCommands: ScriptNode {
         self.monitors = monitors
         self.recorder = recorder
         self.pause = pause
+        self.pauseBarrier = pauseBarrier
         self.subscribers = subscribers
         self.tracker = tracker
         self.denials = denials
@@ -97,7 +100,9 @@ final class LocalCommands: ScriptNode {
             accessCommands(call).run(local)
         case .clientID, .clientGetName, .clientSetName, .clientSetInfo, .clientInfo, .clientList, .clientKill, .clientReply,
             .clientNoEvict, .clientNoTouch, .clientPause, .clientUnpause, .clientCapabilities, .clientHelp:
-            ClientCommands(call: call, clients: clients, subscribers: subscribers, pause: pause).run(local)
+            ClientCommands(
+                call: call, clients: clients, subscribers: subscribers, pause: pause, barrier: inTransaction ? nil : pauseBarrier
+            ).run(local)
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:

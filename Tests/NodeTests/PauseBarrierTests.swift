@@ -1,0 +1,81 @@
+import Base
+import Testing
+
+@testable import Node
+
+/// The reply to CLIENT PAUSE follows the writes that were in flight.
+@Suite struct PauseBarrierTests {
+    private let cluster: MiniCluster
+    private let machine: MiniCluster.Machine
+    private let writer: ConnectionID
+    private let pauser: ConnectionID
+
+    init() throws {
+        cluster = try MiniCluster(3)
+        machine = cluster.machines[cluster.elect()]
+        (writer, pauser) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.run(milliseconds: 10)
+    }
+
+    private func send(_ text: String, _ client: ConnectionID, milliseconds: Int = 5) -> String {
+        if !text.isEmpty { cluster.send(text + "\r\n", client, machine) }
+        cluster.run(milliseconds: milliseconds)
+        return cluster.take(client, machine)
+    }
+
+    @Test(arguments: [false, true]) func aReadAfterTheReplySeesTheWritesInFlight(writerLeaves: Bool) {
+        cluster.isDiskRunning = false
+        #expect(send("INCR n\r\nINCR n", writer) == "")
+        if writerLeaves { cluster.disconnect(writer, machine) }
+        #expect(send("CLIENT PAUSE 1000 WRITE\r\nGET n", pauser) == "")
+        cluster.isDiskRunning = true
+        #expect(send("", pauser) == "+OK\r\n$1\r\n2\r\n")
+    }
+
+    @Test func aBlockedClientDoesNotDelayTheReply() {
+        cluster.isDiskRunning = false
+        #expect(send("BLPOP list 0", writer) == "")
+        #expect(send("CLIENT PAUSE 1000 WRITE", pauser) == "")
+        cluster.isDiskRunning = true
+        #expect(send("", pauser) == "+OK\r\n")
+        #expect(send("CLIENT PAUSE 1000 WRITE", pauser, milliseconds: 1) == "+OK\r\n")
+    }
+
+    @Test func theReplyComesWhenThePauseEnds() {
+        cluster.isDiskRunning = false
+        #expect(send("INCR n", writer) == "")
+        #expect(send("CLIENT PAUSE 20 WRITE", pauser, milliseconds: 19) == "")
+        #expect(send("", pauser, milliseconds: 2) == "+OK\r\n")
+        #expect(send("CLIENT PAUSE 1000 WRITE", pauser) == "")
+        #expect(send("CLIENT UNPAUSE", cluster.connect(machine)) == "+OK\r\n")
+        #expect(send("", pauser) == "+OK\r\n")
+    }
+
+    @Test func aNodeWithoutALeaderRepliesOnceItRefusesCommands() {
+        cluster.paused = Set(cluster.machines.indices.filter { cluster.machines[$0] !== machine })
+        #expect(send("INCR n", writer) == "")
+        #expect(send("CLIENT PAUSE 100000 WRITE", pauser, milliseconds: 100) == "")
+        cluster.skip(milliseconds: 7000)
+        #expect(send("", pauser) == "+OK\r\n")
+    }
+
+    @Test func aTransactionGetsItsReplyAtOnce() {
+        #expect(send("MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC", pauser) == "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
+    }
+
+    /// The key `a` belongs to the other shard.
+    @Test(arguments: ["SET a 1", "MSET a 1 b 1"]) func theReplyWaitsForOtherShards(write: String) throws {
+        let cluster = try MiniCluster.serving(shards: 2)
+        let machine = cluster.machines[0]
+        let (writer, pauser) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.paused = [1]
+        cluster.send(write + "\r\n", writer, machine)
+        cluster.run(milliseconds: 5)
+        cluster.send("CLIENT PAUSE 1000 WRITE\r\n", pauser, machine)
+        cluster.run(milliseconds: 5)
+        #expect(cluster.take(pauser, machine) == "")
+        cluster.paused = []
+        cluster.run(milliseconds: 20)
+        #expect([cluster.take(writer, machine), cluster.take(pauser, machine)] == ["+OK\r\n", "+OK\r\n"])
+    }
+}
