@@ -129,7 +129,10 @@ package enum Tool {
     static let wait = Option(
         "wait", default: 60, placeholder: "seconds", help: "How long to wait for a leader.",
         problem: { (seconds: Int) in seconds < 1 || seconds > 86_400 ? "1 to 86400 seconds" : nil })
-    static let serverOptions = RestOfLine("kvd-options", help: "Extra options for every kvd, after '--'.")
+    static let serverOptions = RestOfLine(
+        "kvd-options",
+        help: "Extra options for every kvd, after '--'. A new cluster stores them in cluster.json. For an existing cluster they "
+            + "replace the stored ones for this start only.")
     static let node = Argument<Int>("node", help: "Node ID, starting at 1.")
     static let to = Option<Int>(
         "to", placeholder: "node", help: "ID of the new leader. (default: the most up-to-date node)")

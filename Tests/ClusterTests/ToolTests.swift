@@ -5,6 +5,17 @@ import Testing
 extension ClusterTests {
     /// `kvctl cluster` and related commands, as an operator uses them.
     @Suite struct Tool {
+        @Test func clusterUpReportsOptionsThatItDoesNotStore() throws {
+            let cluster = try ToolCluster(nodes: 1)
+            let same = cluster.upOptions + ["--nodes", "1", "--detach"] + cluster.serverOptions
+            for (words, isReported) in [(same, false), (same, false), (same + ["--commit-delay-us", "0"], true), (same, false)] {
+                let up = try cluster.run(words)
+                #expect(up.ending == .exited(0) && up.errors.contains("apply only to this start") == isReported, "\(up)")
+                _ = try cluster.nodes()
+                try cluster.expect("cluster", "down")
+            }
+        }
+
         @Test func clusterIsCreatedSurvivesFaultsAndRestarts() throws {
             let cluster = try ToolCluster()
             let up = try cluster.up()

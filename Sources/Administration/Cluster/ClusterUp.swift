@@ -110,6 +110,11 @@ struct ClusterUp {
                 try directory.write(stored)
             }
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + hints(status, values))
+            if cluster.options != stored.options {
+                Console.error(
+                    "the options after '--' apply only to this start, not to 'cluster start' or a later 'cluster up'; to keep them, "
+                        + "edit \"options\" in '\(directory.path)/cluster.json'\n")
+            }
             if cluster.isLastShardPending {
                 Console.error(
                     "shard \(cluster.shards.count - 1) was being added or removed; to finish that, run '\(directory.tool) cluster "
