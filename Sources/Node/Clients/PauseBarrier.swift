@@ -3,7 +3,7 @@ import RESP
 
 /// Delays the reply to CLIENT PAUSE until this node's commands in flight have executed.
 ///
-/// Redis has no such commands, so its clients take the reply to mean that the data has stopped changing.
+/// Redis executes one command at a time, so its clients take the reply to mean that the data has stopped changing.
 final class PauseBarrier: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
