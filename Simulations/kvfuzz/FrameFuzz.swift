@@ -11,6 +11,9 @@ import RESP
 /// Checks: nothing crashes or reads past the end; a decoded frame lies inside the input; a stream gives the same frames wherever
 /// it is truncated; a decoded value encodes to the same bytes again.
 struct FrameFuzz: FuzzTarget {
+    /// Hashing the command table takes far longer than one input.
+    private let release: Release = Release(commands: .standard)
+
     init() {}
 
     mutating func run(_ random: inout RandomGenerator) -> FuzzVerdict {
@@ -126,7 +129,7 @@ struct FrameFuzz: FuzzTarget {
         case 0:
             PeerHello(
                 version: UInt32(1 + random.index(below: 4)), clusterID: ClusterID(high: random.next(), low: 1), sender: NodeID(1),
-                receiver: NodeID(2), incarnation: Incarnation(random.next()), release: Release(commands: .standard)
+                receiver: NodeID(2), incarnation: Incarnation(random.next()), release: release
             ).encodeFrame(into: stream)
         case 1:
             let payload = ByteBuffer()
