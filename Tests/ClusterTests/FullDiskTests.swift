@@ -67,7 +67,8 @@ extension ClusterTests {
             let options = TestCluster.Options(nodes: 1, wrappers: [1: disk.wrapper], dataPaths: [1: "\(disk.path)/data"])
             try TestCluster.run(options) { cluster in
                 let client = try cluster[1].connect()
-                for number in 0..<400 { #expect(try client.call("SET", "key:\(number)", Self.value(number)) == .ok) }
+                // A burst of large writes would raise the reserve until the next measurement, and leave no space for a part.
+                #expect(try client.call("DEBUG", "POPULATE", "400", "key", "10000") == .ok)
                 for round in 0..<10 {
                     let backup = "\(cluster.directory.path)/backup-\(round)"
                     let taken = try Run([Programs.tool, "--server", "\(cluster[1].clientPort)", "snapshot", "take", backup])
