@@ -3,9 +3,9 @@ import Glibc
 
 /// Locates the binaries and external tools.
 enum Programs {
-    /// CORACLE_PROGRAMS, or else the directory of the test bundle, which also contains the built binaries.
+    /// BIN, as for the test scripts, or else the directory of the test bundle, which also contains the built binaries.
     static let directory: String = {
-        if let given = ProcessInfo.processInfo.environment["CORACLE_PROGRAMS"] { return URL(filePath: given).path }
+        if let given = ProcessInfo.processInfo.environment["BIN"] { return URL(filePath: given).path }
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count - 1)
         let own = String(decoding: buffer[..<max(0, count)].map { UInt8(bitPattern: $0) }, as: UTF8.self)
