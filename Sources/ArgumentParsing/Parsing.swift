@@ -132,7 +132,11 @@ struct Parsing<Action: Sendable> {
         guard let declared = find(given) else {
             var known = ["--help"]
             known += Help.named(path).flatMap { $0 }.map { "--" + $0.name }
-            throw .usage("Unknown option '\(given)'" + suggestion(for: given, among: known))
+            var hint: String = suggestion(for: given, among: known)
+            if hint.isEmpty, let rest = positionals.first, rest.kind == .rest {
+                hint = ". If it belongs to <\(rest.name)>, put '--' before it"
+            }
+            throw .usage("Unknown option '\(given)'" + hint)
         }
         let key = "--" + declared.name
         if declared.kind == .flag {

@@ -101,6 +101,19 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
     ])
     func errorsSayWhatIsWrong(_ line: String, _ expected: String) { #expect(failure(line) == expected) }
 
+    @Test(arguments: [
+        ("--zzzzz", "Unknown option '--zzzzz'. If it belongs to <command>, put '--' before it"),
+        ("--nodez", "Unknown option '--nodez'. Did you mean '--nodes'?"),
+    ])
+    func unknownOptionMayBelongToTheTrailingArguments(_ word: String, _ expected: String) {
+        let tool = ToolCommand<String>("up", abstract: "Starts it.", declares: [Self.nodes, Self.line], action: "up")
+        guard case .failure(let error) = tool.parse([word]) else {
+            Issue.record("an unknown option is an error")
+            return
+        }
+        #expect(error.message == expected)
+    }
+
     @Test func errorsNameTheCommand() {
         guard case .failure(let error) = Self.tool.parse(["cluster", "kill"]) else {
             Issue.record("a missing argument is an error")
