@@ -68,6 +68,16 @@ import Testing
         #expect(cluster.ask("SET k v", machine) == "+OK\r\n")
     }
 
+    @Test func partThatFailsAfterAWriteBurstSuggestsARetry() throws {
+        let free = node.components.space.deniedToSnapshots + 500_000
+        for _ in 0..<25 { #expect(cluster.ask("SET k v", machine) == "+OK\r\n") }
+        measure(free: free)
+        #expect(try !hasPart(take()))
+        #expect(machine.lines.contains { $0.contains("the part does not fit") && $0.contains("retry") })
+        for _ in 0..<2 { measure(free: free) }
+        #expect(try hasPart(take()))
+    }
+
     @Test func diskFullErrorSaysWhatUsesTheSpace() {
         measure(free: 0)
         let reply = cluster.ask("SET k v", machine)
