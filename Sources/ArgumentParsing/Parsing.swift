@@ -133,7 +133,8 @@ struct Parsing<Action: Sendable> {
             var known = ["--help"]
             known += Help.named(path).flatMap { $0 }.map { "--" + $0.name }
             var hint: String = suggestion(for: given, among: known)
-            if hint.isEmpty, let rest = positionals.first, rest.kind == .rest {
+            // Required trailing arguments are operands, such as directories, so an option is unlikely to be one of them.
+            if hint.isEmpty, let rest = positionals.first, rest.kind == .rest, !rest.isRequired {
                 hint = ". If it belongs to <\(rest.name)>, put '--' before it"
             }
             throw .usage("Unknown option '\(given)'" + hint)

@@ -102,11 +102,13 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
     func errorsSayWhatIsWrong(_ line: String, _ expected: String) { #expect(failure(line) == expected) }
 
     @Test(arguments: [
-        ("--zzzzz", "Unknown option '--zzzzz'. If it belongs to <command>, put '--' before it"),
-        ("--nodez", "Unknown option '--nodez'. Did you mean '--nodes'?"),
+        ("--zzzzz", false, "Unknown option '--zzzzz'. If it belongs to <rest>, put '--' before it"),
+        ("--nodez", false, "Unknown option '--nodez'. Did you mean '--nodes'?"),
+        ("--zzzzz", true, "Unknown option '--zzzzz'"),
     ])
-    func unknownOptionMayBelongToTheTrailingArguments(_ word: String, _ expected: String) {
-        let tool = ToolCommand<String>("up", abstract: "Starts it.", declares: [Self.nodes, Self.line], action: "up")
+    func unknownOptionMayBelongToTheTrailingArguments(_ word: String, _ isRequired: Bool, _ expected: String) {
+        let rest = RestOfLine("rest", isRequired: isRequired, help: "The remaining arguments.")
+        let tool = ToolCommand<String>("up", abstract: "Starts it.", declares: [Self.nodes, rest], action: "up")
         guard case .failure(let error) = tool.parse([word]) else {
             Issue.record("an unknown option is an error")
             return
