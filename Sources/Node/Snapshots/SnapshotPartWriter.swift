@@ -125,8 +125,8 @@ final class SnapshotPartWriter {
         if !space.dropSnapshotPartsForReserve() {
             let reason: String =
                 "the part does not fit: snapshots must leave \((space.deniedToSnapshots >> 20) + 1) MiB of the disk free, and "
-                + "\(space.usageText). Free disk space or delete data. The reserve grows with the write rate, so after a burst of "
-                + "writes a retry may succeed"
+                + "\(space.usageText). Free disk space or delete data. "
+                + "Snapshots must leave more space during a burst of writes, so a later retry may succeed"
             return fail(job, reason, report)
         }
         job.operationsInFlight += disk.emit(job.writer.takeOperations())
