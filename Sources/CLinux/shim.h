@@ -33,6 +33,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "gate.h"
 #include "ring.h"
 
 // Declared by glibc only under _GNU_SOURCE, or there with a transparent union that Swift can't pass.

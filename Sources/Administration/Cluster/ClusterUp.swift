@@ -90,7 +90,7 @@ struct ClusterUp {
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         for node in starting { try cluster.requireFreeListeners(of: node) }
         try makeDirectory(directory.path)
-        let lock = try directory.lock()
+        let lock = try directory.lock(toStart: starting)
         if try directory.fileIfPresent() != stored { try directory.write(stored) }
         stop = StopSignals()
         do throws(Failure) {

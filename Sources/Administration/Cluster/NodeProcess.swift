@@ -149,37 +149,28 @@ extension ClusterDirectory {
         ] + cluster.peerOptions(of: node) + http + listeners + cluster.options
     }
 
-    /// Starts a node in its own session, so that Ctrl-C does not reach it. No signals are blocked, and output goes to its log.
+    /// Takes the directory's lock to start nodes that the caller has found stopped.
+    ///
+    /// - Throws: if one of them has started since. A second process would replace its pid file and then exit.
+    func lock(toStart nodes: [ClusterFile.Node]) throws(Failure) -> Int32 {
+        let descriptor: Int32 = try lock()
+        guard let node = nodes.first(where: { process(of: $0) != nil }) else { return descriptor }
+        close(descriptor)
+        throw Failure("another kvctl has started node \(node.id) meanwhile; see '\(tool) cluster status'")
+    }
+
+    /// Starts a node. The caller holds the directory's lock.
     func start(_ node: ClusterFile.Node, in cluster: ClusterFile, server: String) throws(Failure) -> NodeProcess {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, 1, logPath(of: node), O_WRONLY | O_CREAT | O_APPEND, 0o644)
-        posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        // 0x80 is POSIX_SPAWN_SETSID, a GNU extension that Swift does not import.
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | 0x80))
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        var all = sigset_t()
-        sigfillset(&all)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        var words = ([server] + arguments(of: node, in: cluster)).map { strdup($0) } + [nil]
         // KVD_ variables configure one node. Here they would give all nodes the same ports, or another cluster's settings.
-        var environment: [UnsafeMutablePointer<CChar>?] =
-            processEnvironment().filter { !$0.hasPrefix("KVD_") }.map { strdup($0) } + [nil]
-        defer { for word in words + environment { free(word) } }
-        var id: pid_t = 0
-        let code = posix_spawn(&id, server, &actions, &attributes, &words, &environment)
-        if code != 0 { throw .system("can't start node \(node.id) ('\(server)', output to '\(logPath(of: node))')", code) }
-        guard let process = NodeProcess(id: id) else {
-            throw Failure("node \(node.id) exited immediately; \(logTail(of: node))")
+        let child: GatedChild = try GatedChild(
+            "node \(node.id)", arguments: [server] + arguments(of: node, in: cluster),
+            environment: processEnvironment().filter { !$0.hasPrefix("KVD_") }, log: logPath(of: node))
+        guard let process = NodeProcess(id: child.id) else {
+            throw Failure("can't find the new process of node \(node.id) in /proc")
         }
+        // The pid file comes first, because kvctl can neither see nor stop a node without one.
         try writeFile(processPath(of: node), Array(process.text.utf8))
+        try child.release()
         return process
     }
 

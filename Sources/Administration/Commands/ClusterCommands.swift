@@ -126,7 +126,7 @@ enum ClusterCommands {
         if let (_, process) = try directory.running([node]).first {
             throw Failure("node \(node.id) is already \(process.state.rawValue) (pid \(process.id))")
         }
-        let lock = try directory.lock()
+        let lock = try directory.lock(toStart: [node])
         defer { close(lock) }
         try ClusterUp.requireFreePorts(of: [node]) {
             "stop the program that uses it, or move the cluster to other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
