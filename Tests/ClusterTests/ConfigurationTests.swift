@@ -127,11 +127,12 @@ extension ClusterTests {
             func timers() -> [Int] {
                 let table: String = String(
                     decoding: FileHandle(forReadingAtPath: "/proc/net/tcp")?.readDataToEndOfFile() ?? Data(), as: UTF8.self)
-                return table.split(separator: "\n").map { $0.split(separator: " ") }
-                    .filter {
-                        $0[1].hasSuffix(String(format: ":%04X", cluster.clientPort)) && $0[3] == "01" && $0[5].hasPrefix("02:")
-                    }
-                    .compactMap { Int($0[5].dropFirst(3), radix: 16).map { $0 / 100 } }
+                let port = String(format: ":%04X", cluster.clientPort)
+                return table.split(separator: "\n").compactMap { line -> Int? in
+                    let fields: [Substring] = line.split(separator: " ")
+                    guard fields[1].hasSuffix(port), fields[3] == "01", fields[5].hasPrefix("02:") else { return nil }
+                    return Int(fields[5].dropFirst(3), radix: 16).map { $0 / 100 }
+                }
             }
             _ = try first.call("CONFIG", "SET", "tcp-keepalive", "9000")
             let second = try Client(port: cluster.clientPort)

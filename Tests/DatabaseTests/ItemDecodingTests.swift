@@ -27,12 +27,15 @@ import Testing
         for command in table.commands {
             let name = Array(command.name.utf8)
             // Each byte in the other case, without its letter bit, and missing; and the name with one more byte.
-            let changed = name.indices.flatMap { index in
-                [[name[index] ^ 0x20], [name[index] ^ 0x40], [name[index] ^ 0x60], []].map {
-                    name[..<index] + $0 + name[(index + 1)...]
+            var variants: [[UInt8]] = [name, name + [0x20], name + [name.last!]]
+            for (index, byte) in name.enumerated() {
+                for replacement: [UInt8] in [[byte ^ 0x20], [byte ^ 0x40], [byte ^ 0x60], []] {
+                    var changed = name
+                    changed.replaceSubrange(index...index, with: replacement)
+                    variants.append(changed)
                 }
             }
-            for bytes in [name, name + [0x20], name + [name.last!]] + changed.map({ Array($0) }) {
+            for bytes in variants {
                 bytes.withView { view in
                     guard let short = map.find(view)?.takeUnretainedValue() else { return }
                     found += 1

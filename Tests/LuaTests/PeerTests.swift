@@ -44,10 +44,7 @@ import Testing
                 try FileManager.default.removeItem(at: kept)
                 continue
             }
-            let place =
-                (0..<max(expected.count, found.count)).first {
-                    $0 >= min(expected.count, found.count) || expected[$0] != found[$0]
-                } ?? 0
+            let place: Int = zip(expected, found).prefix { $0 == $1 }.count
             Issue.record(
                 """
                 seed \(seed), kept as \(kept.path()), line \(place + 1) of the output: \

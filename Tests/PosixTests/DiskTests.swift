@@ -159,8 +159,9 @@ private final class DiskHarness {
             }
         }
         for (place, name) in ["a", "b", "c", "d", "e", "f"].enumerated() {
-            let expected = [0, 1, 2, 3].map { $0 == 0 ? 0 : UInt8(place * 10) + UInt8($0) }
-                .flatMap { [UInt8](repeating: $0, count: 2 * block) }
+            let base = UInt8(place * 10)
+            let fills: [UInt8] = [0, base + 1, base + 2, base + 3]
+            let expected = fills.flatMap { [UInt8](repeating: $0, count: 2 * block) }
             #expect(temporary.bytes(name) == expected)
         }
     }

@@ -60,10 +60,12 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     func gauge() throws(Violation) {
         let terminal: Terminal = try open(leader)
         var peak: (accounted: Int, resident: Int) = (0, 0)
-        for (command, resident, limit) in [
-            ("EVAL return 0", 0, 9 << 20), ("PING", 30 << 20, 40 << 20), ("DEBUG POPULATE 1 k 300000", 3 << 20, 50 << 20),
-            ("DEL k:0", 4 << 20, 50 << 20), ("PING", 1 << 20, 60 << 20), ("PING", 9 << 20, 8 << 20),
-        ] {
+        let steps: [(command: String, residentMiB: Int, limitMiB: Int)] = [
+            ("EVAL return 0", 0, 9), ("PING", 30, 40), ("DEBUG POPULATE 1 k 300000", 3, 50), ("DEL k:0", 4, 50), ("PING", 1, 60),
+            ("PING", 9, 8),
+        ]
+        for (command, residentMiB, limitMiB) in steps {
+            let (resident, limit): (Int, Int) = (residentMiB << 20, limitMiB << 20)
             try measure(free: nil)
             try require(budget.nodeRemaining > 1 << 50 && budget.workBytes > 1 << 50, "a node without a limit has a budget")
             try terminal.ask(command)

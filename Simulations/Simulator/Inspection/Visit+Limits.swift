@@ -8,10 +8,13 @@ extension Visit {
     /// The local commands whose syntax has a keyword or a number. A new one in the table is drawn automatically. The
     /// DEBUG subcommands with a number are accepted for Redis's test suites and ignore it.
     private static let checkedCommands: [(name: String, syntax: [ArgumentSyntax])] = CommandTable.standard.commands
-        .flatMap { $0.isContainer ? $0.subcommands : [$0] }
-        .filter { $0.scope == .local && !$0.fullName.hasPrefix("debug|") }
-        .map { (name: $0.fullName.split(separator: "|").joined(separator: " "), syntax: $0.syntax) }
-        .filter { hasStrictArgument($0.syntax) }
+        .flatMap { (command: Command) -> [Command] in command.isContainer ? command.subcommands : [command] }
+        .compactMap { (command: Command) -> (name: String, syntax: [ArgumentSyntax])? in
+            guard command.scope == .local, !command.fullName.hasPrefix("debug|"), hasStrictArgument(command.syntax) else {
+                return nil
+            }
+            return (command.fullName.split(separator: "|").joined(separator: " "), command.syntax)
+        }
 
     private static let boundaries: [String] = [
         "0", "1", "1", "2", "3", "-1", "4096", "4294967296", "\(Int64.max)", "\(Int64.min)",

@@ -38,7 +38,9 @@ import Testing
         let passwords: [String] = ["", "256", "257", "4096", "1", "4", "5"].map { console.ask("ACL GENPASS \($0)") }
         expectEqual(passwords.map(\.count), [64, 64, 65, 1024, 1, 1, 2])
         #expect(passwords.joined().allSatisfy { $0.isHexDigit })
-        #expect(Set(passwords.prefix(4).map { $0.prefix(64) } + [passwords[3].suffix(64)]).count == 5)
+        var blocks: [Substring] = passwords[..<4].map { $0.prefix(64) }
+        blocks.append(passwords[3].suffix(64))
+        #expect(Set(blocks).count == 5)
     }
 
     @Test func denialsAreLoggedAndCountedByKind() throws {
