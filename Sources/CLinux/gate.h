@@ -10,7 +10,8 @@
 
 /// Forks a child that executes `arguments` once it reads a byte from the socket `gate[1]`, and exits if `gate[0]` is closed
 /// first. The child gets its own session and default signal handling, and appends its output to the file `log`. If it can't
-/// execute the program, it writes errno to the socket.
+/// execute the program, it writes errno to the socket. Until it executes or exits, it shares the caller's flock(2) locks, so they
+/// stay held even if the caller is killed.
 static inline pid_t coracle_fork_gated(char *const *arguments, char *const *environment, const char *log, const int *gate) {
     pid_t child = fork();
     if (child != 0) return child;

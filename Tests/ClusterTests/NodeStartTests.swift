@@ -43,6 +43,11 @@ extension ClusterTests {
             try eventually("kvctl has a child") { try processes().count == 2 }
             tool.kill()
             try expectNoProcessIsLeft()
+            // An exiting process loses its arguments before it releases its locks.
+            let lock = open("\(cluster.data)/cluster.lock", O_RDWR | O_CLOEXEC)
+            try eventually("the lock is free") { flock(lock, LOCK_EX | LOCK_NB) == 0 }
+            flock(lock, LOCK_UN)
+            close(lock)
             unlink(temporary)
             try expectThatNodeOneStarts()
         }
@@ -65,9 +70,10 @@ extension ClusterTests {
             try expectThatNodeOneStarts()
         }
 
-        @Test func aNodeThatAnotherKvctlStartsMeanwhileKeepsItsPidFile() throws {
-            // `cluster up` reads the pid files in order, so it finds node 1 stopped and then blocks on this FIFO.
-            let (first, last) = ("\(cluster.data)/node-1.pid", "\(cluster.data)/node-3.pid")
+        /// Runs `change` after `cluster up` has read cluster.json and found node 1 stopped, and expects kvctl to give up.
+        private func expectUpToFail(after change: () throws -> Void) throws {
+            // kvctl reads the pid files in order, and blocks on this FIFO.
+            let last = "\(cluster.data)/node-3.pid"
             try #require(unlink(last) == 0 && mkfifo(last, 0o644) == 0)
             let errors = "\(cluster.place.path)/errors"
             let tool = try ChildProcess([Programs.tool, "--data", cluster.data, "cluster", "up", "--detach"], errors: errors)
@@ -76,15 +82,40 @@ extension ClusterTests {
                 fifo = open(last, O_WRONLY | O_NONBLOCK | O_CLOEXEC)
                 return fifo >= 0
             }
-            // It stands for a node that has not bound its ports yet.
-            let node = try ChildProcess(["sleep", "600"], errors: "/dev/null")
-            let startTicks = try String(contentsOfFile: "/proc/\(node.id)/stat", encoding: .utf8).split(separator: " ")[21]
-            try "\(node.id) \(startTicks)\n".write(toFile: first, atomically: true, encoding: .utf8)
+            try change()
             unlink(last)
             close(fifo)
             #expect(try tool.wait(within: .seconds(60)) == .exited(1))
-            #expect(TemporaryDirectory.tail(errors).contains("another kvctl has started node 1 meanwhile"))
+            #expect(TemporaryDirectory.tail(errors).contains("another kvctl has changed the cluster meanwhile"))
+        }
+
+        @Test func upKeepsThePidFileOfANodeThatStartedMeanwhile() throws {
+            // `sleep` stands in for a node that has not bound its ports yet.
+            let node = try ChildProcess(["sleep", "600"], errors: "/dev/null")
+            let startTicks = try String(contentsOfFile: "/proc/\(node.id)/stat", encoding: .utf8).split(separator: " ")[21]
+            try expectUpToFail {
+                try "\(node.id) \(startTicks)\n".write(toFile: "\(cluster.data)/node-1.pid", atomically: true, encoding: .utf8)
+            }
             #expect(try cluster.nodes()[1]?["pid"] as? Int == Int(node.id))
+        }
+
+        @Test func upKeepsAClusterFileThatChangedMeanwhile() throws {
+            let path = "\(cluster.data)/cluster.json"
+            let changed = try String(contentsOfFile: path, encoding: .utf8).replacing("1048576", with: "2097152")
+            try expectUpToFail { try changed.write(toFile: path, atomically: true, encoding: .utf8) }
+            #expect(try String(contentsOfFile: path, encoding: .utf8) == changed)
+            try cluster.expect("cluster", "down")
+        }
+
+        @Test func startLooksForTheNodeOnlyUnderTheLock() throws {
+            try cluster.expect("cluster", "start", "1")
+            #expect(try cluster.state(1) == "running")
+            let lock = open("\(cluster.data)/cluster.lock", O_RDWR | O_CLOEXEC)
+            defer { close(lock) }
+            try #require(flock(lock, LOCK_EX) == 0)
+            let refused = try cluster.run("cluster", "start", "1")
+            #expect(refused.errors.contains("another kvctl is starting or stopping nodes"), "\(refused)")
+            try cluster.expect("cluster", "down")
         }
     }
 }

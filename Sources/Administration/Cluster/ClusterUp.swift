@@ -11,7 +11,9 @@ struct ClusterUp {
     private let cluster: ClusterFile
     /// What to store in `cluster.json`: `cluster` without the options that apply only to this start.
     private var stored: ClusterFile
-    private let isNew: Bool
+    /// `cluster.json` as this command first read it.
+    private let found: ClusterFile?
+    private var isNew: Bool { found == nil }
     private var processes: [Int: NodeProcess] = [:]
     /// The nodes that this command starts.
     private var starting: [ClusterFile.Node] = []
@@ -34,7 +36,8 @@ struct ClusterUp {
             peerPort: values[ifGiven: Tool.peerPort], httpPort: values[ifGiven: Tool.httpPort],
             clusterPort: values[ifGiven: Tool.clusterPort], sentinelPort: values[ifGiven: Tool.sentinelPort],
             logLevel: values[ifGiven: Tool.logLevel]?.rawValue, options: options.isEmpty ? nil : options)
-        if var present = try directory.fileIfPresent() {
+        found = try directory.fileIfPresent()
+        if var present = found {
             try present.requireSize(of: request, in: directory.path)
             try present.move(to: request)
             stored = present
@@ -42,11 +45,9 @@ struct ClusterUp {
             present.logLevel = request.logLevel ?? present.logLevel
             present.options = request.options ?? present.options
             cluster = present
-            isNew = false
         } else {
             cluster = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
             stored = cluster
-            isNew = true
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
                     "'\(directory.directory(of: node))' exists but there is no cluster.json: a restore was interrupted or the file was lost. "
@@ -90,8 +91,9 @@ struct ClusterUp {
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         for node in starting { try cluster.requireFreeListeners(of: node) }
         try makeDirectory(directory.path)
-        let lock = try directory.lock(toStart: starting)
-        if try directory.fileIfPresent() != stored { try directory.write(stored) }
+        let lock = try directory.lock()
+        try requireNoChange()
+        if found != stored { try directory.write(stored) }
         stop = StopSignals()
         do throws(Failure) {
             for node in starting { processes[node.id] = try directory.start(node, in: cluster, server: server) }
@@ -132,6 +134,13 @@ struct ClusterUp {
             throw error
         }
         return values[Tool.detach] ? 0 : supervise()
+    }
+
+    /// Repeats the checks under the lock. Overwriting a newer `cluster.json` or pid file would hide running nodes from kvctl.
+    private func requireNoChange() throws(Failure) {
+        if try directory.fileIfPresent() != found || starting.contains(where: { directory.process(of: $0) != nil }) {
+            throw Failure("another kvctl has changed the cluster meanwhile; see '\(directory.tool) cluster status'")
+        }
     }
 
     /// A shard that starts empty gets another identity, and the other shards never accept it.

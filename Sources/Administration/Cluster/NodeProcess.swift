@@ -149,24 +149,14 @@ extension ClusterDirectory {
         ] + cluster.peerOptions(of: node) + http + listeners + cluster.options
     }
 
-    /// Takes the directory's lock to start nodes that the caller has found stopped.
-    ///
-    /// - Throws: if one of them has started since. A second process would replace its pid file and then exit.
-    func lock(toStart nodes: [ClusterFile.Node]) throws(Failure) -> Int32 {
-        let descriptor: Int32 = try lock()
-        guard let node = nodes.first(where: { process(of: $0) != nil }) else { return descriptor }
-        close(descriptor)
-        throw Failure("another kvctl has started node \(node.id) meanwhile; see '\(tool) cluster status'")
-    }
-
-    /// Starts a node. The caller holds the directory's lock.
+    /// Starts a node. The caller holds the directory's lock, and has checked under it that the node is stopped.
     func start(_ node: ClusterFile.Node, in cluster: ClusterFile, server: String) throws(Failure) -> NodeProcess {
         // KVD_ variables configure one node. Here they would give all nodes the same ports, or another cluster's settings.
-        let child: GatedChild = try GatedChild(
+        var child: GatedChild = try GatedChild(
             "node \(node.id)", arguments: [server] + arguments(of: node, in: cluster),
             environment: processEnvironment().filter { !$0.hasPrefix("KVD_") }, log: logPath(of: node))
         guard let process = NodeProcess(id: child.id) else {
-            throw Failure("can't find the new process of node \(node.id) in /proc")
+            throw Failure("the new process of node \(node.id) was killed, or /proc is not mounted; check that and try again")
         }
         // The pid file comes first, because kvctl can neither see nor stop a node without one.
         try writeFile(processPath(of: node), Array(process.text.utf8))

@@ -121,13 +121,15 @@ enum ClusterCommands {
     /// `start N`: restarts a node and waits until it responds.
     static func start(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
+        // Report a missing cluster before the lock file is created.
+        _ = try directory.file()
+        let lock = try directory.lock()
+        defer { close(lock) }
         let cluster = try directory.file()
         let node = try node(values, cluster)
         if let (_, process) = try directory.running([node]).first {
             throw Failure("node \(node.id) is already \(process.state.rawValue) (pid \(process.id))")
         }
-        let lock = try directory.lock(toStart: [node])
-        defer { close(lock) }
         try ClusterUp.requireFreePorts(of: [node]) {
             "stop the program that uses it, or move the cluster to other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
         }
