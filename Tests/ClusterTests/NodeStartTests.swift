@@ -90,7 +90,7 @@ extension ClusterTests {
         }
 
         @Test func upKeepsThePidFileOfANodeThatStartedMeanwhile() throws {
-            // `sleep` stands in for a node that has not bound its ports yet.
+            // `sleep` simulates a node that has not bound its ports yet.
             let node = try ChildProcess(["sleep", "600"], errors: "/dev/null")
             let startTicks = try String(contentsOfFile: "/proc/\(node.id)/stat", encoding: .utf8).split(separator: " ")[21]
             try expectUpToFail {
