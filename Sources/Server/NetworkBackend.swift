@@ -63,8 +63,8 @@ package protocol NetworkSink: AnyObject {
     func notified(_ purpose: SocketPurpose)
 }
 
-/// The server's socket interface. It suits both readiness (epoll) and completion (io_uring): the backend reads by itself and
-/// reports bytes, and it sends on request from a buffer that the caller owns.
+/// The server's socket interface. The backend reads by itself and reports bytes, and it sends on request from a buffer that the
+/// caller owns.
 ///
 /// Used as a generic parameter, never as an existential, so that the event loop is specialised for its backend.
 package protocol NetworkBackend: AnyObject {

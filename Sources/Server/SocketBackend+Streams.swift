@@ -7,44 +7,41 @@ import Posix
 /// Reading, writing and closing.
 extension SocketBackend {
     /// Reads the available bytes, up to the connection's share of a turn.
-    func read<Sink: NetworkSink>(_ index: Int, sink: Sink) {
+    ///
+    /// - Parameter earlierBytes: the part of that share that has already been read.
+    func read<Sink: NetworkSink>(_ index: Int, after earlierBytes: Int = 0, sink: Sink) {
         check(slots[index].role == .open && slots[index].isReading, "only an open connection with reading enabled is read")
-        if slots[index].receiver != .epoll { return }
-        let socket = id(index)
-        slots[index].turn = turn
-        var total = 0
-        while true {
-            let count = recv(slots[index].descriptor, readBuffer, options.readBytes, 0)
-            statistics.reads += 1
-            if count > 0 {
-                total += count
-                statistics.bytesRead += UInt64(count)
-                sink.received(socket, ByteView(start: readBuffer, count: count))
-                if count < options.readBytes {
-                    // The end of the stream is handled in the next turn, after the replies to these bytes have been sent.
-                    if self.index(of: socket) == nil { return }
-                    if slots[index].isEnding { resume(index) } else if total < Ring.bufferBytes { enterRing(index) }
-                    return
-                }
-                if self.index(of: socket) == nil || slots[index].role != .open { return }
-                if !slots[index].isReading { return }
-                if total >= options.turnBytesMax {
-                    resume(index)
-                    return
-                }
-                continue
-            }
-            if count == 0 {
-                slots[index].isReading = false
-                if !sink.inputEnded(socket) { end(index, reason: nil, sink: sink) }
-                return
-            }
-            let code = coracle_errno()
-            if code == EAGAIN { return }
-            if code == EINTR { continue }
-            end(index, reason: errorText(code), sink: sink)
-            return
+        var total: Int = earlierBytes
+        while total < options.turnBytesMax {
+            let count: Int = recv(slots[index].descriptor, readBuffer, options.readBytes, 0)
+            if !report(count < 0 ? -Int(coracle_errno()) : count, in: readBuffer, of: index, sink: sink) { return }
+            total += max(0, count)
         }
+        resume(index)
+    }
+
+    /// Handles the result of one receive: a byte count, or a negative error number. Returns whether to receive again.
+    @inline(__always)
+    func report<Sink: NetworkSink>(_ result: Int, in buffer: UnsafeRawPointer, of index: Int, sink: Sink) -> Bool {
+        statistics.reads += 1
+        slots[index].turn = turn
+        if result > 0 {
+            let socket: SocketID = id(index)
+            statistics.bytesRead += UInt64(result)
+            sink.received(socket, ByteView(start: buffer, count: result))
+            if self.index(of: socket) == nil { return false }
+            if result == options.readBytes { return slots[index].role == .open && slots[index].isReading }
+            // The end of the stream is handled in the next turn, after the replies to these bytes have been sent.
+            if slots[index].isEnding { resume(index) }
+        } else if result == 0 {
+            slots[index].isReading = false
+            if !sink.inputEnded(id(index)) { end(index, reason: nil, sink: sink) }
+        } else if result == -Int(EINTR) {
+            return true
+        } else if result != -Int(EAGAIN) {
+            end(index, reason: errorText(Int32(-result)), sink: sink)
+        }
+        return false
     }
 
     /// Closes a connection that the remote end closed or that failed, and reports it.
@@ -108,8 +105,7 @@ extension SocketBackend {
 
     package func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer) {
         guard let index = index(of: socket), slots[index].role == .open else { return }
-        // This runs on another thread, so it must not update statistics or close the socket. The statistics and the ring belong
-        // to the owner's thread.
+        // This runs on another thread, so it must not update statistics or close the socket.
         buffer.consume(max(0, Glibc.send(slots[index].descriptor, buffer.view.start, buffer.count, coracle_msg_nosignal())))
     }
 
@@ -136,12 +132,8 @@ extension SocketBackend {
     package func setReading(_ socket: SocketID, enabled: Bool) {
         guard let index = index(of: socket), slots[index].role == .open, slots[index].isReading != enabled else { return }
         slots[index].isReading = enabled
-        if enabled {
-            // Edges may have been ignored while reading was paused.
-            resume(index)
-        } else {
-            leaveRing(index)
-        }
+        // Edges may have been ignored while reading was paused.
+        if enabled { resume(index) }
     }
 
     package func close(_ socket: SocketID) {
@@ -155,7 +147,6 @@ extension SocketBackend {
             return
         }
         slots[index].role = .closing
-        leaveRing(index)
         setDeadline(index, deadline)
         discard(index)
     }

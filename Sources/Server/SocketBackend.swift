@@ -5,19 +5,19 @@ import Node
 import Posix
 
 /// Sockets with edge-triggered epoll. Each is registered once, so neither a short write nor a paused reader costs another system
-/// call. A read that does not fill the buffer has drained the socket (epoll(7)), so there is one `recv` per readable connection
+/// call. A read that does not fill the buffer has drained the socket (epoll(7)), so there is one receive per readable connection
 /// and turn.
 ///
 /// An edge is reported only once. A connection that used up its share of the turn, or that hung up after the bytes just
 /// delivered, is therefore kept in `unfinished` and read again in the next turn without waiting.
 ///
-/// If `Options.mode` selects io_uring, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
+/// With io_uring, one system call makes the receives or sends of many connections (`SocketBackend+Ring`).
 package final class SocketBackend: NetworkBackend {
     /// Sizes and timeouts.
     package struct Options: Sendable {
         /// Whether io_uring is used.
         package var mode: NetworkMode
-        /// The size of one read. One buffer serves all connections.
+        /// The size of one read. All connections share the buffers.
         package var readBytes = 64 << 10
         /// Approximate limit on the bytes read from one connection in one turn.
         package var turnBytesMax = 1 << 20
@@ -32,7 +32,10 @@ package final class SocketBackend: NetworkBackend {
         /// Descriptors from this number up are reserved for files (`DescriptorBudget`).
         package var descriptorCeiling: Int32
 
-        package init(mode: NetworkMode = .epoll, descriptorCeiling: Int32 = .max) {
+        /// The distance between the buffers of a batch. With a power of two, they would all start in the same CPU cache sets.
+        var readStride: Int { readBytes + 256 }
+
+        package init(mode: NetworkMode = .auto, descriptorCeiling: Int32 = .max) {
             self.mode = mode
             self.descriptorCeiling = descriptorCeiling
         }
@@ -56,9 +59,6 @@ package final class SocketBackend: NetworkBackend {
         var isEnding = false
         /// The turn in which the socket was last read.
         var turn: UInt64 = 0
-        /// Bytes that the ring received in that turn.
-        var turnBytes = 0
-        var receiver = Receiver.epoll
         /// The slot is in `queuedSends`.
         var isSending = false
         /// A send was short; the owner is notified when the socket is writable.
@@ -80,17 +80,13 @@ package final class SocketBackend: NetworkBackend {
     var timed: [SocketID] = []
     /// A spare descriptor, used to accept and refuse a connection when no other is left.
     var reserve: Int32
+    /// One buffer, or with io_uring one for each receive of a batch.
     let readBuffer: UnsafeMutableRawPointer
     let events: UnsafeMutablePointer<epoll_event>
     /// Whether the kernel supports timeouts in nanoseconds.
     private var hasNanosecondWait = true
     let ring: Ring?
-    /// Whether the ring is polling the epoll descriptor.
-    var isEpollWatched = false
-    /// Completions of receives that are not reported yet.
-    var receiveCompletions: [Ring.Completion] = []
     var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
-    var sendsInFlight = 0
     /// Reused by `deferPolling`.
     private var wakeDescriptors: [pollfd] = []
 
@@ -112,7 +108,7 @@ package final class SocketBackend: NetworkBackend {
         epoll = epoll_create1(coracle_epoll_cloexec())
         if epoll < 0 { throw .system(operation: "create an epoll instance", code: coracle_errno()) }
         reserve = open("/dev/null", O_RDONLY | O_CLOEXEC)
-        readBuffer = .allocate(byteCount: options.readBytes, alignment: 4096)
+        readBuffer = .allocate(byteCount: (ring == nil ? 1 : SocketBackend.receivesMax) * options.readStride, alignment: 4096)
         events = .allocate(capacity: options.eventsMax)
     }
 
@@ -129,20 +125,19 @@ package final class SocketBackend: NetworkBackend {
         unfinished.clear()
         for socket in deferredEvents { if let index = index(of: socket) { slots[index].isQueued = false } }
         let until = deferredEvents.isEmpty ? min(deadline, nextDeadline) : now
-        var count = 0
-        if let ring {
-            if wait(on: ring, until == .never ? nil : until - now) { count = try waitForEvents(until: now, now: now) }
-        } else {
-            count = try waitForEvents(until: until, now: now)
-        }
+        let count: Int = try waitForEvents(until: until, now: now)
         statistics.waits += 1
         turn += 1
         sink.woke()
-        let hasReceived = !receiveCompletions.isEmpty
-        if let ring { report(ring, to: sink) }
-        for position in 0..<count {
-            let event = events[position]
-            handle(SocketID(packed: event.data.u64), bits: event.events, sink: sink)
+        var position: Int = 0
+        while position < count {
+            if let ring, case let size = batchSize(at: position, before: count), size > 1 {
+                readBatch(at: position, size: size, with: ring, sink: sink)
+                position += size
+            } else {
+                handle(SocketID(packed: events[position].data.u64), bits: events[position].events, sink: sink)
+                position += 1
+            }
         }
         for socket in deferredEvents {
             guard let index = index(of: socket), slots[index].role == .open else { continue }
@@ -150,12 +145,11 @@ package final class SocketBackend: NetworkBackend {
             if slots[index].isReading && slots[index].turn != turn { read(index, sink: sink) }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
-        return count > 0 || hasReceived || !deferredEvents.isEmpty
+        return count > 0 || !deferredEvents.isEmpty
     }
 
     package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
-        if !unfinished.isEmpty || !receiveCompletions.isEmpty { return }
-        // The ring receives only inside a system call on it, so poll still sees a socket's pending bytes.
+        if !unfinished.isEmpty { return }
         wakeDescriptors.clear()
         wakeDescriptors.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
         for socket in sockets {
@@ -273,7 +267,6 @@ package final class SocketBackend: NetworkBackend {
     /// Closes the slot's descriptor, which also removes it from epoll, and frees the slot.
     func release(_ index: Int) {
         check(slots[index].role != .free, "a slot is released once")
-        leaveRing(index)
         if slots[index].role != .notifier { Glibc.close(slots[index].descriptor) }
         slots[index].role = .free
         slots[index].descriptor = -1

@@ -192,7 +192,7 @@ extension Options {
             + "if a file would take more than a minute, or if memory is short.",
         problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let network = Option<NetworkMode>(
-        "network", default: .epoll, placeholder: "mode",
+        "network", default: .auto, placeholder: "mode",
         help: "The network backend. 'auto' uses io_uring if the kernel (6.1 or newer) allows it, and epoll otherwise.")
     private static let diskMode = Option<DiskMode>(
         "disk-mode", default: .auto, placeholder: "mode",

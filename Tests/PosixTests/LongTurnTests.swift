@@ -8,7 +8,7 @@ import Testing
 
 /// Periods in which the event loop doesn't poll its sockets: deferred client polling, and turns blocked by a script.
 @Suite struct LongTurnTests {
-    /// A server with one client and one peer. Both have sent data, so they use io_uring where it is available.
+    /// A server with one client and one peer. Both have sent data.
     private func start(_ mode: NetworkMode, _ options: ServerOptions = ServerOptions()) throws -> (
         Harness, client: TestClient, peer: TestClient
     ) {

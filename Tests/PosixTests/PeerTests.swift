@@ -16,7 +16,7 @@ import Testing
         return options
     }
 
-    /// A port that refuses connections. One that was just closed could be reused, or still be open while io_uring cancels its accept.
+    /// A port that refuses connections. One that was just closed could be reused.
     private let refusing: BoundSocket
 
     init() throws { refusing = try BoundSocket(SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)) }

@@ -11,9 +11,8 @@ extension NetworkMode {
     static let available: [NetworkMode] = (try? Ring()) == nil ? [.epoll] : [.epoll, .ring]
 }
 
-/// Connections that move to io_uring and back to epoll. `ClientTests` covers the behaviour that both modes share.
+/// Batches of receives and sends. `ClientTests` covers the behaviour that both modes share.
 @Suite(.enabled(if: NetworkMode.available.contains(.ring))) struct RingTests {
-    /// Connects a client whose input is received through io_uring.
     private func connect(_ harness: Harness) throws -> TestClient {
         let client = try TestClient(port: harness.clientPort)
         client.send("x")
@@ -22,8 +21,26 @@ extension NetworkMode {
         return client
     }
 
-    private func inRing(_ harness: Harness) -> Int {
-        harness.server.backend.lower.slots.count { $0.role == .open && $0.receiver == .ring }
+    @Test func eachRequestHasItsOwnResultAndNoneWaits() throws {
+        let ring = try Ring()
+        var pair: [Int32] = [0, 0]
+        try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &pair) == 0)
+        defer { close(pair[1]) }
+        let (output, input) = (ByteBuffer(), UnsafeMutableRawPointer.allocate(byteCount: 8, alignment: 1))
+        defer { input.deallocate() }
+        output.append(Array("abc".utf8))
+        // Enough rounds for the queues to wrap around in the middle of a batch.
+        for _ in 0..<Ring.capacity {
+            ring.receive(pair[1], into: input, count: 8)
+            ring.send(pair[0], output.view)
+            ring.receive(pair[1], into: input, count: 8)
+            #expect(ring.execute().prefix(3) == [-EAGAIN, 3, 3])
+        }
+        #expect(ByteView(start: input, count: 3).text == "abc")
+        close(pair[0])
+        ring.send(pair[1], output.view)
+        ring.receive(pair[1], into: input, count: 8)
+        #expect(ring.execute().prefix(2) == [-EPIPE, 0])
     }
 
     @Test func bytesKeepTheirOrderThroughPausesAndFloods() throws {
@@ -32,7 +49,6 @@ extension NetworkMode {
         var random = RandomGenerator(seed: 1)
         let source = (0..<600_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         var sent = [[UInt8]](repeating: [], count: 4)
-        var counts = Set<Int>()
         for step in 0..<600 {
             let number = Int(random.next() % 4)
             let piece = source[step...].prefix(step % 40 == 0 ? 500_000 : 1 + Int(random.next() % 9000))
@@ -40,7 +56,6 @@ extension NetworkMode {
             let change = (ConnectionID(1 + random.next() % 4), enabled: random.next() % 4 != 0)
             harness.wish { $0.reading.append(change) }
             if step % 3 == 0 { try harness.turns(1) }
-            counts.insert(inRing(harness))
         }
         harness.wish { $0.reading += (1...4).map { (ConnectionID($0), enabled: true) } }
         try harness.turn(until: "all is echoed") {
@@ -48,26 +63,37 @@ extension NetworkMode {
             return zip(clients, sent).allSatisfy { $0.received.count >= $1.count }
         }
         #expect(zip(clients, sent).allSatisfy { $0.received == $1 })
-        #expect(counts.count > 2, "connections moved to io_uring and back")
     }
 
-    @Test func inputBeyondTheRingsBuffersIsNotLost() throws {
-        let harness = try Harness(.ring)
-        let clients = try (0..<300).map { _ in try connect(harness) }
-        #expect(inRing(harness) == 300)
-        let text = String(repeating: "y", count: 3 * Ring.bufferBytes)
+    /// More clients than one batch of receives or sends holds, with less input than one read, exactly as much, and more.
+    @Test func eachClientOfABatchGetsItsOwnBytesBack() throws {
+        var backend = SocketBackend.Options()
+        backend.readBytes = 4096
+        let harness = try Harness(.ring, backend: backend)
+        let clients = try (0..<Ring.capacity + 44).map { _ in try connect(harness) }
+        let texts = clients.indices.map { String(repeating: "\(1000 + $0)", count: [1, 1024, 2500][$0 % 3]) }
+        for (client, text) in zip(clients, texts) { #expect(client.send(text) == text.utf8.count) }
+        try harness.turn(until: "all is echoed") { zip(clients, texts).allSatisfy { $0.text == $1 } }
+    }
+
+    @Test func aBatchCountsTowardsAClientsShareOfTheTurn() throws {
+        var backend = SocketBackend.Options()
+        (backend.readBytes, backend.turnBytesMax) = (4096, 8192)
+        let harness = try Harness(.ring, backend: backend)
+        let clients = try (0..<2).map { _ in try connect(harness) }
+        let text = String(repeating: "y", count: 20_000)
         for client in clients { #expect(client.send(text) == text.utf8.count) }
         try harness.turn(until: "all is echoed") { clients.allSatisfy { $0.text == text } }
+        #expect(harness.handler.turnBytesMost == 8192)
     }
 
-    @Test(arguments: [false, true]) func aCloseCancelsTheReceiveAndEndsTheConnection(afterOutput: Bool) throws {
+    @Test func aHalfClosedClientAmongOthersIsAnsweredAndClosed() throws {
         let harness = try Harness(.ring)
-        let client = try connect(harness)
-        #expect(inRing(harness) == 1)
-        harness.wish { $0.closeClients.append((ConnectionID(1), afterOutput: afterOutput)) }
-        try harness.turn(until: "the client sees the close") { client.text.isEmpty && client.hasEnded }
-        _ = try connect(harness)
-        #expect(harness.handler.closes(of: 1) == 1)
+        let clients = try (0..<5).map { _ in try connect(harness) }
+        for client in clients { client.send("abc") }
+        clients[2].endSending()
+        try harness.turn(until: "all are answered") { clients.allSatisfy { $0.text == "abc" } && clients[2].hasEnded }
+        #expect(clients.count(where: \.hasEnded) == 1)
     }
 
     @Test func aPausedClientIsReadCompletelyWhenItResumes() throws {
@@ -94,13 +120,13 @@ extension NetworkMode {
         #expect(client.text == "A")
     }
 
-    /// As in many containers, a seccomp filter makes io_uring_setup fail with EPERM.
-    @Test func autoModeFallsBackToEpollWhenIOUringIsForbidden() async {
-        await #expect(processExitsWith: .success) {
+    /// As in many containers, a seccomp filter makes io_uring_setup (425) or io_uring_enter (426) fail with EPERM.
+    @Test(arguments: [425, 426] as [UInt64]) func autoModeFallsBackToEpollWhenIOUringIsForbidden(call: UInt64) async {
+        await #expect(processExitsWith: .success) { [call = call as UInt64] in
             typealias Control = @convention(c) (Int32, UInt, UnsafeRawPointer?, UInt, UInt) -> Int32
             let control = unsafeBitCast(try #require(dlsym(nil, "prctl")), to: Control.self)
-            // Load the system call number; fail if it is 425 (io_uring_setup), otherwise allow.
-            let filter: [UInt64] = [0x20, 425 << 32 | 0x0100_0015, 0x0005_0001 << 32 | 0x06, 0x7FFF_0000 << 32 | 0x06]
+            // Load the system call number; fail if it is the forbidden one, otherwise allow.
+            let filter: [UInt64] = [0x20, call << 32 | 0x0100_0015, 0x0005_0001 << 32 | 0x06, 0x7FFF_0000 << 32 | 0x06]
             let (noNewPrivileges, seccomp): (Int32, Int32) = (38, 22)
             let isSet = filter.withUnsafeBytes {
                 control(noNewPrivileges, 1, nil, 0, 0) == 0

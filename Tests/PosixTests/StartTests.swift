@@ -101,7 +101,7 @@ import Testing
         #expect(outcome.output.contains("--id"))
     }
 
-    @Test(arguments: [[], ["--network", "auto"]]) func ioUringIsUsedOnlyOnRequest(more: [String]) throws {
+    @Test(arguments: [[], ["--network", "epoll"]]) func ioUringIsUsedUnlessItIsTurnedOff(more: [String]) throws {
         let temporary = try TemporaryDirectory()
         let node = try Running(arguments(temporary.path, more))
         let line = try #require(try node.wait(for: ", peers on").components(separatedBy: "serves clients on 127.0.0.1:").last)
@@ -109,7 +109,7 @@ import Testing
         client.send("INFO server\r\n")
         var input = pollfd(fd: client.descriptor, events: Int16(POLLIN), revents: 0)
         try #require(poll(&input, 1, 30_000) == 1)
-        let expected: NetworkMode = !more.isEmpty && NetworkMode.available.contains(.ring) ? .ring : .epoll
+        let expected: NetworkMode = more.isEmpty && NetworkMode.available.contains(.ring) ? .ring : .epoll
         #expect(client.text.contains("multiplexing_api:\(expected.rawValue)"), "\(client.text)")
         kill(node.process.processIdentifier, SIGTERM)
         #expect(node.outcome().code == 0)
