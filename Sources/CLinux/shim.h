@@ -81,6 +81,9 @@ static inline int coracle_get_scheduling(struct coracle_scheduling *settings) {
 
 static inline int coracle_set_scheduling(struct coracle_scheduling *settings) { return (int)syscall(SYS_sched_setattr, 0L, settings, 0L); }
 
+static inline int coracle_get_timer_slack(void) { return prctl(PR_GET_TIMERSLACK, 0L, 0L, 0L, 0L); }
+static inline int coracle_set_timer_slack(unsigned long nanoseconds) { return prctl(PR_SET_TIMERSLACK, nanoseconds, 0L, 0L, 0L); }
+
 static inline int coracle_has_seccomp_filter(void) { return prctl(PR_GET_SECCOMP, 0L, 0L, 0L, 0L) > 0; }
 
 // Bits and flags as plain numbers: the importer makes enumerations of some and loses others.

@@ -76,6 +76,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var refusedSinceReport = 0
     var lastRefusalReport: Instant?
     private var isFirstTurn = true
+    /// When the sockets were last polled.
+    private var polledAt: Instant = Instant(nanoseconds: 0)
     /// Consecutive turns that neither waited nor had any event.
     private var emptyTurns = 0
     /// When the process statistics are next updated.
@@ -148,8 +150,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             let isIdling = emptyTurns >= options.emptyTurnsMax
             var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
             if wake > asked, handler.canDeferClientPolling {
-                backend.deferPolling(
-                    for: min(wake - asked, options.pollDeferralTime), wakingFor: peers.values, and: disk.descriptor)
+                let next: Instant = min(wake, polledAt + options.pollInterval)
+                if next > asked { backend.deferPolling(for: next - asked, wakingFor: peers.values, and: disk.descriptor) }
                 until = asked
             }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
@@ -215,6 +217,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Starts a turn: delivers disk completions and carried-over events before any socket event.
     package func woke() {
         now = SystemClock.now()
+        polledAt = now.instant
         do throws(DiskFailure) {
             _ = try deliverFinished()
         } catch {
@@ -342,9 +345,9 @@ package struct ServerOptions: Sendable {
     package var drainTime = Nanoseconds.milliseconds(1000)
     /// Timeout of a graceful shutdown.
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
-    /// The longest time that client polling is deferred while the node allows it. After a longer time, reading the
+    /// The time between two polls of the clients while the node lets the server defer them. After a longer time, reading the
     /// backlog would delay the next entry.
-    package var pollDeferralTime = Nanoseconds.microseconds(100)
+    package var pollInterval: Nanoseconds = .microseconds(100)
     /// The interval and maximum duration of busy keepalives. A node whose turn takes longer may be hung and should be replaced as
     /// leader.
     package var busyKeepaliveInterval = Nanoseconds.milliseconds(25)

@@ -37,6 +37,7 @@ struct Startup {
             let server = try start()
             hugePages?.start(memoryLimit: memoryLimit ?? 0)
             SchedulerSlice.shorten()
+            TimerSlack.shorten()
             return code(of: server.runNode())
         } catch let error as StorageError {
             logger.log(.error, "can't start: \(error); \(advice(on: error))")
