@@ -5,10 +5,15 @@ import RESP
 /// Decides whether the leader waits for more commands before it proposes a small entry (docs/internals/write-path.md).
 ///
 /// Clients that wait for each reply return in groups, and tend to split into more and smaller groups than are needed to keep the
-/// followers busy. Each entry costs a message and an fsync per replica, so a short wait that evens out their sizes is cheaper.
+/// followers busy. Each entry costs a message and an fsync per replica, so the delay aims at two groups: one is being replicated
+/// while the other sends its next commands.
 struct CommitDelay {
-    /// After a smaller entry, too few clients can be expected to return.
+    /// After a smaller entry the leader is not busy, and a delay would only add latency.
     private static let commandsMin: Int = 8
+    /// The share of the outstanding commands that an entry waits for. Above half, the groups could not alternate.
+    private static let targetPercent: Int = 45
+    /// The target loses one part in this many with each entry.
+    private static let decay: Int = 64
 
     private struct Contents {
         var commands: Int = 0
@@ -18,6 +23,8 @@ struct CommitDelay {
 
     private var previous: Contents = Contents()
     private var next: Contents = Contents()
+    /// How many commands an entry waits for, in hundredths so that a small target decays too.
+    private var target: Int = 0
     /// When the previous entry was proposed; nil once the replication window has opened again.
     private var proposedAt: Instant?
     private var endsAt: Instant = Instant(nanoseconds: 0)
@@ -38,21 +45,25 @@ struct CommitDelay {
     }
 
     mutating func proposed(at now: Instant) {
+        // If the expected commands have not come, later entries don't wait for as many.
+        if next.commands < target / 100 { target = 100 * next.commands }
         previous = exchange(&next, with: Contents())
         (proposedAt, endsAt) = (now, now)
     }
 
     var awaitsWindow: Bool { proposedAt != nil }
 
-    /// Starts the delay. It lasts at most half as long as the previous entry was in flight, so it shrinks on faster hardware.
+    /// Starts the delay. It lasts at most twice as long as the previous entry was in flight, so it shrinks on faster hardware.
     mutating func windowOpened(at now: Instant, limit: Nanoseconds) {
         guard let start = proposedAt.take() else { return }
-        endsAt = now + min(limit, Nanoseconds((now - start).rawValue / 2))
+        endsAt = now + min(limit, Nanoseconds((now - start).rawValue * 2))
+        let outstanding: Int = previous.commands + next.commands
+        target = max(outstanding * CommitDelay.targetPercent, target - target / CommitDelay.decay)
     }
 
     /// Until when the next entry waits for more commands; nil if it does not.
     func end(after now: Instant) -> Instant? {
         guard now < endsAt, previous.commands >= CommitDelay.commandsMin, previous.hasQueued || next.hasQueued else { return nil }
-        return 4 * next.commands < 3 * previous.commands ? endsAt : nil
+        return next.commands < target / 100 ? endsAt : nil
     }
 }

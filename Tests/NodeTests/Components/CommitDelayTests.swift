@@ -39,15 +39,43 @@ import Testing
         return turn()
     }
 
-    @Test func anEntryWaitsForThreeQuartersOfThePreviousOne() {
-        #expect(!replicate(20, queued: 3))
-        #expect(!turn(commands: 11) && bench.entries.isHeldBack && !bench.entries.canRelease)
+    @Test func anEntryWaitsForAlmostHalfOfTheOutstandingCommands() {
+        #expect(!replicate(37, queued: 3))
+        #expect(!turn(commands: 14) && bench.entries.isHeldBack && !bench.entries.canRelease)
         #expect(turn(commands: 1))
         #expect(bench.entries.activeDeadline == .never)
     }
 
-    @Test(arguments: [(60, 30), (600, 300), (5000, 500)] as [(UInt64, UInt64)])
-    func theDelayIsHalfARoundTripUpToItsLimit(roundTrip: UInt64, delay: UInt64) {
+    /// With a target relative to the previous entry, each entry could be smaller than the one before.
+    @Test func theTargetOutlastsSmallerEntriesAndThenDecays() throws {
+        #expect(replicate(55, queued: 45))
+        let sizes: [Int] = try (0..<200).map { _ in
+            pass(600)
+            turn(commands: 1)
+            bench.acknowledgeLog()
+            return turn() ? 1 : try #require((2...100).first { _ in turn(commands: 1) })
+        }
+        #expect(sizes.prefix(4) == [44, 43, 42, 42])
+        #expect(sizes == sizes.sorted(by: >) && sizes.last == 1)
+    }
+
+    @Test func eachBurstDelaysOnlyOneEntry() {
+        for _ in 0..<3 {
+            #expect(!replicate(1000, queued: 10))
+            pass(500)
+            #expect(turn())
+            #expect(!turn(commands: 10))
+            pass(600)
+            bench.acknowledgeLog()
+            #expect(turn())
+            pass(600)
+            bench.acknowledgeLog()
+            turn()
+        }
+    }
+
+    @Test(arguments: [(60, 120), (200, 400), (5000, 500)] as [(UInt64, UInt64)])
+    func theDelayIsTwoRoundTripsUpToItsLimit(roundTrip: UInt64, delay: UInt64) {
         #expect(!replicate(8, queued: 1, microseconds: roundTrip))
         #expect(bench.entries.activeDeadline == now + .microseconds(delay))
         pass(delay - 1)
@@ -82,7 +110,7 @@ import Testing
     }
 
     @Test func forwardedCommandsCount() throws {
-        #expect(!replicate(8, queued: 5))
+        #expect(!replicate(9, queued: 5))
         let frame = try wireIntegers(bench.replica.raft.term.rawValue) + bench.batch("INCR n")
         frame.withView { _ = ForwardedBatch($0).map { bench.entries.add($0) } }
         #expect(turn())
