@@ -8,14 +8,16 @@
 //            A small batch waits for kvd's commit delay, but without its exception for a single client.
 //   confirm  A batch of reads waits for a round trip to one follower.
 //   lease    Reads are answered at once.
+// Like kvd, the leader batches its clients' receives and sends with io_uring if it is available.
 // Prints the ids of the three processes when it is ready. The followers exit with the leader.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <err.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/aio_abi.h>
+#include <linux/io_uring.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +31,7 @@
 #include <unistd.h>
 
 #define MUST(call) ({ long result_ = (long)(call); if (result_ < 0) err(1, "%s", #call); result_; })
-enum { BLOCK = 4096, READ = 256 << 10, RING = 16 << 20, SEGMENT = 64 << 20, SOCKETS = 256, PIPELINE = 256 };
+enum { BLOCK = 4096, READ = 256 << 10, RING = 16 << 20, SEGMENT = 64 << 20, CLIENT_READ = 64 << 10, SOCKETS = 256, PIPELINE = 256 };
 
 // The log is a stream of batches, each beginning with the position of its end. Positions only grow.
 static char *ring;
@@ -110,6 +112,42 @@ static void follow(int link) {
     }
 }
 
+// Non-blocking receives and sends of clients, executed together. A socket has at most one.
+static struct io_uring_sqe *calls, calls_without_uring[SOCKETS];
+static struct io_uring_params layout = {.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN};
+static char *queues;
+#define QUEUE(offset) ((unsigned *)(queues + layout.offset))
+static int uring, call_count;
+static long results[SOCKETS];
+
+static void open_uring(void) {
+    calls = calls_without_uring;
+    if ((uring = syscall(SYS_io_uring_setup, SOCKETS, &layout)) < 0) return;
+    queues = (char *)MUST(mmap(0, layout.sq_off.array + 4 * SOCKETS, PROT_READ | PROT_WRITE, MAP_SHARED, uring, 0));
+    calls = (void *)MUST(mmap(0, SOCKETS * sizeof *calls, PROT_READ | PROT_WRITE, MAP_SHARED, uring, IORING_OFF_SQES));
+}
+
+static void add_call(int operation, int socket, char *bytes, long count) {
+    calls[call_count++] = (struct io_uring_sqe){.opcode = operation, .fd = socket, .addr = (long)bytes, .len = count,
+                                                .msg_flags = MSG_DONTWAIT | MSG_NOSIGNAL, .user_data = socket};
+}
+
+static void execute_calls(void) {
+    if (uring < 0 || call_count < 2) {
+        for (struct io_uring_sqe *call = calls; call < calls + call_count; call++)
+            results[call->fd] = call->opcode == IORING_OP_RECV ? recv(call->fd, (void *)call->addr, call->len, call->msg_flags)
+                                                               : send(call->fd, (void *)call->addr, call->len, call->msg_flags);
+    } else {
+        for (int index = 0; index < call_count; index++) QUEUE(sq_off.array)[(*QUEUE(sq_off.tail))++ % SOCKETS] = index;
+        if (syscall(SYS_io_uring_enter, uring, call_count, call_count, IORING_ENTER_GETEVENTS, 0, 0) != call_count) err(1, "io_uring");
+        for (int index = 0; index < call_count; index++) {
+            struct io_uring_cqe *result = (struct io_uring_cqe *)QUEUE(cq_off.cqes) + (*QUEUE(cq_off.head))++ % layout.cq_entries;
+            results[result->user_data] = result->res;
+        }
+    }
+    call_count = 0;
+}
+
 // The requests of each client in a batch.
 struct batch { int total, last_socket, counts[SOCKETS]; };
 static char *replies;
@@ -118,8 +156,9 @@ static long reply_bytes;
 static void answer(struct batch *batch) {
     for (int socket = 0; batch->total && socket <= batch->last_socket; socket++) {
         if (batch->counts[socket] > PIPELINE) errx(1, "a pipeline is deeper than %d", PIPELINE);
-        if (batch->counts[socket]) send(socket, replies, batch->counts[socket] * reply_bytes, MSG_NOSIGNAL);
+        if (batch->counts[socket]) add_call(IORING_OP_SEND, socket, replies, batch->counts[socket] * reply_bytes);
     }
+    execute_calls();
     if (batch->total) *batch = (struct batch){0};
 }
 
@@ -127,7 +166,8 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
     static struct batch open, in_flight, committed;
     static long partial[SOCKETS];
     long sealed = 0, end = 8, batches = 0, due[2] = {0}, sent[2] = {0}, acknowledged[2] = {0};
-    long sent_at = 0, delay_end = 0, previous_total = 0, delay = 0;
+    long sent_at = 0, delay_end = 0, previous_total = 0, delay = 0, polled_at = 0;
+    double target = 0;
     int peer_poller = MUST(epoll_create1(0));
     watch(poller, listener, EPOLLIN);
     watch(peer_poller, notifier, EPOLLIN);
@@ -137,9 +177,17 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
         // Like kvd, don't wake up for clients while the next batch of writes can't be sent. The timeout is needed too:
         // an event can reach `peer_poller` before it reaches `poller`, and its edge is not repeated.
         int is_deferring = is_writing_mode && open.total;
-        if (is_deferring && delay > 0) ppoll(0, 0, &(struct timespec){0, MIN(delay, 100000)}, 0);
-        else if (is_deferring) epoll_wait(peer_poller, events, 3, 1);
+        long rest = is_deferring ? MIN(polled_at + 100000, delay > 0 ? delay_end : LONG_MAX) - nanoseconds() : 0;
+        if (rest > 0) MUST(syscall(SYS_epoll_pwait2, peer_poller, events, 3, &(struct timespec){0, rest}, 0, 0));
         int count = epoll_wait(poller, events, SOCKETS, is_deferring ? 0 : -1);
+        polled_at = nanoseconds();
+        // Each client gets the space of one request. More bytes overlap the next client's, which is harmless.
+        long first = end, stride = MIN(request_bytes, CLIENT_READ);
+        for (int index = 0; index < count; index++) {
+            int socket = events[index].data.fd, is_client = socket > links[1];
+            if (is_client) add_call(IORING_OP_RECV, socket, AT(first + index * stride), CLIENT_READ);
+        }
+        execute_calls();
         for (int index = 0; index < count; index++) {
             int socket = events[index].data.fd;
             if (socket == notifier) {
@@ -155,10 +203,11 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
                 if (bytes == 0) errx(1, "a follower has exited");
                 if (bytes > 0) acknowledged[socket == links[1]] = positions[bytes / 8 - 1];
             } else {
-                long bytes = events[index].events & EPOLLRDHUP ? -1 : receive(socket, end);
+                long bytes = events[index].events & EPOLLRDHUP ? -1 : MAX(results[socket], 0);
+                if (bytes == CLIENT_READ) bytes += MAX(receive(socket, end + bytes), 0);
                 if (bytes < 0) {
                     close(socket);
-                } else if (bytes >= 14 && !partial[socket] && !memcmp(AT(end), "*3\r\n$6\r\nCONFIG", 14)) {
+                } else if (bytes >= 14 && !partial[socket] && !memcmp(AT(first + index * stride), "*3\r\n$6\r\nCONFIG", 14)) {
                     // redis-benchmark asks for two parameters before it starts.
                     send(socket, "-ERR\r\n-ERR\r\n", 12, MSG_NOSIGNAL);
                 } else {
@@ -175,13 +224,16 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
         int copies = (!is_writing_mode || durable == sealed) + (acknowledged[0] == sealed) + (acknowledged[1] == sealed);
         if (in_flight.total && copies >= 2) {
             committed = in_flight, in_flight = (struct batch){0};
-            previous_total = is_writing_mode ? committed.total : 0;
-            if (previous_total >= 8) delay_end = nanoseconds(), delay_end += MIN((delay_end - sent_at) / 2, 500000);
+            previous_total = committed.total;
+            delay_end = polled_at + MIN(2 * (polled_at - sent_at), 500000);
+            target = MAX(0.45 * (previous_total + open.total), target - target / 64);
         }
-        delay = !in_flight.total && previous_total >= 8 && 4 * open.total < 3 * previous_total ? delay_end - nanoseconds() : 0;
+        int is_below_target = is_writing_mode && open.total < (int)target;
+        delay = !in_flight.total && previous_total >= 8 && is_below_target ? delay_end - polled_at : 0;
         // The second follower may lag by half of the ring.
         if (open.total && !in_flight.total && delay <= 0 && (!is_writing_mode || due[1] - acknowledged[1] < RING / 2)) {
             if (is_writing_mode) end = (end + BLOCK - 1) / BLOCK * BLOCK, sent_at = nanoseconds();
+            if (is_below_target) target = open.total;
             *(long *)AT(sealed) = due[0] = end;
             sealed = end, end += 8;
             if (is_writing_mode && (++batches % 64 == 0 || sealed - due[1] >= RING / 8)) due[1] = sealed;
@@ -201,6 +253,7 @@ int main(int count, char **arguments) {
     MUST(chdir(arguments[2]));
     // kvd's scheduler slice: a `struct sched_attr` with only its size, nice value and runtime set.
     if (prctl(PR_GET_SECCOMP) <= 0) syscall(SYS_sched_setattr, 0, (int[12]){48, [4] = nice(0), [6] = 300000}, 0);
+    prctl(PR_SET_TIMERSLACK, 1000);
     is_writing_mode = !strcmp(arguments[3], "write");
     int value_bytes = atoi(arguments[5]), on = 1, links[2], followers[2];
     char *reply = "+OK\r\n";
@@ -226,6 +279,7 @@ int main(int count, char **arguments) {
         }
     }
     open_log(0);
+    open_uring();
     for (int peer = 0; peer < 2; peer++) links[peer] = MUST(accept(listener, 0, 0));
     MUST(fcntl(listener, F_SETFL, O_NONBLOCK));
     dprintf(1, "%d %d %d\n", getpid(), followers[0], followers[1]);
