@@ -70,7 +70,7 @@ package final class BlockWriter: @unchecked Sendable {
     }
 
     private func open(_ name: FileName) throws(DiskFailure) -> OpenFile {
-        if let last = openFiles.last, last.name == name { return last }
+        if let last = openFiles.last, last.name.text == name.text { return last }
         if let position = openFiles.firstIndex(where: { $0.name == name }) {
             let file = openFiles.remove(at: position)
             openFiles.append(file)

@@ -76,7 +76,7 @@ package final class DiskQueue {
     private var unzeroed: [FileName: Bool] = [:]
     private var modeChooser: DiskModeChooser
     /// Finished operations, for the owner to take.
-    private var finished: [Finished] = []
+    private var finished: RingBuffer<Finished> = RingBuffer()
 
     /// Nil if the kernel or the file system does not support it, or the mode does not use it.
     private var asyncWriter: AsyncWriter?
@@ -160,12 +160,14 @@ package final class DiskQueue {
         }
     }
 
-    /// Returns all completed operations, in the order of completion.
-    package func takeFinished() throws(DiskFailure) -> [Finished] {
+    /// Collects the results of the kernel and the threads for `takeFinished`.
+    package func collect() throws(DiskFailure) {
         if let asyncWriter, asyncWriter.hasFinished, let (write, result) = asyncWriter.takeFinished() { try take(write, result) }
         for report in reports.takeAll() { try take(report) }
-        return exchange(&finished, with: [])
     }
+
+    /// The next completed operation, in the order of completion.
+    package func takeFinished() -> Finished? { finished.popFirst() }
 
     private func canBegin(_ action: DiskOperation.Action) -> Bool {
         if isChangingNames { return false }

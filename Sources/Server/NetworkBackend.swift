@@ -85,11 +85,13 @@ package protocol NetworkBackend: AnyObject {
     /// Sends and consumes what the socket accepts immediately. Errors are left for the next `send`. Another thread may call this
     /// while the owner's thread makes no calls.
     func sendImmediately(_ socket: SocketID, from buffer: ByteBuffer)
-    /// Queues a buffer that is about to be passed to `send`, so that one system call sends many. Until `sendQueued`, the caller
-    /// makes no other calls and leaves the buffer unchanged.
+    /// Queues a buffer if the backend can send many with one system call. Until `sendQueued`, the caller
+    /// makes no other calls, and keeps the buffer alive and unchanged.
     func queueSend(_ socket: SocketID, from buffer: ByteBuffer)
-    /// Sends and consumes as much of the queued buffers as possible. The caller then calls `send` for each to get its outcome.
-    func sendQueued()
+    /// Sends and consumes as much of the queued buffers as possible.
+    ///
+    /// - Returns: how many were sent completely. The caller passes the others to `send`, which reports their outcome.
+    func sendQueued() -> Int
     /// Whether the remote end has closed the connection or its sending side, even if that has not been reported yet.
     func hasEnded(_ socket: SocketID) -> Bool
     /// Whether the remote kernel has acknowledged all sent bytes except the last `rest`. It acknowledges nothing once its
@@ -106,9 +108,9 @@ package protocol NetworkBackend: AnyObject {
     /// Shuts down the sending side, then discards input until the remote end closes or `deadline` passes. Sent bytes thus arrive
     /// even if the remote end was still sending. No further events are reported.
     func closeGracefully(_ socket: SocketID, deadline: Instant)
-    /// Sleeps for at most `span`, until one of `sockets` is readable or the watched eventfd `descriptor` is signalled. Other
-    /// events are ignored. Reports nothing: the caller follows it with a non-blocking `wait`.
-    func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32)
+    /// Sleeps for at most `span`, until one of `sockets` is readable or a watched descriptor is signalled. The sockets of
+    /// earlier calls count too. Reports nothing: the caller follows it with a non-blocking `wait`.
+    func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>)
     /// Waits for events until `deadline` and reports them. Does not block if the deadline has passed.
     ///
     /// - Returns: whether there were any events.

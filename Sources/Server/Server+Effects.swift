@@ -12,8 +12,8 @@ extension Server {
         disk.submit(effects.disk)
         // The disk then works while the replies are sent.
         if disk.writesAsynchronously { try disk.advance() }
-        if effects.clientOutput.count > 1 { sendBatched() }
-        for connection in effects.clientOutput { sendOutput(of: connection) }
+        let areRepliesSent: Bool = effects.clientOutput.count > 1 && sendBatched()
+        if !areRepliesSent { for connection in effects.clientOutput { sendOutput(of: connection) } }
         for connection in effects.awaitArrival {
             // The process may have been paused since the sockets were read. A client that has closed meanwhile must not count as
             // having received its reply.
@@ -46,13 +46,16 @@ extension Server {
     // MARK: Output
 
     /// Batches the sends of all clients, except those whose progress `sendOutput` has to observe.
-    private func sendBatched() {
+    ///
+    /// - Returns: whether nothing is left for `sendOutput`.
+    private func sendBatched() -> Bool {
+        let (handler, backend): (Handler, Backend) = (handler, backend)
         for connection in effects.clientOutput where awaited[connection] == nil && closing[connection] == nil {
             if let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) {
                 backend.queueSend(socket, from: buffer)
             }
         }
-        backend.sendQueued()
+        return backend.sendQueued() == effects.clientOutput.count
     }
 
     func sendOutput(of connection: ConnectionID) {

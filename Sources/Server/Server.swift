@@ -151,7 +151,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
             if wake > asked, handler.canDeferClientPolling {
                 let next: Instant = min(wake, polledAt + options.pollInterval)
-                if next > asked { backend.deferPolling(for: next - asked, wakingFor: peers.values, and: disk.descriptor) }
+                if next > asked { backend.deferPolling(for: next - asked, wakingFor: peers.values) }
                 until = asked
             }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
@@ -199,10 +199,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
 
     /// Delivers finished disk operations to the node. False if there were none.
     private func deliverFinished() throws(DiskFailure) -> Bool {
-        let finished = try disk.takeFinished()
-        if finished.isEmpty { return false }
+        try disk.collect()
+        if !disk.hasFinished { return false }
         now = SystemClock.now()
-        for item in finished {
+        while let item = disk.takeFinished() {
             if let bytes = item.bytes {
                 deliver(.diskRead(number: item.number, bytes.buffer.view))
             } else if let reason = item.refusal {

@@ -15,7 +15,10 @@ extension SocketBackend {
 
     package func watch(_ descriptor: Int32, purpose: SocketPurpose) throws(PosixError) {
         // Edge-triggered: every signal is an edge, so the counter need not be read.
-        _ = try add(descriptor, role: .notifier, purpose: purpose, bits: coracle_epollin() | coracle_epollet())
+        let bits: UInt32 = coracle_epollin() | coracle_epollet()
+        let socket: SocketID = try add(descriptor, role: .notifier, purpose: purpose, bits: bits)
+        // After a failure, the signal is only reported a little later.
+        _ = makeUrgent(Int(socket.index), bits: bits)
     }
 
     /// Accepts pending connections, up to the limit per turn.

@@ -59,20 +59,27 @@ extension SocketBackend {
         else { return }
         slots[index].isSending = true
         ring.send(slots[index].descriptor, buffer.view)
-        queuedSends.append((index, buffer))
-        if queuedSends.count == Ring.capacity { sendQueued() }
+        queuedSends.append((index, .passUnretained(buffer)))
+        if queuedSends.count == Ring.capacity { executeSends() }
+    }
+
+    package func sendQueued() -> Int {
+        executeSends()
+        return exchange(&completeSends, with: 0)
     }
 
     /// Unsent bytes and errors are left to `send`, which finds the same full or broken socket.
-    package func sendQueued() {
+    private func executeSends() {
         guard let ring, !queuedSends.isEmpty else { return }
         for ((index, buffer), result) in zip(queuedSends, ring.execute()) {
             slots[index].isSending = false
             statistics.writes += 1
             if result <= 0 { continue }
             statistics.bytesWritten += UInt64(result)
-            if result < buffer.count { statistics.shortWrites += 1 }
-            buffer.consume(Int(result))
+            buffer._withUnsafeGuaranteedRef {
+                if result < $0.count { statistics.shortWrites += 1 } else { completeSends += 1 }
+                $0.consume(Int(result))
+            }
         }
         queuedSends.clear()
     }

@@ -61,6 +61,8 @@ package final class SocketBackend: NetworkBackend {
         var turn: UInt64 = 0
         /// The slot is in `queuedSends`.
         var isSending = false
+        /// The descriptor is in `urgentEpoll`.
+        var isUrgent: Bool = false
         /// A send was short; the owner is notified when the socket is writable.
         var isBlocked = false
         /// When a connect, a graceful close or a listener's pause times out.
@@ -70,6 +72,8 @@ package final class SocketBackend: NetworkBackend {
     let options: Options
     let statistics: DriverStatistics
     let epoll: Int32
+    /// A second epoll instance, with only the descriptors that end `deferPolling`.
+    private let urgentEpoll: Int32
     var slots: [Slot] = []
     var freeSlots: [Int] = []
     /// Slots to read in the next turn even without an event.
@@ -86,9 +90,9 @@ package final class SocketBackend: NetworkBackend {
     /// Whether the kernel supports timeouts in nanoseconds.
     private var hasNanosecondWait = true
     let ring: Ring?
-    var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
-    /// Reused by `deferPolling`.
-    private var wakeDescriptors: [pollfd] = []
+    var queuedSends: [(index: Int, buffer: Unmanaged<ByteBuffer>)] = []
+    /// How many queued buffers were sent completely since the last `sendQueued`.
+    var completeSends: Int = 0
 
     /// Creates a backend with no sockets.
     ///
@@ -107,6 +111,12 @@ package final class SocketBackend: NetworkBackend {
         statistics.network = (ring == nil ? NetworkMode.epoll : .ring).rawValue
         epoll = epoll_create1(coracle_epoll_cloexec())
         if epoll < 0 { throw .system(operation: "create an epoll instance", code: coracle_errno()) }
+        urgentEpoll = epoll_create1(coracle_epoll_cloexec())
+        if urgentEpoll < 0 {
+            let code: Int32 = coracle_errno()
+            Glibc.close(epoll)
+            throw .system(operation: "create an epoll instance", code: code)
+        }
         reserve = open("/dev/null", O_RDONLY | O_CLOEXEC)
         readBuffer = .allocate(byteCount: (ring == nil ? 1 : SocketBackend.receivesMax) * options.readStride, alignment: 4096)
         events = .allocate(capacity: options.eventsMax)
@@ -116,6 +126,7 @@ package final class SocketBackend: NetworkBackend {
         for slot in slots where slot.role != .free && slot.role != .notifier { Glibc.close(slot.descriptor) }
         if reserve >= 0 { Glibc.close(reserve) }
         Glibc.close(epoll)
+        Glibc.close(urgentEpoll)
         readBuffer.deallocate()
         events.deallocate()
     }
@@ -125,7 +136,7 @@ package final class SocketBackend: NetworkBackend {
         unfinished.clear()
         for socket in deferredEvents { if let index = index(of: socket) { slots[index].isQueued = false } }
         let until = deferredEvents.isEmpty ? min(deadline, nextDeadline) : now
-        let count: Int = try waitForEvents(until: until, now: now)
+        let count: Int = try waitForEvents(in: epoll, for: until == .never ? nil : until - now)
         statistics.waits += 1
         turn += 1
         sink.woke()
@@ -148,32 +159,32 @@ package final class SocketBackend: NetworkBackend {
         return count > 0 || !deferredEvents.isEmpty
     }
 
-    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
+    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>) {
         if !unfinished.isEmpty { return }
-        wakeDescriptors.clear()
-        wakeDescriptors.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
-        for socket in sockets {
-            if let index = index(of: socket) {
-                wakeDescriptors.append(pollfd(fd: slots[index].descriptor, events: Int16(POLLIN), revents: 0))
-            }
-        }
         // A failure only ends the sleep early.
-        guard coracle_poll_nanoseconds(&wakeDescriptors, Int32(wakeDescriptors.count), Int64(span.rawValue)) > 0,
-            wakeDescriptors[0].revents != 0
-        else {
-            return
+        for socket in sockets {
+            guard let index = index(of: socket), !slots[index].isUrgent else { continue }
+            if !makeUrgent(index, bits: coracle_epollin()) { return }
         }
-        // Edge-triggered epoll never reads the counter. Reset it, or every later sleep would end immediately.
-        var count: UInt64 = 0
-        _ = Glibc.read(descriptor, &count, MemoryLayout<UInt64>.size)
+        _ = try? waitForEvents(in: urgentEpoll, for: span)
+    }
+
+    /// Lets the slot's events end `deferPolling`, until it is closed. False if the kernel refuses.
+    func makeUrgent(_ index: Int, bits: UInt32) -> Bool {
+        var event: epoll_event = epoll_event()
+        event.events = bits
+        slots[index].isUrgent = epoll_ctl(urgentEpoll, EPOLL_CTL_ADD, slots[index].descriptor, &event) == 0
+        return slots[index].isUrgent
     }
 
     /// Waits in epoll and returns the number of events stored in `events`. An interrupted wait returns 0.
-    private func waitForEvents(until deadline: Instant, now: Instant) throws(PosixError) -> Int {
-        let rest = deadline - now
+    ///
+    /// - Parameter span: nil to wait without a timeout.
+    private func waitForEvents(in epoll: Int32, for span: Nanoseconds?) throws(PosixError) -> Int {
+        let rest: Nanoseconds = span ?? Nanoseconds(0)
         var count: Int32 = -1
         if hasNanosecondWait {
-            let timeout = deadline == .never ? -1 : Int64(clamping: rest.rawValue)
+            let timeout = span == nil ? -1 : Int64(clamping: rest.rawValue)
             count = coracle_epoll_wait_nanoseconds(epoll, events, Int32(options.eventsMax), timeout)
             if count < 0 && (coracle_errno() == ENOSYS || coracle_errno() == EPERM) { hasNanosecondWait = false }
         }
@@ -185,7 +196,7 @@ package final class SocketBackend: NetworkBackend {
         } else if !hasNanosecondWait {
             // Rounded up: waking early would spin the loop until the deadline.
             let timeout =
-                deadline == .never ? -1 : Int32(clamping: rest.rawValue / 1_000_000 + (rest.rawValue % 1_000_000 == 0 ? 0 : 1))
+                span == nil ? -1 : Int32(clamping: rest.rawValue / 1_000_000 + (rest.rawValue % 1_000_000 == 0 ? 0 : 1))
             count = epoll_wait(epoll, events, Int32(options.eventsMax), timeout)
         }
         if count >= 0 { return Int(count) }

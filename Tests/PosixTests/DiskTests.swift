@@ -55,7 +55,8 @@ private final class DiskHarness {
     func settle() throws {
         let limit = SystemClock.instant() + .milliseconds(20_000)
         while true {
-            finished += try queue.takeFinished()
+            try queue.collect()
+            while let operation = queue.takeFinished() { finished.append(operation) }
             try queue.advance()
             if queue.isIdle { return }
             if SystemClock.instant() > limit { throw TestError.timedOut("the disk to settle") }
@@ -368,7 +369,7 @@ private final class DiskHarness {
         try disk.settle()
         try disk.submit([.write(name: FileName("a"), offset: 0, block: filled(1))])
         #expect(disk.queue.hasFinished)
-        #expect(try disk.queue.takeFinished().map(\.number) == [2])
+        #expect(disk.queue.takeFinished()?.number == 2 && !disk.queue.hasFinished)
     }
 
     @Test func segmentsAreNotZeroedWhileWritesAreLargeButStillReadAsZeros() throws {

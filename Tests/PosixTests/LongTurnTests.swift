@@ -1,6 +1,7 @@
 import Base
 import Glibc
 import Node
+import Storage
 import Testing
 
 @testable import Posix
@@ -108,18 +109,35 @@ import Testing
         client.send("b")
         let before = SystemClock.instant()
         for _ in 0..<2 {
-            server.backend.deferPolling(for: .milliseconds(20), wakingFor: server.peers.values, and: harness.disk.descriptor)
+            server.backend.deferPolling(for: .milliseconds(20), wakingFor: server.peers.values)
         }
         #expect(SystemClock.instant() - before >= .milliseconds(20), "client input doesn't end the wait")
         peer.send("b")
         try harness.turn(until: "the peer has ended the wait and both inputs are read") {
             if harness.handler.events.contains("peer 1 says b") { return harness.handler.bytesFromClient[1] == 2 }
             // This is longer than the timeout of `turn(until:)`.
-            server.backend.deferPolling(for: .milliseconds(21_000), wakingFor: server.peers.values, and: harness.disk.descriptor)
+            server.backend.deferPolling(for: .milliseconds(21_000), wakingFor: server.peers.values)
             return false
         }
         harness.handler.canDeferClientPolling = true
         client.send("c")
         try harness.turn(until: "a client is read while the peers are idle") { harness.handler.bytesFromClient[1] == 3 }
+    }
+
+    @Test func eachDiskCompletionEndsDeferredClientPollingOnce() throws {
+        let (harness, _, _) = try start(.auto)
+        for number: UInt64 in 1...2 {
+            harness.disk.submit([DiskOperation(number: number, action: .remove(name: FileName("none")))])
+            try harness.disk.advance()
+            try harness.turn(until: "the completion has ended the wait") {
+                if harness.handler.diskFinished.contains(number) { return true }
+                // This is longer than the timeout of `turn(until:)`.
+                harness.server.backend.deferPolling(for: .milliseconds(21_000), wakingFor: [])
+                return false
+            }
+            let before = SystemClock.instant()
+            for _ in 0..<2 { harness.server.backend.deferPolling(for: .milliseconds(20), wakingFor: []) }
+            #expect(SystemClock.instant() - before >= .milliseconds(20), "an old completion doesn't end the wait")
+        }
     }
 }

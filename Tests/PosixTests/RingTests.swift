@@ -76,6 +76,22 @@ extension NetworkMode {
         try harness.turn(until: "all is echoed") { zip(clients, texts).allSatisfy { $0.text == $1 } }
     }
 
+    @Test func aShortSendInABatchIsContinued() throws {
+        let harness = try Harness(.ring)
+        let clients = try (0..<3).map { _ in try connect(harness) }
+        let sizes = [1, 12 << 20, 1]
+        harness.wish { effects in
+            for (index, size) in sizes.enumerated() {
+                harness.handler.clientOutputs[UInt64(index + 1)]?.append(zeros: size)
+                effects.clientOutput.append(ConnectionID(UInt64(index + 1)))
+            }
+        }
+        try harness.turn(until: "all output has arrived") {
+            for client in clients { client.receive() }
+            return clients.map(\.received.count) == sizes
+        }
+    }
+
     @Test func aBatchCountsTowardsAClientsShareOfTheTurn() throws {
         var backend = SocketBackend.Options()
         (backend.readBytes, backend.turnBytesMax) = (4096, 8192)

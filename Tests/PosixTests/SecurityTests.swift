@@ -37,13 +37,13 @@ import Testing
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
         func dial(_ address: SocketAddress, deadline: Instant) -> SocketID { SocketID(packed: 0) }
         func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {}
-        func sendQueued() {}
+        func sendQueued() -> Int { 0 }
         func hasEnded(_ socket: SocketID) -> Bool { false }
         func setReading(_ socket: SocketID, enabled: Bool) {}
         func setKeepalive(_ socket: SocketID, seconds: Int32) {}
         func close(_ socket: SocketID) {}
         func closeGracefully(_ socket: SocketID, deadline: Instant) {}
-        func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {}
+        func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>) {}
         func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) -> Bool { false }
     }
 

@@ -165,7 +165,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         if stream(of: socket) == nil { lower.queueSend(socket, from: buffer) }
     }
 
-    package func sendQueued() { lower.sendQueued() }
+    package func sendQueued() -> Int { lower.sendQueued() }
 
     package func hasEnded(_ socket: SocketID) -> Bool {
         stream(of: socket)?.session.hasInputEnded == true || lower.hasEnded(socket)
@@ -213,8 +213,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return true
     }
 
-    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>, and descriptor: Int32) {
-        if unfinished.isEmpty && queued.isEmpty { lower.deferPolling(for: span, wakingFor: sockets, and: descriptor) }
+    package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>) {
+        if unfinished.isEmpty && queued.isEmpty { lower.deferPolling(for: span, wakingFor: sockets) }
     }
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
