@@ -4,7 +4,10 @@ extension Array {
     @inlinable @inline(__always)
     package mutating func clear() { if !isEmpty { removeElements() } }
 
-    /// Bulk removal calls the runtime with the element's metadata, which costs more than releasing one element.
+    /// Bulk removal calls the runtime with the element's metadata, which costs more than releasing a few elements.
     @inlinable @inline(never)
-    mutating func removeElements() { if count == 1 { removeLast() } else { removeAll(keepingCapacity: true) } }
+    mutating func removeElements() {
+        if count > 8 { return removeAll(keepingCapacity: true) }
+        while !isEmpty { removeLast() }
+    }
 }

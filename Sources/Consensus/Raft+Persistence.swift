@@ -128,13 +128,9 @@ extension Raft {
         check(durableIndex <= writtenIndex, "durable entries were written")
         writes.removeFirst(completed)
 
-        var kept = 0
-        while kept < deferredMessages.count, deferredMessages[kept].sequence <= sequence { kept += 1 }
-        if kept > 0 {
-            if deferredMessages[0].message.term != term { markCoverage("promiseOutdated") }
-            let due = deferredMessages[..<kept]
-            deferredMessages.removeFirst(kept)
-            for deferred in due where deferred.message.term == term { release(deferred.message) }
+        while !deferredMessages.isEmpty, deferredMessages[0].sequence <= sequence {
+            let message: Message = deferredMessages.remove(at: 0).message
+            if message.term == term { release(message) } else { markCoverage("promiseOutdated") }
         }
         if role == .leader, durableIndex > before { advanceCommit() }
     }

@@ -3,7 +3,7 @@ import Base
 /// A part of a node that has work at the end of a turn, a deadline, or disk operations of its own.
 ///
 /// Every requirement has a default that does nothing. A new component implements what it needs and is added to `NodeComponents.forEach`.
-protocol NodeComponent {
+protocol NodeComponent: AnyObject {
     /// The first phase at the end of a turn.
     func prepareTurn()
     /// Runs before commands are proposed and Raft is drained, and only while the node is active.
@@ -42,7 +42,15 @@ extension NodeComponent {
 
 /// An operation on every component. Unlike a closure over `any NodeComponent` it is specialized, so the empty defaults cost nothing.
 protocol ComponentVisitor {
-    mutating func visit(_ component: some NodeComponent)
+    mutating func apply(to component: some NodeComponent)
+}
+
+extension ComponentVisitor {
+    /// Components live as long as their node, so a visit needs no reference counting.
+    @inline(__always)
+    mutating func visit(_ component: some NodeComponent) {
+        Unmanaged.passUnretained(component)._withUnsafeGuaranteedRef { apply(to: $0) }
+    }
 }
 
 /// Runs one phase of a turn.
@@ -50,7 +58,7 @@ enum TurnPhase: ComponentVisitor {
     case prepare, beforeProposing, afterProposing, finish
 
     @inline(__always)
-    func visit(_ component: some NodeComponent) {
+    func apply(to component: some NodeComponent) {
         switch self {
         case .prepare: component.prepareTurn()
         case .beforeProposing: component.beforeProposing()
@@ -66,7 +74,7 @@ struct EarliestDeadline: ComponentVisitor {
     var deadline: Instant = .never
 
     @inline(__always)
-    mutating func visit(_ component: some NodeComponent) {
+    mutating func apply(to component: some NodeComponent) {
         deadline = min(deadline, component.deadline)
         if isActive { deadline = min(deadline, component.activeDeadline) }
     }
@@ -85,7 +93,7 @@ struct DiskResult: ComponentVisitor {
     var isTaken: Bool = false
 
     @inline(__always)
-    mutating func visit(_ component: some NodeComponent) {
+    mutating func apply(to component: some NodeComponent) {
         if isTaken { return }
         switch outcome {
         case .completed: isTaken = component.diskCompleted(operation)
@@ -99,5 +107,5 @@ struct DiskResult: ComponentVisitor {
 struct FirstLeak: ComponentVisitor {
     var leak: String?
 
-    mutating func visit(_ component: some NodeComponent) { leak = leak ?? component.leak }
+    mutating func apply(to component: some NodeComponent) { leak = leak ?? component.leak }
 }

@@ -296,7 +296,7 @@ package final class WriteAheadLog {
                 segment: segment, offset: start + place.offset, payloadBytes: place.payloadBytes)
             groups[slot(of: place.group)].locations.append(place.index, at: location)
         }
-        durable.append(contentsOf: frame.durable)
+        for event in frame.durable { durable.append(event) }
         if !frame.retiredSegments.isEmpty { retired.append(contentsOf: frame.retiredSegments) }
         frame.releasePayload()
         if pool.count < 3, frame.block.buffer.capacity <= PendingFrame.keptBytes { pool.append(frame) }

@@ -7,6 +7,9 @@ package enum ReadConsistency: Int, CaseIterable, Sendable {
     /// The node answers from its own state, which may be stale up to a bound.
     case local
 
+    /// Other modules would call the synthesized operator through a witness table, for every read.
+    package static func == (a: ReadConsistency, b: ReadConsistency) -> Bool { a.rawValue == b.rawValue }
+
     /// The name in `read-consistency` and KV.CONSISTENCY.
     package var name: StaticString {
         switch self {

@@ -25,12 +25,16 @@ final class ReplyGate: NodeComponent {
 
     /// The output that may be sent to a client now; nil if the connection is gone.
     func output(of id: ConnectionID) -> ByteBuffer? {
-        guard let client = clients[id] else { return nil }
+        clients.unretained(id.rawValue)?._withUnsafeGuaranteedRef { output(of: $0) }
+    }
+
+    @inline(__always)
+    private func output(of client: ClientConnection) -> ByteBuffer {
         // A connection that the driver is closing gets no more replies, so its output is older than the hold.
         if !isHolding || client.isLeaving { return client.output }
         if !client.output.isEmpty && !client.isListedForOutput {
             client.isListedForOutput = true
-            heldOutput.append(id)
+            heldOutput.append(client.id)
         }
         return noOutput
     }

@@ -155,8 +155,9 @@ final class MemoryManager: NodeComponent {
 
     /// Reports this node's reads to all peers, so that any of them knows the hot keys when it becomes the leader.
     func afterProposing() {
+        if replica.machine.execution.usage.queuedBytes == 0 { return }
         let usage: KeyUsage = replica.machine.execution.usage
-        guard usage.queuedBytes > 0,
+        guard
             context.now.instant - readsSentAt >= MemoryManager.readReportInterval
                 || usage.queuedBytes > KeyUsage.queueBytesMax / 4
         else { return }

@@ -84,7 +84,7 @@ final class Applier: NodeComponent {
         let sessionCount: Int = machine.sessionCount
         for entry in batch {
             if !apply(entry, to: machine, sink) { break }
-            if entry.kind == .empty { upgrader.raiseVersionIfSupported() }
+            if case .empty = entry.kind { upgrader.raiseVersionIfSupported() }
             count += 1
             if digests.isRequested {
                 digests.beginRound(of: machine, now: context.now.instant)

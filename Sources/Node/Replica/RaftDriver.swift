@@ -4,6 +4,11 @@ import Storage
 
 /// Executes Raft's effects: log writes, messages, commits, read grants, reads of old entries and state file transfers.
 final class RaftDriver: NodeComponent {
+    /// A class, so that taking it for a drain moves one reference.
+    private final class Drained {
+        var effects: RaftEffects = RaftEffects()
+    }
+
     private let context: NodeContext
     private let disk: Disk
     private let transport: PeerTransport
@@ -16,7 +21,7 @@ final class RaftDriver: NodeComponent {
     private let membership: Membership
     private let rejoin: RejoinGuard
     /// Kept for the capacity of its arrays. Nil during a drain, because serving a read can cause a nested one.
-    private var spareEffects: RaftEffects?
+    private var spare: Drained?
     /// Nodes whose clients wait for what was just committed.
     private var waitingNodes: [NodeID] = []
     /// Reads of old entries for lagging peers.
@@ -51,8 +56,14 @@ final class RaftDriver: NodeComponent {
     }
 
     private func drainOnce() {
-        var drained: RaftEffects = spareEffects.take() ?? RaftEffects()
-        replica.drain(into: &drained)
+        let drained: Drained = spare.take() ?? Drained()
+        replica.drain(into: &drained.effects)
+        execute(&drained.effects)
+        spare = drained
+    }
+
+    /// - Parameter drained: `inout` only to avoid a copy.
+    private func execute(_ drained: inout RaftEffects) {
         if let index = drained.conflictingCommit { return rejoin.exitForConflictingCommit(at: index) }
         if let persist = drained.persist {
             disk.log.append(persist, group: replica.id)
@@ -75,7 +86,6 @@ final class RaftDriver: NodeComponent {
         reads.serveConfirmed()
         for load in drained.loads { requestEntries(load) }
         for install in drained.installs { fetcher.fetch(install) }
-        spareEffects = consume drained
     }
 
     /// Without a link the message is lost, which Raft tolerates.

@@ -53,7 +53,7 @@ extension StateMachine {
     /// - Returns: whether the entry is completely applied.
     @inline(__always)
     func apply(_ entry: Entry, marker: ApplyMarker?, resuming: (ByteView) -> Void, execute: () -> Bool) -> Bool {
-        guard entry.kind == .command else {
+        guard case .command = entry.kind else {
             applyEmpty(index: entry.index, term: entry.term)
             return true
         }

@@ -19,6 +19,8 @@ final class LogWriter: NodeComponent {
     private var heldSequence: UInt64?
     /// The log write in flight, for the `log-write` latency event.
     private var write: (operation: UInt64, since: Instant)?
+    /// Reused for each completion.
+    private var durable: [WriteAheadLog.Durable] = []
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ rejoin: RejoinGuard, _ peers: PeerRouter,
@@ -57,7 +59,7 @@ final class LogWriter: NodeComponent {
             recorder.noteLatency("log-write", context.now.instant - write.since)
             self.write = nil
         }
-        var durable: [WriteAheadLog.Durable] = []
+        durable.clear()
         disk.log.completed(number: operation, durable: &durable)
         for item in durable {
             switch item {

@@ -59,7 +59,7 @@ final class SnapshotCoordinator: NodeComponent {
 
     /// Whether a frame may be processed. If not, its link is closed.
     func admits(_ frame: PeerFrame, from peer: NodeID, on link: PeerLink) -> Bool {
-        if update({ $0.frameArrived(from: peer, colour: frame.colour, bytes: frame.bytes) }) == .refuse {
+        if case .refuse = update({ $0.frameArrived(from: peer, colour: frame.colour, bytes: frame.bytes) }) {
             transport(to: peer).close(link)
             return false
         }

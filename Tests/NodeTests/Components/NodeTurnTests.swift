@@ -11,7 +11,7 @@ import Testing
 @Suite struct NodeTurnTests {
     private struct Names: ComponentVisitor {
         var names: [String] = []
-        mutating func visit(_ component: some NodeComponent) { names.append("\(type(of: component))") }
+        mutating func apply(to component: some NodeComponent) { names.append("\(type(of: component))") }
     }
 
     private func handle(_ event: NodeEvent, _ console: Console) {
@@ -34,18 +34,18 @@ import Testing
     }
 
     @Test func aDiskResultStopsAtTheComponentThatTakesIt() {
-        struct Idle: NodeComponent {}
-        struct Owner: NodeComponent {
+        final class Idle: NodeComponent {}
+        final class Owner: NodeComponent {
             func diskCompleted(_ operation: UInt64) -> Bool { true }
             func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool { true }
             func diskRefused(_ operation: UInt64, _ reason: String) -> Bool { true }
         }
         for outcome: DiskResult.Outcome in [.completed, .read(.empty), .refused("")] {
             var result = DiskResult(operation: 1, outcome: outcome)
-            result.visit(Idle())
+            result.apply(to: Idle())
             expectEqual(result.isTaken, false)
-            result.visit(Owner())
-            result.visit(Idle())
+            result.apply(to: Owner())
+            result.apply(to: Idle())
             expectEqual(result.isTaken, true)
         }
     }
