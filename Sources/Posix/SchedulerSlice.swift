@@ -4,20 +4,27 @@ import Glibc
 
 /// The time slice of the event loop's thread (sched_setattr(2), Linux 6.12).
 ///
-/// On a shared core, a thread with a short slice runs sooner after it wakes up. Its share of the CPU stays the same.
-package enum SchedulerSlice {
-    static let length: Nanoseconds = .microseconds(300)
+/// On a shared core, a thread with a short slice runs sooner after it wakes up. Its share of the CPU stays the same. A follower has
+/// little work for each entry, and the commit waits for it. A leader has long batches of receives and replies.
+package struct SchedulerSlice {
+    private static let followerLength: Nanoseconds = .microseconds(300)
+    private static let leaderLength: Nanoseconds = .milliseconds(3)
 
-    /// Shortens the calling thread's slice, and keeps its policy and nice value. This is only a hint, so errors are ignored.
-    package static func shorten() {
-        // A filter such as systemd's `SystemCallFilter=~@resources` would kill the process.
-        if coracle_has_seccomp_filter() != 0 { return }
+    private var wasLeader: Bool?
+
+    /// Nil under a seccomp filter. One such as systemd's `SystemCallFilter=~@resources` would kill the process.
+    package init?() {
+        if coracle_has_seccomp_filter() != 0 { return nil }
+    }
+
+    /// Sets the calling thread's slice if the role has changed, and keeps its policy and nice value. This is only a hint, so errors
+    /// are ignored.
+    package mutating func update(isLeader: Bool) {
+        if exchange(&wasLeader, with: isLeader) == isLeader { return }
         var settings: coracle_scheduling = coracle_scheduling()
         // Older kernels report a slice of 0.
-        guard coracle_get_scheduling(&settings) == 0, settings.policy == SCHED_OTHER, settings.runtime > length.rawValue else {
-            return
-        }
-        settings.runtime = length.rawValue
+        guard coracle_get_scheduling(&settings) == 0, settings.policy == SCHED_OTHER, settings.runtime > 0 else { return }
+        settings.runtime = (isLeader ? SchedulerSlice.leaderLength : SchedulerSlice.followerLength).rawValue
         _ = coracle_set_scheduling(&settings)
     }
 }

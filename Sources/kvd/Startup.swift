@@ -36,7 +36,7 @@ struct Startup {
             let hugePages: HugePages? = options.usesHugePages ? HugePages() : nil
             let server = try start()
             hugePages?.start(memoryLimit: memoryLimit ?? 0)
-            SchedulerSlice.shorten()
+            server.schedulerSlice = SchedulerSlice()
             TimerSlack.shorten()
             return code(of: server.runNode())
         } catch let error as StorageError {

@@ -1,20 +1,26 @@
 import CLinux
 import Glibc
+import Server
 import Testing
 
 @testable import Posix
 
 @Suite struct SchedulerSliceTests {
-    @Test func onlyTheSliceChanges() async {
+    @Test func theSliceFollowsTheRoleAndNothingElseChanges() async {
         await #expect(processExitsWith: .success) {
             var (before, after) = (coracle_scheduling(), coracle_scheduling())
             _ = nice(3)
             _ = coracle_get_scheduling(&before)
-            SchedulerSlice.shorten()
-            _ = coracle_get_scheduling(&after)
+            let harness = try Harness(.auto)
+            harness.server.schedulerSlice = SchedulerSlice()
             let isPossible = coracle_has_seccomp_filter() == 0 && before.policy == SCHED_OTHER && before.runtime > 0
-            guard after.runtime == (isPossible ? 300_000 : before.runtime) else { exit(2) }
-            guard after.nice == before.nice && after.policy == before.policy else { exit(3) }
+            for (isLeader, slice): (Bool, UInt64) in [(false, 300_000), (true, 3_000_000), (false, 300_000)] {
+                harness.handler.isLeader = isLeader
+                try harness.turns(1)
+                _ = coracle_get_scheduling(&after)
+                guard after.runtime == (isPossible ? slice : before.runtime) else { exit(2) }
+                guard after.nice == before.nice && after.policy == before.policy else { exit(3) }
+            }
         }
     }
 
@@ -30,7 +36,8 @@ import Testing
                     && control(PR_SET_SECCOMP, 2, [4, UInt(bitPattern: $0.baseAddress)], 0, 0) == 0
             }
             guard isSet else { exit(2) }
-            SchedulerSlice.shorten()
+            var slice = SchedulerSlice()
+            slice?.update(isLeader: false)
         }
     }
 }

@@ -248,11 +248,14 @@ static void lead(int listener, int links[2], int is_lease, long request_bytes) {
     }
 }
 
+// Like kvd. The array is a `struct sched_attr` with only its size, nice value and runtime set.
+static void set_scheduler_slice(int microseconds) {
+    if (prctl(PR_GET_SECCOMP) <= 0) syscall(SYS_sched_setattr, 0, (int[12]){48, [4] = nice(0), [6] = 1000 * microseconds}, 0);
+}
+
 int main(int count, char **arguments) {
     if (count != 6) errx(64, "usage: floor PORT DIRECTORY write|confirm|lease REQUEST_BYTES VALUE_BYTES");
     MUST(chdir(arguments[2]));
-    // kvd's scheduler slice: a `struct sched_attr` with only its size, nice value and runtime set.
-    if (prctl(PR_GET_SECCOMP) <= 0) syscall(SYS_sched_setattr, 0, (int[12]){48, [4] = nice(0), [6] = 300000}, 0);
     prctl(PR_SET_TIMERSLACK, 1000);
     is_writing_mode = !strcmp(arguments[3], "write");
     int value_bytes = atoi(arguments[5]), on = 1, links[2], followers[2];
@@ -270,6 +273,7 @@ int main(int count, char **arguments) {
     for (int peer = 0; peer < 2; peer++) {
         if ((followers[peer] = MUST(fork())) == 0) {
             MUST(setsid());
+            set_scheduler_slice(300);
             close_range(3, ~0U, 0);
             open_log(peer + 1);
             int link = MUST(socket(AF_INET, SOCK_STREAM, 0));
@@ -278,6 +282,7 @@ int main(int count, char **arguments) {
             follow(link);
         }
     }
+    set_scheduler_slice(3000);
     open_log(0);
     open_uring();
     for (int peer = 0; peer < 2; peer++) links[peer] = MUST(accept(listener, 0, 0));
