@@ -102,7 +102,7 @@ struct Startup {
             .notice,
             "kvd \(Version.coracle) serves clients on \(text(clients + plain)), peers on \(text(peers)), "
                 + (web.isEmpty ? "" : "HTTP on \(text(web)), ") + "data in "
-                + "\(directory.path); log writes: \(statistics.diskMode.rawValue), "
+                + "\(directory.path); network: \(statistics.network); log writes: \(statistics.diskMode.rawValue), "
                 + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us per write at start-up"
         )
         if !cluster.isEmpty { logger.log(.notice, "serving Redis Cluster clients on \(text(cluster))") }
