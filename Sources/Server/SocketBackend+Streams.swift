@@ -34,7 +34,7 @@ extension SocketBackend {
             // The end of the stream is handled in the next turn, after the replies to these bytes have been sent.
             if slots[index].isEnding { resume(index) }
         } else if result == 0 {
-            slots[index].isReading = false
+            setReading(id(index), enabled: false)
             if !sink.inputEnded(id(index)) { end(index, reason: nil, sink: sink) }
         } else if result == -Int(EINTR) {
             return true
@@ -133,7 +133,7 @@ extension SocketBackend {
         guard let index = index(of: socket), slots[index].role == .open, slots[index].isReading != enabled else { return }
         slots[index].isReading = enabled
         // Edges may have been ignored while reading was paused.
-        if enabled { resume(index) }
+        if enabled || slots[index].isBrokenWhileBlocked { resume(index) }
     }
 
     package func close(_ socket: SocketID) {

@@ -65,6 +65,8 @@ package final class SocketBackend: NetworkBackend {
         var isUrgent: Bool = false
         /// A send was short; the owner is notified when the socket is writable.
         var isBlocked = false
+        /// The connection broke while it was blocked. No later send or edge reports that, so it is closed once reading stops.
+        var isBrokenWhileBlocked: Bool = false
         /// When a connect, a graceful close or a listener's pause times out.
         var deadline = Instant.never
     }
@@ -152,8 +154,12 @@ package final class SocketBackend: NetworkBackend {
         }
         for socket in deferredEvents {
             guard let index = index(of: socket), slots[index].role == .open else { continue }
-            // A socket that was already read in this turn has been queued again if it is still unfinished.
-            if slots[index].isReading && slots[index].turn != turn { read(index, sink: sink) }
+            if slots[index].isReading {
+                // A socket that was already read in this turn has been queued again if it is still unfinished.
+                if slots[index].turn != turn { read(index, sink: sink) }
+            } else if slots[index].isBrokenWhileBlocked {
+                end(index, reason: socketError(slots[index].descriptor), sink: sink)
+            }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
         return count > 0 || !deferredEvents.isEmpty
@@ -222,6 +228,7 @@ package final class SocketBackend: NetworkBackend {
                 // The owner may have found the connection broken.
                 if self.index(of: socket) == nil { return }
             }
+            if isBroken && slots[index].isBlocked { slots[index].isBrokenWhileBlocked = true }
             if isBroken || bits & coracle_epollrdhup() != 0 { slots[index].isEnding = true }
             if slots[index].isReading {
                 if bits & coracle_epollin() != 0 || slots[index].isEnding { read(index, sink: sink) }

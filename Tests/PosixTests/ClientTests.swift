@@ -239,6 +239,25 @@ import Testing
         #expect(harness.handler.bytesFromClient[1] == 3)
     }
 
+    /// One event reports the last input, the FIN and the reset. TLS pauses reading when that input is a `close_notify`.
+    @Test(arguments: NetworkMode.available, [("", false), ("abc", false), ("abc", true)])
+    func aSlowReaderThatHalfClosesAndResetsIsClosed(network: NetworkMode, last: (input: String, pausesReading: Bool)) throws {
+        let harness = try Harness(network)
+        harness.handler.closesHalfClosed = false
+        do {
+            let client = try TestClient(port: harness.clientPort)
+            try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
+            harness.handler.clientOutputs[1]?.append(zeros: 12 << 20)
+            harness.wish { $0.clientOutput.append(ConnectionID(1)) }
+            try harness.turns(3)
+            client.send(last.input)
+            client.endSending()
+        }
+        if last.pausesReading { harness.wish { $0.reading.append((ConnectionID(1), enabled: false)) } }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
+        if !last.pausesReading { #expect(harness.handler.bytesFromClient[1, default: 0] == last.input.count) }
+    }
+
     @Test(arguments: NetworkMode.available)
     func aPausedClientThatIsResetIsClosed(network: NetworkMode) throws {
         let harness = try Harness(network)
