@@ -26,6 +26,22 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n")
     }
 
+    @Test(arguments: [1, 3]) func theIdleTimeoutClosesASlowReaderOnlyOnceItStopsReading(reads: Int) throws {
+        let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = 1000 }
+        try #require(cluster.elect() >= 0)
+        let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
+        #expect(call("CONFIG SET timeout 2\r\nSETRANGE page 1999 x", cluster, machine, client) == "+OK\r\n:2000\r\n")
+        // The first reply fills the output, which postpones the other reads.
+        cluster.deaf = [client.rawValue]
+        cluster.send(String(repeating: "GET page\r\n", count: reads), client, machine)
+        for _ in 0..<10 {
+            cluster.run(milliseconds: 500)
+            try #require(machine.node?.components.clients.open(client.rawValue)).output.consume(1)
+        }
+        cluster.run(milliseconds: 4_000)
+        #expect(machine.node?.components.clients.open(client.rawValue) == nil)
+    }
+
     @Test func theIdleTimeoutCountsFromTheLastInputOrWait() throws {
         let cluster = try MiniCluster(1) { $0.limits.commandBytesMax = 100 }
         try #require(cluster.elect() >= 0)

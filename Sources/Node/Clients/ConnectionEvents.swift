@@ -125,15 +125,18 @@ final class ConnectionEvents: NodeComponent {
         guard now - idleCheckedAt >= ConnectionEvents.idleCheckInterval else { return }
         idleCheckedAt = now
         for connection in clients.ordered where !connection.isClosing {
-            // A client whose command the node holds back is not idle.
-            let isWaiting: Bool = !connection.isIdle || connection.isStalled && !connection.isSlowReader
+            // A client whose command the node holds back is not idle. A slow reader's reads wait only for the client.
+            let isWaiting: Bool =
+                connection.isSlowReader
+                ? connection.proposalsInFlight > 0 || connection.hasDeferredReply : !connection.isIdle || connection.isStalled
             if isWaiting || connection.isMonitor || subscribers.isSubscribed(connection) {
                 connection.idleMark = nil
                 continue
             }
-            // As in Redis, any input counts as activity, also a refused or incomplete command.
-            guard let mark = connection.idleMark, mark.bytesIn == connection.bytesIn else {
-                connection.idleMark = (now, connection.bytesIn)
+            // As in Redis, any input counts as activity, also a refused or incomplete command. So does a slow reader's progress.
+            let bytes: UInt64 = connection.bytesIn + UInt64(connection.isSlowReader ? connection.output.passed : 0)
+            guard let mark = connection.idleMark, mark.bytes == bytes else {
+                connection.idleMark = (now, bytes)
                 continue
             }
             if now - mark.since < .milliseconds(UInt64(seconds) * 1000) { continue }
