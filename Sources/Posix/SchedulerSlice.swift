@@ -12,9 +12,15 @@ package struct SchedulerSlice {
 
     private var wasLeader: Bool?
 
-    /// Nil under a seccomp filter. One such as systemd's `SystemCallFilter=~@resources` would kill the process.
+    /// Nil if the slice can't be changed, or the operator has chosen a shorter one.
     package init?() {
+        // A filter such as systemd's `SystemCallFilter=~@resources` would kill the process.
         if coracle_has_seccomp_filter() != 0 { return nil }
+        var settings: coracle_scheduling = coracle_scheduling()
+        // Older kernels report a slice of 0.
+        guard coracle_get_scheduling(&settings) == 0, settings.runtime >= SchedulerSlice.followerLength.rawValue else {
+            return nil
+        }
     }
 
     /// Sets the calling thread's slice if the role has changed, and keeps its policy and nice value. This is only a hint, so errors
@@ -22,8 +28,7 @@ package struct SchedulerSlice {
     package mutating func update(isLeader: Bool) {
         if exchange(&wasLeader, with: isLeader) == isLeader { return }
         var settings: coracle_scheduling = coracle_scheduling()
-        // Older kernels report a slice of 0.
-        guard coracle_get_scheduling(&settings) == 0, settings.policy == SCHED_OTHER, settings.runtime > 0 else { return }
+        guard coracle_get_scheduling(&settings) == 0, settings.policy == SCHED_OTHER else { return }
         settings.runtime = (isLeader ? SchedulerSlice.leaderLength : SchedulerSlice.followerLength).rawValue
         _ = coracle_set_scheduling(&settings)
     }
