@@ -26,12 +26,13 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n")
     }
 
-    @Test(arguments: [1, 3]) func theIdleTimeoutClosesASlowReaderOnlyOnceItStopsReading(reads: Int) throws {
-        let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = 1000 }
+    @Test(arguments: [1, 3], [1000, 10_000])
+    func theIdleTimeoutClosesASlowReaderOnlyOnceItStopsReading(reads: Int, aheadBytes: Int) throws {
+        let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = aheadBytes }
         try #require(cluster.elect() >= 0)
         let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
         #expect(call("CONFIG SET timeout 2\r\nSETRANGE page 1999 x", cluster, machine, client) == "+OK\r\n:2000\r\n")
-        // The first reply fills the output, which postpones the other reads.
+        // With the lower limit, the first reply postpones the other reads.
         cluster.deaf = [client.rawValue]
         cluster.send(String(repeating: "GET page\r\n", count: reads), client, machine)
         for _ in 0..<10 {
@@ -40,6 +41,20 @@ import Testing
         }
         cluster.run(milliseconds: 4_000)
         #expect(machine.node?.components.clients.open(client.rawValue) == nil)
+    }
+
+    @Test func theIdleTimeoutSparesASlowReaderWhoseWriteIsUncommitted() throws {
+        let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = 1000 }
+        try #require(cluster.elect() >= 0)
+        let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
+        #expect(call("CONFIG SET timeout 1\r\nSETRANGE page 1999 x", cluster, machine, client) == "+OK\r\n:2000\r\n")
+        cluster.deaf = [client.rawValue]
+        _ = call("GET page", cluster, machine, client)
+        cluster.isDiskRunning = false
+        _ = call("SET k v", cluster, machine, client)
+        cluster.run(milliseconds: 3_500)
+        let connection = try #require(machine.node?.components.clients.open(client.rawValue))
+        #expect(connection.isSlowReader && connection.proposalsInFlight == 1)
     }
 
     @Test func theIdleTimeoutCountsFromTheLastInputOrWait() throws {

@@ -250,6 +250,7 @@ import Testing
             harness.handler.clientOutputs[1]?.append(zeros: 12 << 20)
             harness.wish { $0.clientOutput.append(ConnectionID(1)) }
             try harness.turns(3)
+            try #require(harness.handler.clientOutputs[1]?.isEmpty == false, "the socket is full")
             client.send(last.input)
             client.endSending()
         }

@@ -156,8 +156,8 @@ final class ClientConnection {
     /// For CLIENT LIST. The command table keeps it alive.
     var lastCommand: Unmanaged<Command>?
     var bytesIn: UInt64 = 0
-    /// For the `timeout` parameter: the first check that saw the connection idle, and its count of transferred bytes then.
-    var idleMark: (since: Instant, bytes: UInt64)?
+    /// For the `timeout` parameter: the first check that saw the connection idle, and its byte counts at that time.
+    var idleMark: (since: Instant, bytesIn: UInt64, bytesOut: Int)?
 
     init(id: ConnectionID, address: String, localAddress: String, openedAt: Instant, parser: RequestParser) {
         self.id = id

@@ -133,10 +133,11 @@ final class ConnectionEvents: NodeComponent {
                 connection.idleMark = nil
                 continue
             }
-            // As in Redis, any input counts as activity, also a refused or incomplete command. So does a slow reader's progress.
-            let bytes: UInt64 = connection.bytesIn + UInt64(connection.isSlowReader ? connection.output.passed : 0)
-            guard let mark = connection.idleMark, mark.bytes == bytes else {
-                connection.idleMark = (now, bytes)
+            // As in Redis, any input counts as activity, also a refused or incomplete command. So does reading a long reply.
+            guard let mark = connection.idleMark, mark.bytesIn == connection.bytesIn,
+                mark.bytesOut == connection.output.passed || connection.output.isEmpty
+            else {
+                connection.idleMark = (now, connection.bytesIn, connection.output.passed)
                 continue
             }
             if now - mark.since < .milliseconds(UInt64(seconds) * 1000) { continue }
