@@ -1,6 +1,7 @@
 import Base
-import Node
 import Testing
+
+@testable import Node
 
 /// SLOWLOG, LATENCY, MEMORY, MONITOR, CLIENT PAUSE and other diagnostic and administrative commands.
 @Suite struct DiagnosisTests {
