@@ -4,10 +4,7 @@ extension Array {
     @inlinable @inline(__always)
     package mutating func clear() { if !isEmpty { removeElements() } }
 
-    /// Bulk removal calls the runtime with the element's metadata, which costs more than releasing a few elements.
+    /// Bulk removal calls the runtime with the element's metadata, which costs more than releasing one element.
     @inlinable @inline(never)
-    mutating func removeElements() {
-        if count > 8 { return removeAll(keepingCapacity: true) }
-        while !isEmpty { removeLast() }
-    }
+    mutating func removeElements() { if count == 1 { removeLast() } else { removeAll(keepingCapacity: true) } }
 }
