@@ -218,7 +218,7 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         wipe; start; all link; 2 append t1 0/0 commit=1 1:a; 2 timeoutNow; 2 voteReply yes | *
         all accept 2 | all append 2/2 commit=2 2:version.3
         wipe; set versions=4; start; all link; 2 append t1 0/0 1:version.5 1:a | term 1; 2 accept 2
-        2 heartbeat commit=2 | 2 heartbeatReply; error the cluster has version 5…; exit 1
+        2 heartbeat commit=2 | 2 heartbeatReply; error the cluster has version 6…; exit 1
         wipe; set versions=5; follow; set shards=2; start; all link; 2 timeoutNow; 2 voteReply yes; all responsive | *
         all accept 2; wait 500 | warning the cluster is not sharded…
         wipe; start; all link; 2 timeoutNow; 2 voteReply yes; all responsive | *

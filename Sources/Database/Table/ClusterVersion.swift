@@ -21,8 +21,10 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     @inlinable package static var fourth: Self { Self(rawValue: 4) }
     /// The data commands and options of Redis 7.4 to 8.4 and Valkey 9 (docs/internals/stored-formats.md).
     @inlinable package static var fifth: Self { Self(rawValue: 5) }
+    /// Only keys count against `maxmemory`, and large keys move in fragments (docs/internals/stored-formats.md).
+    @inlinable package static var sixth: Self { Self(rawValue: 6) }
     /// The newest version that this build supports.
-    package static let newest = fifth
+    package static let newest = sixth
 
     @usableFromInline package var description: String { "\(rawValue)" }
 
