@@ -81,7 +81,7 @@ final class Applier: NodeComponent {
     /// Applies entries until a script is suspended; returns how many are applied.
     private func apply(_ batch: [Entry], to machine: StateMachine, _ sink: any ReplySink) -> Int {
         var count: Int = 0
-        let sessionCount: Int = machine.sessionCount
+        let (sessionCount, version): (Int, ClusterVersion) = (machine.sessionCount, machine.clusterVersion)
         for entry in batch {
             if !apply(entry, to: machine, sink) { break }
             if case .empty = entry.kind { upgrader.raiseVersionIfSupported() }
@@ -96,6 +96,8 @@ final class Applier: NodeComponent {
         context.statistics.entriesApplied += UInt64(count)
         replica.applied(through: machine.appliedIndex)
         if machine.sessionCount != sessionCount { absentNodes.trackRemovedNodes() }
+        // A new shard starts at version 5, and one without peers has no keepalive that would raise it.
+        if machine.clusterVersion != version { upgrader.raiseVersionIfSupported() }
         announceToWaitingNodes(machine.execution.deliveries)
         proposer.followStateMachine()
         return count
