@@ -79,6 +79,7 @@ package struct Model: Sendable {
         timeOutWaiters()
         data.removeExpired()
         settle()
+        if clusterVersion >= 6 { pubSub.history.endEntry(at: data.now) }
         defer { outputs = [] }
         return outputs
     }

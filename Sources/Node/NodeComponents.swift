@@ -140,7 +140,7 @@ final class NodeComponents {
             subscribers, blocked, bounced, channels, deliveries, misses, writes, scripts, raft, snapshots, tracker)
         transactions = Transactions(
             context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding.router)
-        memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions, sharding)
+        memory = MemoryManager(context, transport, replica, proposer, clients, transactions, sharding)
         rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(

@@ -117,6 +117,19 @@ import Testing
         mem_fragmentation_ratio:0.0
         mem_fragmentation_bytes:-0
         mem_not_counted_for_evict:0
+        mem_keys_bytes:0
+        mem_pubsub_history_bytes:0
+        mem_once_replies_bytes:0
+        mem_once_replies_limit_bytes:0
+        mem_outboxes_bytes:0
+        mem_subscriptions_bytes:0
+        mem_subscriber_positions_bytes:0
+        mem_blocked_commands_bytes:0
+        mem_watches_bytes:0
+        mem_scripts_bytes:0
+        mem_cross_shard_bytes:0
+        mem_slot_move_bytes:0
+        mem_other_state_bytes:0
         mem_allocator:libc
         active_defrag_running:0
         lazyfree_pending_objects:0
@@ -163,6 +176,7 @@ import Testing
         expired_subkeys:0
         evicted_keys:0
         oom_refusals:0
+        dropped_keyspace_events:0
         evicted_clients:0
         total_eviction_exceeded_time:0
         current_eviction_exceeded_time:0

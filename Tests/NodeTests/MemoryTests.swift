@@ -106,7 +106,7 @@ import Testing
 
     @Test func maxmemoryRefusesGrowthUntilDataIsDeleted() throws {
         fill("k", 50)
-        #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 20_000)") == "+OK\r\n")
+        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 20_000)") == "+OK\r\n")
         #expect(ask("SET new 1") == Self.overMaxmemory)
         #expect(ask("KV.ONCE id INCR counter") == Self.overMaxmemory)
         #expect(ask("KV.ONCE script EVAL \"return redis.call('INCR', 'other')\" 0").hasPrefix("-OOM"))
@@ -144,11 +144,11 @@ import Testing
     @Test(arguments: EvictionPolicy.allCases.dropFirst()) func everyPolicyEvictsDownToTheLimit(policy: EvictionPolicy) throws {
         fill("plain", 30)
         fill("ttl", 100, ttl: 1000)
-        let limit = try state().dataBytes - 100_000
+        let limit = try state().keyBytes - 100_000
         #expect(ask("CONFIG SET maxmemory \(limit) maxmemory-policy \(policy.name)") == "+OK\r\n")
         #expect(ask("SET new 1") == "+OK\r\n")
         expectEqualReplicas()
-        #expect((limit - 10_000...limit).contains(try state().dataBytes))
+        #expect((limit - 10_000...limit).contains(try state().keyBytes))
         #expect(try state(follower).execution.statistics.evictedKeys == UInt64(131 - state().keyCount(0)))
         #expect((countPresent("plain", 1...30) == 30) == policy.isVolatile)
         if policy == .volatileTTL { #expect(countPresent("ttl", 81...100) == 20) }
@@ -156,6 +156,55 @@ import Testing
         cluster.run(milliseconds: 50)
         #expect(try state().keyCount(0) == (policy.isVolatile ? 31 : 0))
         #expect(ask("SET new 2") == Self.overMaxmemory)
+    }
+
+    private func publish(megabytes: Int) {
+        for round in 0..<megabytes { _ = ask("EVAL \"redis.call('PUBLISH', \(round), string.rep('m', 1000000))\" 0") }
+    }
+
+    @Test(arguments: ["noeviction", "allkeys-lru"]) func onlyKeysCountTowardsMaxmemory(policy: String) throws {
+        fill("k", 50)
+        #expect(ask("CONFIG SET maxmemory 500000 maxmemory-policy \(policy)") == "+OK\r\n")
+        publish(megabytes: 2)
+        #expect(ask("SET new 1") == "+OK\r\n" && countPresent("k", 1...50) == 50)
+        #expect(ask("MEMORY DOCTOR").contains("retained pub/sub messages: 19"))
+        #expect(ask("INFO memory").contains("mem_pubsub_history_bytes:2000"))
+    }
+
+    @Test func otherStateTakesNoneOfTheNodesMemoryFromKeys() throws {
+        #expect(ask("SETRANGE k 5000000 x\r\nCONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru") == ":5000001\r\n+OK\r\n")
+        var report: MemoryReport = MemoryReport()
+        (report.limitBytes, report.dataLimitBytes) = (20_000_000, 6_000_000)
+        publish(megabytes: 2)
+        let machine: StateMachine = try state()
+        let budget: MemoryBudget? = MemoryGovernor().budget(
+            for: machine, data: machine.dataBytes, limitingNode: (NodeID(1), report))
+        #expect(budget?.nodeRemaining == (6_000_000 - machine.keyBytes) / 2)
+    }
+
+    @Test func evictionContinuesWhileTheLeadersClientsArePaused() throws {
+        #expect(ask("CONFIG SET maxmemory 200000 maxmemory-policy allkeys-lru") == "+OK\r\n")
+        #expect(ask("CLIENT PAUSE 60000 WRITE", on: leader) == "+OK\r\n")
+        fill("k", 200)
+        cluster.run(milliseconds: 50)
+        #expect(try state().keyBytes <= 200_000)
+    }
+
+    @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func noTouchCoversWritesScriptsAndTransactions(policy: String) {
+        #expect(ask("CONFIG SET maxmemory-policy \(policy) lfu-log-factor 0 lfu-decay-time 0\r\nSET k v") == "+OK\r\n+OK\r\n")
+        cluster.run(milliseconds: 2_100)
+        let commands: [String] = [
+            "CLIENT NO-TOUCH ON", "APPEND k w", "GET k", "SET k a-much-longer-value-than-before", "EXPIRE k 99",
+            "EVAL \"return redis.call('GET', 'k')\" 0", "MULTI", "APPEND k w", "GET k", "EXEC", "SET new 1",
+        ]
+        #expect(!cluster.ask(commands.joined(separator: "\r\n"), follower, milliseconds: 50).contains("-ERR"))
+        let isLFU: Bool = policy == "allkeys-lfu"
+        let query: String = isLFU ? "OBJECT FREQ" : "OBJECT IDLETIME"
+        for machine in cluster.machines {
+            #expect((isLFU ? [":5\r\n"] : [":2\r\n", ":3\r\n"]).contains(ask("\(query) k", on: machine)))
+            #expect((isLFU ? [":5\r\n"] : [":0\r\n", ":1\r\n"]).contains(ask("\(query) new", on: machine)))
+        }
+        expectEqualReplicas()
     }
 
     @Test func oneKeyWithATTLDoesNotLetAPipelineExceedTheLimit() throws {
@@ -176,7 +225,7 @@ import Testing
         let successor = try #require(cluster.machines.first { $0 !== leader && $0 !== follower })
         #expect(cluster.ask("KV.TRANSFER-LEADER \(successor.id)", leader, milliseconds: 100) == "+OK\r\n")
         cluster.crash(Int(follower.id.rawValue) - 1)
-        #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 200_000)", on: successor) == "+OK\r\n")
+        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 200_000)", on: successor) == "+OK\r\n")
         cluster.run(milliseconds: 100)
         #expect(countPresent("k", 1...20, on: successor) == 20 && countPresent("k", 21...200, on: successor) < 90)
     }
@@ -326,7 +375,7 @@ import Testing
 
     @Test func limitsSurviveARestartAndAnIdleClusterWritesNothing() throws {
         fill("k", 20)
-        #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 10_000) maxmemory-policy volatile-lfu") == "+OK\r\n")
+        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 10_000) maxmemory-policy volatile-lfu") == "+OK\r\n")
         limit(100)
         let applied = try state().appliedIndex
         limit(100)

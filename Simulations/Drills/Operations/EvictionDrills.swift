@@ -16,7 +16,7 @@ final class EvictionDrills: Drill, DrillSuite {
 
     override class func configure(_ options: inout RunOptions, _ random: inout RandomGenerator) { options.nodeCount = 1 }
 
-    private var used: Int { leader.node?.machine.usedMemory ?? 0 }
+    private var used: Int { leader.node?.machine.keyBytes ?? 0 }
     private var now: Int { Int(leader.clock.now(at: world.time).wall.microseconds) }
 
     /// Skips to the start of a later minute, so that the next commands share a second.
@@ -111,7 +111,7 @@ final class EvictionDrills: Drill, DrillSuite {
         }
     }
 
-    /// The budget counts evictable keys as free. Eviction begins at 90 % of a node's capacity, waits for a pause, and is announced.
+    /// The budget counts evictable keys as free. Eviction begins at 90 % of a node's capacity, ignores a pause, and is announced.
     func capacity() throws(Violation) {
         let (terminal, watcher): (Terminal, Terminal) = (try open(leader), try open(leader))
         let fill: String =
@@ -145,9 +145,8 @@ final class EvictionDrills: Drill, DrillSuite {
         try terminal.check(["FLUSHALL": "+OK", "SETEX k 99 v": "+OK", "WATCH k": "+OK"])
         let charged: Int = leader.node?.machine.execution.budget.charged ?? 0
         try terminal.check(["CLIENT PAUSE 20 WRITE": "+OK", "CONFIG SET maxmemory 1 notify-keyspace-events Ee": "+OK"])
-        try subscriber.expectNothing()
-        try terminal.check(["CLIENT UNPAUSE": "+OK", "DEL none": ":0"])
         try subscriber.expect("[message __keyevent@0__:evicted k]")
+        try terminal.check(["CLIENT UNPAUSE": "+OK"])
         try terminal.check(["CONFIG SET maxmemory 0": "+OK", "MULTI": "+OK", "EXEC": "*nil"])
         try require(leader.node?.machine.execution.budget.charged == charged - 66, "an evicted string is not credited")
     }

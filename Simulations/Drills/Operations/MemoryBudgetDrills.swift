@@ -24,6 +24,9 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     private let overMaxmemory: String = "OOM command not allowed when used memory > 'maxmemory'."
     private var budget: MemoryBudget { leader.node?.machine.execution.budget ?? MemoryBudget() }
 
+    /// They don't count towards the 80 % mark.
+    private var systemBytes: Int { leader.node?.machine.systemBytes ?? 0 }
+
     /// The data, the log cache and the script engine.
     private func accounted() throws(Violation) -> Int {
         try wait(promptly)
@@ -41,7 +44,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     }
 
     /// Sets the limit at which half of the memory below the 80 % mark is `bytes`.
-    private func offer(_ bytes: Int) throws(Violation) { try measure(free: (try accounted() + 2 * bytes) * 5 / 4) }
+    private func offer(_ bytes: Int) throws(Violation) { try measure(free: (try accounted() - systemBytes + 2 * bytes) * 5 / 4) }
 
     private func grant(_ bytes: Int) throws(Violation) {
         // A failed attempt shows how many blocks the pool of payload buffers holds.
@@ -75,7 +78,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
             let overhead: Int = min(max(0, peak.resident - peak.accounted), limit / 4)
             let used: Int = max(known, min(resident, limit) - max(0, min(resident, limit) - known - overhead) / 2)
             try require(try info(leader, "memory"), ["node_memory_limit_bytes": limit, "node_memory_used_bytes": used])
-            let wanted: [Int] = [(limit - limit / 5 - used) / 2, max(1 << 20, (limit - used) / 4), used]
+            let wanted: [Int] = [(limit - limit / 5 - used + systemBytes) / 2, max(1 << 20, (limit - used) / 4), used]
             try require([budget.nodeRemaining, budget.workBytes, budget.nodeUsedBytes] == wanted, "\(budget), not \(wanted)")
         }
         try grant(100_000)
@@ -198,7 +201,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
             try terminal.check([
                 "SET k 1": "-\(error)", "SORT l STORE k": "-\(error)", "KV.ONCE \(error.count) SET k 1": "-\(error)",
                 "EVAL '\(set)": "-\(error)…", "EVAL '#!lua\nreturn 1' 0": "-\(error)", "INFO stats": "…oom_refusals:5\r…",
-                "LMOVE l l LEFT LEFT": error == overMaxmemory ? "-\(error)" : "1", "SORT l": "[1…", "EVAL 'return 1' 0": ":1",
+                "LMOVE l l LEFT LEFT": "1", "SORT l": "[1…", "EVAL 'return 1' 0": ":1",
                 "EVAL '#!lua flags=no-writes\nreturn 1' 0": ":1", "EVAL '#!lua flags=allow-oom\n\(set)": "+OK",
                 "SORT l STORE k": "-\(error)", "EVAL '\(set)": "-\(error)…", "MULTI": "+OK", "DEL none": "+QUEUED",
                 "SET k 1": "-\(error)", "EXEC": "-EXECABORT…", "INFO memory": "…memory_warning:writes are refused…",

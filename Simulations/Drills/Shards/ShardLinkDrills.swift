@@ -103,10 +103,10 @@ final class ShardLinkDrills: ShardDrill, DrillSuite {
         let status: [UInt8] = try nextStatus()
         try require(Array(status[..<3]), is: [3, 2, 0], "the flags, shard count and refusals of a leader")
         try require(Array(status[35..<43]), is: encoded(host.seen.appliedIndex.rawValue), "the applied index")
-        try require(Array(status.suffix(17).prefix(8)), is: encoded(host.node?.machine.usedMemory ?? 0), "the size of the state")
+        try require(Array(status.suffix(18).prefix(8)), is: encoded(host.node?.machine.usedMemory ?? 0), "the size of the state")
         try require(
             Array(status[27..<35]), is: encoded(origin.node?.machine.shard?.record.identity ?? 0), "the receiver's identity")
-        let follower: [UInt8] = Array([[2], status[1..<55], [0, 0, 0, 0], status.suffix(58)].joined())
+        let follower: [UInt8] = Array([[2], status[1..<55], [0, 0, 0, 0], status.suffix(59)].joined())
         let (terminal, guest): (Terminal, Terminal) = (try client(origin), try client(host))
         for (forged, problem) in [
             (replacing(status, at: 1, with: [1]), "shard 1 was created with --shards 1, but shard 0 with 2. A shard…directories"),

@@ -113,6 +113,7 @@ package struct LogDecoder: Sendable {
         mutating func item() throws(Malformed) -> RawItem {
             var item: RawItem = RawItem(flags: try fixed(1))
             if item.flags == 0x60 { (item.userID, item.flags) = (try variable(), try fixed(1)) }
+            if item.flags == 0x70 { item.flags = try fixed(1) }
             item.connection = try variable()
             var lengths: [UInt64] = []
             for _ in 0..<(try variable()) { lengths.append(try variable()) }

@@ -56,6 +56,8 @@ package struct MessageHistory: Sendable {
         trim(at: message.time, atMost: Self.trimmedMax)
     }
 
+    mutating func endEntry(at now: Int) { trim(at: now, atMost: 256) }
+
     /// Drops the messages that are too old, the oldest first.
     mutating func trim(at now: Int, atMost count: Int = .max) {
         let start: Int = now - limits.seconds * 1_000

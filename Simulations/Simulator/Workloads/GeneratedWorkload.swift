@@ -60,7 +60,7 @@ final class GeneratedWorkload: Component {
     private func cacheCommands(_ client: Client) -> [[String]] {
         if options.evictionPolicies.isEmpty { return [] }
         var commands: [[String]] = []
-        if client.random.chance(1, in: 12), let data = world.leader()?.node?.machine.dataBytes {
+        if client.random.chance(1, in: 12), let data = world.leader()?.node?.machine.keyBytes {
             let limit: Int = client.random.chance(1, in: 4) ? 0 : data / 100 * client.random.choice(of: [90, 100, 103, 120])
             let policy: EvictionPolicy = client.random.choice(of: options.evictionPolicies)
             commands.append(["CONFIG", "SET", "maxmemory", "\(limit)", "maxmemory-policy", policy.name.description])

@@ -38,7 +38,7 @@ final class MemoryWorkload: Component {
     var isDone: Bool { steps.isEmpty }
 
     /// The bytes that count towards `maxmemory`. The number differs between nodes, and the leader's decides.
-    private var dataBytes: Int { world.leader()?.node?.machine.dataBytes ?? 0 }
+    private var dataBytes: Int { world.leader()?.node?.machine.keyBytes ?? 0 }
 
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {

@@ -52,7 +52,7 @@ enum ConnectionCommands {
                 CommandDefinition(
                     "no-touch", "(ON | OFF)",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "7.2.0",
-                    complexity: "O(1)", summary: "Sets whether the connection's reads leave the idle time of keys unchanged."),
+                    complexity: "O(1)", summary: "Sets whether the connection's commands leave the idle time of keys unchanged."),
                 CommandDefinition(
                     "pause", "timeout:i [WRITE | ALL]",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "3.0.0",

@@ -44,7 +44,7 @@ extension HashCommands {
     ) -> CommandDefinition {
         CommandDefinition(
             name, syntax, arity: -6, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
-            since: "7.4.0", complexity: "O(log N) per field, for N fields with a TTL", summary: summary,
+            since: "7.4.0", complexity: "O(log N) per field, for N fields with a TTL", summary: summary, traits: [.setsExpiry],
             body: .write(body, reply: .short, work: .argumentsAndReply))
     }
 

@@ -41,13 +41,13 @@ enum KeyCommands {
             "rename", "key:k newkey:k",
             arity: 3, [.write], [.keyspace],
             keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.overwrite, .update])], group: .generic, since: "1.0.0",
-            complexity: "O(1)", summary: "Renames a key, replacing any existing key with the new name.",
+            complexity: "O(1)", summary: "Renames a key, replacing any existing key with the new name.", traits: [.movesValue],
             body: .write(rename, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "renamenx", "key:k newkey:k",
             arity: 3, [.write, .fast], [.keyspace],
             keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.overwrite, .insert])], group: .generic, since: "1.0.0",
-            complexity: "O(1)", summary: "Renames a key, unless a key with the new name exists.",
+            complexity: "O(1)", summary: "Renames a key, unless a key with the new name exists.", traits: [.movesValue],
             body: .write(renamenx, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "touch", "key:k...",

@@ -28,13 +28,14 @@ extension CommandBatch {
         ///   - arguments: pass the same arguments to `appendFragment`; their bytes may move in between.
         package init(
             _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
-            arguments: Arguments
+            tracksAccess: Bool = true, arguments: Arguments
         ) {
             check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
             self.database = database
             self.connection = connection
             appendItemHeader(
-                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: header)
+                kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
+                arguments: arguments, to: header)
             total = header.count + arguments.byteCount
             check(total <= assembledBytesMax, "a fragmented command is within the reassembly limit")
         }

@@ -11,6 +11,7 @@ import RESP
 ///               argument, then the arguments' bytes
 ///
 /// An item from a user other than `default` begins with UInt8 0x60 | varint `User.id`. Such users exist from cluster version 3.
+/// From cluster version 6, an item of a client under CLIENT NO-TOUCH begins with that for any user, followed by UInt8 0x70.
 ///
 /// A large command is encoded as one item and then split into fragments, each an item of its own (`CommandBatch+Fragments`).
 ///
@@ -49,6 +50,8 @@ package enum CommandBatch {
     private static let protocolBit: UInt8 = 0x80
     /// The byte that precedes an item's user id. No `ItemKind` encodes to this value.
     private static let userMark: UInt8 = 0x60
+    /// The byte after the user id of an item that is no access to its keys.
+    private static let noTouchMark: UInt8 = 0x70
 
     // MARK: writing
 
@@ -85,15 +88,16 @@ package enum CommandBatch {
     ///   - connection: the connection's id on the owner; 0 if there is none.
     ///   - version: the connection's RESP version, needed for deferred replies.
     ///   - user: the connection's `User.id`.
+    ///   - tracksAccess: false under CLIENT NO-TOUCH, if the log's cluster version is at least 6.
     package static func appendItem(
         _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
-        arguments: Arguments,
-        to buffer: ByteBuffer
+        tracksAccess: Bool = true, arguments: Arguments, to buffer: ByteBuffer
     ) {
         check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
         check(kind.isUnfragmented, "fragments are appended by their own function, not as complete items")
         appendItemHeader(
-            kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
+            kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
+            arguments: arguments, to: buffer)
         let (views, output): (Arguments.Views, ByteBuffer.End) = (arguments.views, buffer.end)
         for index in 0..<views.count {
             let argument: ByteView = views[index]
@@ -104,15 +108,16 @@ package enum CommandBatch {
     /// Appends the part of an item that precedes the arguments' bytes.
     @inline(__always)
     static func appendItemHeader(
-        _ kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64, arguments: Arguments,
-        to buffer: ByteBuffer
+        _ kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64, tracksAccess: Bool,
+        arguments: Arguments, to buffer: ByteBuffer
     ) {
         check(arguments.count > 0 && arguments.count <= argumentsMax, "an item's arguments are within their limit")
         let views: Arguments.Views = arguments.views
         let output: ByteBuffer.End = buffer.end
-        if user != 0 {
+        if user != 0 || !tracksAccess {
             output.append(byte: userMark)
             output.append(variable: user)
+            if !tracksAccess { output.append(byte: noTouchMark) }
         }
         // Uses pattern matching, because `==` on another module's enum is a slow generic call.
         let versionBit: UInt8 = if case .three = version { protocolBit } else { 0 }
@@ -163,9 +168,13 @@ package enum CommandBatch {
         /// The connection's RESP version.
         package var version: RESPVersion
         package var user: UInt64
+        package var tracksAccess: Bool
 
         @inline(__always)
-        package init(kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64 = 0) {
+        package init(
+            kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64 = 0, tracksAccess: Bool = true
+        ) {
+            self.tracksAccess = tracksAccess
             (self.kind, self.database, self.connection, self.version, self.user) = (kind, database, connection, version, user)
         }
     }
@@ -198,16 +207,23 @@ package enum CommandBatch {
     @inline(__always)
     static func itemHeader(_ reader: inout ItemReader) -> (item: Item, argumentCount: Int)? {
         guard var first = reader.byte() else { return nil }
+        var tracksAccess: Bool = true
         var user: UInt64 = 0
         if _slowPath(first == userMark) {
             guard let id = reader.variable(), let next = reader.byte() else { return nil }
             (user, first) = (id, next)
+            if first == noTouchMark {
+                guard let next = reader.byte() else { return nil }
+                (tracksAccess, first) = (false, next)
+            }
         }
         guard let kind = ItemKind(rawValue: first >> 4 & 7), let connection = reader.variable(), let count = reader.variable(),
             count &- 1 < UInt64(truncatingIfNeeded: min(argumentsMax, reader.remaining))
         else { return nil }
         let version: RESPVersion = first & protocolBit == 0 ? .two : .three
-        let item: Item = Item(kind: kind, database: Int(first & 0xF), connection: connection, version: version, user: user)
+        let item: Item = Item(
+            kind: kind, database: Int(first & 0xF), connection: connection, version: version, user: user,
+            tracksAccess: tracksAccess)
         return (item, Int(truncatingIfNeeded: count))
     }
 

@@ -95,6 +95,8 @@ extension Execution {
             }
         }
         if let rejectionReason = blockingRejectionReason(keys: blockRequest.keys.count, bytes: value.count) {
+            // A KV.ONCE id must not store a refusal that a retry may get past.
+            if rejectionReason.hasPrefix("OOM") { onceCapture.noteMemoryRefusal() }
             return reply.error(text: rejectionReason)
         }
         let sequence = changes + 1
@@ -115,7 +117,7 @@ extension Execution {
             return
                 "ERR the commands that wait for data would have more than \(Execution.waiterBytesMax) bytes, which is the limit"
         }
-        return nil
+        return refusal(ofStoring: .blockedCommands, bytes: bytes)
     }
 
     /// Adds a stored blocked command to the in-memory index.

@@ -28,6 +28,10 @@ final class Coordinator {
         // The id may have moved with its slot.
         if once?.slot.flatMap({ execution.shard?.moves.serves($0) }) == false { return .moved }
         if let reply = immediateReply(to: request, once) { return .executed(reply: reply, database: item.database) }
+        if let error = once.flatMap(execution.refusal(ofNew:)) {
+            execution.statistics.memoryRefusals += 1
+            return .refused(Coordinator.error(error, for: request))
+        }
         let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
         let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
             Result { () throws(TransactionPlan.Refusal) in
@@ -62,8 +66,8 @@ final class Coordinator {
         if request.arguments.byteCount > execution.crossShard.bytesMax {
             return execution.crossShard.refusal(ofLarge: "arguments")
         }
-        if store.byteCount + OpenTransaction.cost(of: request) > CrossShardParameters.storedBytesMax {
-            return CrossShardParameters.refusal(ofStoring: "open transactions", in: shard)
+        if store.byteCount + OpenTransaction.cost(of: request) > execution.transactionBytesMax {
+            return execution.refusal(ofStoring: "open transactions", in: shard)
         }
         if !execution.checksPermissions { return nil }
         // The other shards check only the calls of scripts, so that they can't refuse half of a command.
@@ -140,8 +144,8 @@ final class Coordinator {
         if transaction.payloadBytes > execution.crossShard.bytesMax + 256 * transaction.steps.count {
             return execution.crossShard.refusal(ofLarge: what)
         }
-        if store.byteCount <= CrossShardParameters.storedBytesMax || transaction.payloadBytes < 4096 { return nil }
-        return CrossShardParameters.refusal(ofStoring: "open transactions", in: shard)
+        if store.byteCount <= execution.transactionBytesMax || transaction.payloadBytes < 4096 { return nil }
+        return execution.refusal(ofStoring: "open transactions", in: shard)
     }
 
     /// Takes the next step once all shards have answered. It tries the remaining shards all at once. If one is busy, it gives

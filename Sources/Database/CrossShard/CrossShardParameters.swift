@@ -34,12 +34,18 @@ package struct CrossShardParameters: Equatable, Sendable {
     package func refusal(ofLarge what: String) -> String {
         Self.refusal("the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
     }
-
-    static func refusal(ofStoring what: String, in shard: ShardID) -> String {
-        "CLUSTERDOWN shard \(shard) has \(storedBytesMax) bytes of \(what), which is the limit; the command was not executed"
-    }
 }
 
 extension Execution {
     @inline(__always) package var crossShard: CrossShardParameters { configuration.crossShard }
+
+    /// `CrossShardParameters.storedBytesMax` on nodes of this size. The arguments and values of one transaction always fit.
+    var transactionBytesMax: Int {
+        min(CrossShardParameters.storedBytesMax, max(share(of: .transactions), 2 * crossShard.bytesMax + 1 << 20))
+    }
+
+    /// The error at `transactionBytesMax`.
+    func refusal(ofStoring what: String, in shard: ShardID) -> String {
+        "CLUSTERDOWN shard \(shard) has \(transactionBytesMax) bytes of \(what), which is the limit; the command was not executed"
+    }
 }

@@ -49,6 +49,10 @@ final class Gathering {
     private var messages: [(channel: [UInt8], text: [UInt8], isEvent: Bool)] = []
     /// Set if a command was refused for lack of memory.
     var memoryError: String?
+    /// Whether a command with `Command.addsData` has run.
+    var hasAddedData: Bool = false
+    /// Whether the commands have only consumed or moved elements and set TTLs. One shard accepts that at its limit, so several do too.
+    private var onlyDrains: Bool { !hasAddedData && execution.clusterVersion >= .sixth }
 
     init(_ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], _ mail: TransactionMail) {
         (self.execution, self.home, self.keys, self.votes, self.mail) = (execution, home, keys, votes, mail)
@@ -133,14 +137,17 @@ final class Gathering {
                 return .refused(execution.crossShard.refusal(ofLarge: "changed values"))
             }
             if values.isEmpty { continue }
-            if growth > 0 && !vote.memoryError.isEmpty { return .refused(vote.memoryError) }
+            let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(MemoryBudget.drainErrorEnd) : !vote.memoryError.isEmpty
+            if growth > 0 && isFull { return .refused(vote.memoryError) }
             if let error = mail.refusal(ofBytes: values.count, to: vote.shard) { return .refused(error) }
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
             (room, totalGrowth) = (room - values.count, totalGrowth + growth)
         }
         // Within a shard RENAME needs no memory, and so is never refused. Here it may bring data from another shard.
         if totalGrowth < 0 && hasNewOwnData {
-            if before.charged >= min(execution.budget.maxmemoryCeiling, execution.budget.nodeCeiling) {
+            if onlyDrains {
+                if execution.budget.drainRemaining <= 0 && hasLargerOwnData { return .refused(execution.budget.drainError) }
+            } else if before.charged >= min(execution.budget.maxmemoryCeiling, execution.budget.nodeCeiling) {
                 return .refused(execution.budget.refusal)
             }
             execution.charge(bytes: -totalGrowth)
@@ -151,6 +158,18 @@ final class Gathering {
     private var hasNewOwnData: Bool {
         var isFound: Bool = false
         forEachSlot(of: home) { _, key, keyspace in if isChanged(keyspace.find(key), existed: false) { isFound = true } }
+        return isFound
+    }
+
+    /// Whether one of the home's keys is new or has more elements than before.
+    private var hasLargerOwnData: Bool {
+        var isFound: Bool = false
+        forEachSlot(of: home) { slot, key, keyspace in
+            guard let entry = keyspace.find(key), !entry.isString else { return }
+            var count: Int = 0
+            if case .collection(let old)? = saved[slot]?.content { count = old.count }
+            if entry.elementCount > count { isFound = true }
+        }
         return isFound
     }
 

@@ -35,7 +35,7 @@ final class ParkedCommands {
     var count: Int { order.count }
     var clients: [ClientReference] { byClient.keys.ordered() }
 
-    private var isOverLimit: Bool { byteCount > CrossShardParameters.storedBytesMax }
+    private var isOverLimit: Bool { byteCount > execution.transactionBytesMax }
 
     func contains(_ sequence: UInt64) -> Bool { order.contains(sequence) }
 
@@ -55,7 +55,7 @@ final class ParkedCommands {
             wanted = blocking
         }
         let isRefused: Bool =
-            byteCount + arguments.byteCount > CrossShardParameters.storedBytesMax
+            byteCount + arguments.byteCount > execution.transactionBytesMax
             && arguments.byteCount > ParkedCommands.overheadBytes
             && (item.kind != .internalCommand || TransactionRequest.isRequest(arguments))
         self.arguments.take(arguments.views, from: 0, count: isRefused ? 1 : arguments.count)
@@ -133,7 +133,7 @@ final class ParkedCommands {
         return nil
     }
 
-    private var limitError: String { CrossShardParameters.refusal(ofStoring: "commands that wait for locks", in: shard) }
+    private var limitError: String { execution.refusal(ofStoring: "commands that wait for locks", in: shard) }
 
     /// Removes and returns the oldest command, with an error for its reply.
     func timeOutOldest() -> ResumedItem? {

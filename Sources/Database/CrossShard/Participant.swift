@@ -68,8 +68,8 @@ final class Participant {
         guard let share = encoded.withView(Share.init) else {
             return refuse(name, "ERR shard \(shard) can't read the transaction")
         }
-        if byteCount + encoded.count > CrossShardParameters.storedBytesMax {
-            return refuse(name, CrossShardParameters.refusal(ofStoring: "open transactions", in: shard))
+        if byteCount + encoded.count > execution.transactionBytesMax {
+            return refuse(name, execution.refusal(ofStoring: "open transactions", in: shard))
         }
         if let refusal = refusal(of: share) { return vote(refusal, name) }
         let record: Record = Record(
@@ -107,8 +107,7 @@ final class Participant {
             return refuse(name, error)
         }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
-        let memoryError: String =
-            execution.budget.isExhausted && !share.gatheredKeys.isEmpty ? execution.budget.refusal : ""
+        let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
         if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload) {
             return refuse(name, execution.crossShard.refusal(ofLarge: "values"))
@@ -148,7 +147,14 @@ final class Participant {
     // MARK: committing
 
     private func commit(_ record: Record, _ name: Name, changes: [UInt8]) {
-        if changes.count >= 8 { changes.withView(storeChanges) }
+        if changes.count >= 8 {
+            let outer: StateMachine.Item = execution.item
+            var item: StateMachine.Item = outer
+            item.tracksAccess = record.share.tracksAccess
+            execution.origin.setItem(item)
+            changes.withView(storeChanges)
+            execution.origin.setItem(outer)
+        }
         let room: Int = Outboxes.bytesMax - (execution.shard?.outboxes[name.home].byteCount ?? 0)
         let run: ShareRun = ShareRun(
             record.share, replyBytesMax: min(execution.crossShard.bytesMax, max(room, 64 << 10)), execution)

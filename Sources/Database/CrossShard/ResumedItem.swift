@@ -34,11 +34,12 @@ extension StateMachine.Item {
         else { return nil }
         self.init(
             kind: item.kind, owner: sender.owner, incarnation: sender.incarnation, number: number, connection: item.connection,
-            database: item.database, version: item.version, user: item.user)
+            database: item.database, version: item.version, user: item.user, tracksAccess: item.tracksAccess)
     }
 
     func append(_ arguments: Arguments, to buffer: ByteBuffer) {
         CommandBatch.appendItem(
-            kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
+            kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
+            arguments: arguments, to: buffer)
     }
 }

@@ -3,9 +3,10 @@ import RESP
 
 /// What one shard does for a transaction.
 ///
-///     client (20 bytes) | varint user | UInt8 1 if it watches keys here | UInt64 coverage | the gathered keys | the scripts |
+///     client (20 bytes) | varint user | UInt8 flags | UInt64 coverage | the gathered keys | the scripts |
 ///     the commands
 ///
+/// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH.
 /// Keys and scripts are a count (varint), then each after its length.
 /// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` (UInt8), and its `StoredArguments`.
 struct Share {
@@ -19,6 +20,7 @@ struct Share {
     let client: ClientReference
     let user: UInt64
     var watches: Bool = false
+    var tracksAccess: Bool = true
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
     var coverage: UInt64 = 0
     /// The keys that the home's commands use. The shard sends their values with its vote.
@@ -31,7 +33,7 @@ struct Share {
         ByteBuffer.bytes { buffer in
             client.append(to: buffer)
             buffer.append(variable: user)
-            buffer.append(byte: watches ? 1 : 0)
+            buffer.append(byte: (watches ? 1 : 0) | (tracksAccess ? 0 : 2))
             buffer.append(integer: coverage)
             for list in [gatheredKeys, scripts] {
                 buffer.append(variable: UInt64(list.count))
@@ -85,20 +87,38 @@ struct Share {
     func scriptRefusal(_ execution: Execution) -> String? {
         guard execution.budget.isExhausted else { return nil }
         var mayWrite: Bool = false
-        forEachCommand(execution.table) { command, _ in
-            if command.runsScript && !command.flags.contains(.readonly) { mayWrite = true }
+        forEachCommand(execution.table) { command, arguments in
+            guard command.runsScript && !command.flags.contains(.readonly) else { return }
+            if execution.clusterVersion < .sixth || mayBeRefused(command, arguments, execution) { mayWrite = true }
         }
         return mayWrite ? execution.budget.refusal : nil
+    }
+
+    /// Whether a shard at its limit could refuse a script or one of its calls.
+    private func mayBeRefused(_ command: Command, _ arguments: Arguments, _ execution: Execution) -> Bool {
+        func isRefused(_ flags: ScriptFlags?) -> Bool { flags?.isDisjoint(with: [.noWrites, .allowOOM]) ?? true }
+        func isRefused(source: ByteView) -> Bool {
+            var header: ScriptHeader = ScriptHeader()
+            if ScriptHeader.read(source, into: &header) != nil { return true }
+            return header.byteCount > 0 ? isRefused(header.flags) : ScriptCallFinder.mayAddData(source, execution.table)
+        }
+        if command.kind == .functionCall { return isRefused(execution.preparedRunner().flags(ofFunction: arguments[1])) }
+        if command.kind != .evalSHA { return isRefused(source: arguments[1]) }
+        guard let hash = SHA1.hash(digits: arguments[1]) else { return true }
+        if let source = execution.script(hash) { return isRefused(source: source) }
+        return scripts.first { $0.withView { SHA1.hash($0) } == hash }?.withView { isRefused(source: $0) } ?? true
     }
 }
 
 extension Share {
     init?(_ bytes: ByteView) {
         var reader: ByteReader = ByteReader(bytes)
-        guard let client = ClientReference(&reader), let user = reader.variable(), let watches = reader.integer(UInt8.self),
+        guard let client = ClientReference(&reader), let user = reader.variable(), let flags = reader.integer(UInt8.self),
             let coverage = reader.integer(UInt64.self), let keys = reader.words(), let scripts = reader.words()
         else { return nil }
-        self.init(client: client, user: user, watches: watches == 1, coverage: coverage, gatheredKeys: keys, scripts: scripts)
+        self.init(
+            client: client, user: user, watches: flags & 1 != 0, tracksAccess: flags & 2 == 0, coverage: coverage,
+            gatheredKeys: keys, scripts: scripts)
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {
             guard let head = reader.bytes(2), head[0] < Execution.databases, StoredArguments.read(&reader, into: arguments) else {

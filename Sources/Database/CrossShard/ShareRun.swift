@@ -26,7 +26,7 @@ final class ShareRun {
         execution.origin.setItem(
             StateMachine.Item(
                 kind: .transaction, owner: share.client.owner, incarnation: share.client.incarnation,
-                connection: share.client.connection, user: share.user))
+                connection: share.client.connection, user: share.user, tracksAccess: share.tracksAccess))
         execution.origin.setTime(time)
         execution.shard?.isRunningShare = true
         // A participant was admitted when it voted. Gathered commands run before the decision, and can still be refused.

@@ -85,7 +85,7 @@ final class TransactionMail {
 
     /// Whether a message of this size would overfill the outbox for a shard.
     func refusal(ofBytes bytes: Int, to target: ShardID) -> String? {
-        execution.shard?.outboxes.excess(ofBytes: bytes, to: target).map { "CLUSTERDOWN \($0); the command was not executed" }
+        execution.outboxExcess(ofBytes: bytes, to: target).map { "CLUSTERDOWN \($0); the command was not executed" }
     }
 
     private func addLocal(_ item: StateMachine.Item, _ outcome: ResumedItem.Outcome) {

@@ -2,14 +2,13 @@ import Base
 
 /// The log entry or the read that the running command belongs to, and its time.
 @usableFromInline package struct CommandOrigin {
-    /// The log item being executed. A read sets only its user and connection.
+    /// The log item being executed. A read sets only its user, its connection and `tracksAccess`.
     @usableFromInline package private(set) var item: StateMachine.Item = StateMachine.Item()
     /// The index and `CommandBatch` format of its entry.
     package private(set) var entryIndex: LogIndex = .zero
     private(set) var entryFormat: UInt8 = CommandBatch.version
     @usableFromInline package private(set) var isRead: Bool = false
-    /// Whether a lookup counts as an access to its key; false in a read under CLIENT NO-TOUCH. Not replicated.
-    private(set) var tracksAccess: Bool = true
+    @inline(__always) var tracksAccess: Bool { item.tracksAccess }
     private(set) var now: WallTime = WallTime(microseconds: 0)
     private(set) var observedTime: WallTime = WallTime(microseconds: 0)
     /// The time that TIME reports.
@@ -19,7 +18,8 @@ import Base
     mutating func beginEntry(_ index: LogIndex, format: UInt8, time: WallTime) {
         (entryIndex, entryFormat) = (index, format)
         (now, observedTime) = (time, time)
-        (isRead, tracksAccess) = (false, true)
+        isRead = false
+        item.tracksAccess = true
     }
 
     /// The log's time decides which keys exist. `readTime` only shortens their remaining TTLs.
@@ -28,7 +28,7 @@ import Base
         now = logTime
         observedTime = max(logTime, readTime)
         isRead = true
-        self.tracksAccess = tracksAccess
+        item.tracksAccess = tracksAccess
         item.user = user
         item.connection = connection
     }

@@ -12,6 +12,8 @@ package struct DatabaseStatistics: Sendable {
     package var evictedKeys: UInt64 = 0
     /// Commands that were refused with `OOM`.
     package var memoryRefusals: UInt64 = 0
+    /// Keyspace events that did not fit into the outbox for shard 0.
+    package var droppedEvents: UInt64 = 0
     /// Retries of blocked commands.
     package var waitersTried: UInt64 = 0
     /// Log items executed.

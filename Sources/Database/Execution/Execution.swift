@@ -416,7 +416,9 @@ import RESP
         return keyspace.mutableString(key, byteCount: byteCount, stamp: entry == nil ? stamp() : lastStamp)
     }
 
-    @inline(__always) private var usageStamp: UInt32 { KeyUsage.stamp(at: observedTime, policy: memory.policy) }
+    @inline(__always) private var usageStamp: UInt32 {
+        KeyUsage.stamp(at: observedTime, policy: memory.policy) | (origin.tracksAccess ? 0 : KeyUsage.noTouchMark)
+    }
 
     // MARK: strings
 

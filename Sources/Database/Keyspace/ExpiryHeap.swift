@@ -19,6 +19,8 @@ final class ExpiryHeap {
     private(set) var count = 0
     /// The sum of all expiry times, for the average TTL. It may wrap: only its difference from `count` * now matters.
     private(set) var expiryTimeSum: Int64 = 0
+    /// The allocated size of the keys, without their collections.
+    private(set) var entryBytes: Int = 0
 
     /// Elements per page. Small, because the first key with a TTL allocates a page and that counts towards `maxmemory`.
     private static let pageElements = 128
@@ -77,6 +79,7 @@ final class ExpiryHeap {
     func insert(_ entry: StoredKey, hash: UInt64) {
         let expiryTime = entry.expiryField
         expiryTimeSum &+= expiryTime
+        entryBytes &+= StoredKey.allocatedBytes(entry.byteCount)
         append(Element(expiryTime: expiryTime, hash: hash, entry: entry))
         entry.heapIndex = count - 1
         siftUp(count - 1)
@@ -86,6 +89,7 @@ final class ExpiryHeap {
     func remove(_ entry: StoredKey) {
         let index = position(of: entry)
         expiryTimeSum &-= self[index].expiryTime
+        entryBytes &-= StoredKey.allocatedBytes(entry.byteCount)
         entry.heapIndex = -1
         let last = removeLast()
         if index == count { return }

@@ -31,23 +31,29 @@ extension Keyspace {
 
     /// Updates the memory accounted for a collection.
     @inline(__always)
-    func account(_ collection: CollectionValue, bytes: Int) {
-        entryBytes += bytes - collection.accountedBytes
+    func account(_ collection: CollectionValue, of entry: StoredKey, bytes: Int) {
+        addCollectionBytes(bytes &- collection.accountedBytes, of: entry)
         collection.accountedBytes = bytes
+    }
+
+    @inline(__always)
+    private func addCollectionBytes(_ bytes: Int, of entry: StoredKey) {
+        entryBytes &+= bytes
+        if entry.hasExpiry { expiringCollectionBytes &+= bytes }
     }
 
     /// Subtracts a key's collection from the accounted memory.
     func subtractBytes(of entry: StoredKey) {
-        entryBytes -= entry.collectionBytes
+        addCollectionBytes(-entry.collectionBytes, of: entry)
         if entry.barePage == nil { entry.collection.accountedBytes = 0 }
     }
 
     /// Adds the collection of a moved or loaded key to the accounted memory.
     func accountMoved(_ entry: StoredKey) {
         if let page = entry.barePage {
-            entryBytes += allocatedBytes(page.capacity)
+            addCollectionBytes(allocatedBytes(page.capacity), of: entry)
         } else {
-            account(entry.collection, bytes: entry.collection.memoryBytes)
+            account(entry.collection, of: entry, bytes: entry.collection.memoryBytes)
         }
     }
 
@@ -171,6 +177,7 @@ extension Keyspace {
         count = 0
         moving?.count = 0
         entryBytes = 0
+        expiringCollectionBytes = 0
         heap = ExpiryHeap()
         if let fieldExpiries { lazyFreeQueue.enqueueForFreeing(fieldExpiries) }
         fieldExpiries = nil
@@ -181,6 +188,7 @@ extension Keyspace {
         var entries = 0
         var expiryTimes = 0
         var bytes = 0
+        var expiring: Int = 0
         var depths = [Int](repeating: 0, count: subtablesOfDepth.count)
         forEachSubtable { subtable in
             depths[subtable.depth] += 1
@@ -199,6 +207,7 @@ extension Keyspace {
                 if entry.hasExpiry { expiryTimes += 1 }
                 bytes += StoredKey.allocatedBytes(entry.byteCount)
                 if !entry.isString { bytes += entry.collectionBytes }
+                if entry.hasExpiry { expiring += entry.memoryBytes }
             }
             check(inSubtable == subtable.count, "a subtable's count matches its entries")
             entries += inSubtable
@@ -206,6 +215,7 @@ extension Keyspace {
         check(entries == count && expiryTimes == heap.count, "the key count and the expiry heap's size match the table")
         check(depths == subtablesOfDepth, "the subtable counts match the directory")
         check(bytes == entryBytes, "the accounted memory matches the keyspace's contents")
+        check(expiring == expiringBytes, "the memory accounted for keys with a TTL matches them")
         heap.checkInvariants()
         checkFieldExpiries()
     }

@@ -135,7 +135,7 @@ extension Keyspace {
         let isHeld = preserve(old)
         open.add(value, of: entry, in: self)
         place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
-        account(value, bytes: value.memoryBytes)
+        account(value, of: entry, bytes: value.memoryBytes)
         if type == .hash { fieldExpiriesChanged(entry) }
     }
 
@@ -212,6 +212,9 @@ extension Keyspace {
         }
         let entry = reshaped(old, hasExpiry: expiryTime != nil)
         if old.hasExpiry { heap.remove(old) }
+        if !entry.isString && entry.hasExpiry != old.hasExpiry {
+            expiringCollectionBytes += entry.hasExpiry ? entry.collectionBytes : -entry.collectionBytes
+        }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         location.subtable.replace(at: slot, with: entry)
         if !isHeld { old.pointer.deallocate() }
@@ -264,7 +267,7 @@ extension Keyspace {
     func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
         if entry.version <= viewVersion { openViews.changed(entry, in: self) }
         check(entry.isOf(collection), "only an open collection changes")
-        account(collection, bytes: collection.memoryBytes)
+        account(collection, of: entry, bytes: collection.memoryBytes)
         if entry.hasFieldExpiries { fieldExpiriesChanged(entry) }
         stampEntry(entry, stamp)
     }
@@ -287,7 +290,7 @@ extension Keyspace {
         if entry.version <= viewVersion { openViews.changed(entry, in: self) }
         let stream = unsafeDowncast(value, to: StreamValue.self)
         stream.metadataVersion = stamp.version
-        account(stream, bytes: stream.memoryBytes)
+        account(stream, of: entry, bytes: stream.memoryBytes)
     }
 
     // MARK: copy-on-write for open views

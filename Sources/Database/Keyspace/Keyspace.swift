@@ -18,6 +18,8 @@ package final class Keyspace {
     package internal(set) var count = 0
     /// The allocated size of all keys and collections, excluding the hash table.
     var entryBytes = 0
+    /// The part of `entryBytes` that is collections whose keys have a TTL.
+    var expiringCollectionBytes: Int = 0
     /// The keys with a TTL, earliest expiry first.
     var heap = ExpiryHeap()
     /// The hashes with field TTLs, by earliest field expiry; nil until the first one is added.
@@ -137,6 +139,12 @@ package final class Keyspace {
     package var memoryBytes: Int {
         entryBytes + tableBytes + heap.memoryBytes + (fieldExpiries?.memoryBytes ?? 0)
     }
+
+    /// The `memoryBytes` of a new keyspace.
+    static let emptyBytes: Int = StoredKey.allocatedBytes(Subtable.byteCount) + 8
+
+    /// The allocated size of the keys that have a TTL, with their values.
+    var expiringBytes: Int { heap.entryBytes + expiringCollectionBytes }
 
     /// The size of the hash table, without keys and values.
     package var tableBytes: Int {

@@ -94,7 +94,9 @@ final class OpenValues {
             if !value.isBarePage || entry.hasFieldExpiries { return (entry, false) }
             let page = value.detachPage()
             let bytes = allocatedBytes(page.capacity)
-            if bytes != value.accountedBytes { open.keyspace._withUnsafeGuaranteedRef { $0.account(value, bytes: bytes) } }
+            if bytes != value.accountedBytes {
+                open.keyspace._withUnsafeGuaranteedRef { $0.account(value, of: entry, bytes: bytes) }
+            }
             value.entry = nil
             value.accountedBytes = 0
             entry.setBarePage(page)

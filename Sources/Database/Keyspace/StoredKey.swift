@@ -232,6 +232,9 @@ import Base
         return isString && !flags.contains(.integer) ? fixed + capacityField : fixed
     }
 
+    /// The accounted size of the key with its value.
+    var memoryBytes: Int { StoredKey.allocatedBytes(byteCount) + (isString ? 0 : collectionBytes) }
+
     // MARK: making and freeing
 
     /// Allocates an entry without a value; the caller fills the word at offset 16.

@@ -24,6 +24,8 @@ package struct EvictedKey: Equatable {
 package struct EvictionPool {
     private static let candidatesMax: Int = 16
     private static let samplesMax: Int = 64
+    /// A round ends after this many attempts in a row without a victim: nearly all keys are locked or hidden.
+    private static let missesMax: Int = 256
 
     /// Sorted with the best candidate last.
     private var candidates: [(key: EvictedKey, score: Int)] = []
@@ -36,19 +38,11 @@ package struct EvictionPool {
         return (0..<Execution.databases).reduce(0) { $0 + evictableCount(execution.keyspaces[$1], execution.memory.policy) }
     }
 
-    /// About how many bytes the policy may evict; nil if the policy is an allkeys policy and at least one key exists.
+    /// How many bytes the policy may evict; nil if the policy is an allkeys policy and at least one key exists.
     package static func evictableBytes(in execution: Execution) -> Int? {
         if evictableCount(in: execution) == 0 { return 0 }
         if !execution.memory.policy.isVolatile { return nil }
-        return execution.databases.reduce(0) { sum, keyspace in
-            let (count, samples) = (keyspace.expiringCount, min(keyspace.expiringCount, 16))
-            let bytes: Int = (0..<samples).reduce(0) { $0 + size(of: keyspace.heap.entry(at: $1 * count / samples)) }
-            return sum + bytes * count / max(1, samples)
-        }
-    }
-
-    private static func size(of entry: StoredKey) -> Int {
-        StoredKey.allocatedBytes(entry.byteCount) + (entry.isString ? 0 : entry.collectionBytes)
+        return execution.databases.reduce(0) { $0 + $1.expiringBytes }
     }
 
     private static func evictableCount(_ keyspace: Keyspace, _ policy: EvictionPolicy) -> Int {
@@ -69,15 +63,17 @@ package struct EvictionPool {
         // not matter.
         var chosen: Set<UInt64> = []
         var freed: Int = 0
-        for _ in 0..<min(countMax, total / 4 + 2) where freed < bytes {
+        var misses: Int = 0
+        for _ in 0..<min(countMax, total / 4 + 2) where freed < bytes && misses < EvictionPool.missesMax {
+            misses += 1
             var (database, rank) = (0, random.index(below: total))
             while case let count = EvictionPool.evictableCount(execution.keyspaces[database], policy), rank >= count {
                 (database, rank) = (database + 1, rank - count)
             }
             let keyspace: Keyspace = execution.keyspaces[database]
             keyspace.sample(samples, withTTL: policy.isVolatile, &random) { entry in
-                // A hidden key is not evicted, and it would fill the pool because no client uses it.
-                if keyspace.hides(entry.key) { return }
+                // A hidden or locked key is not evicted, and it would fill the pool because no client uses it.
+                if keyspace.hides(entry.key) || !execution.mayEvict(entry.key) { return }
                 let score: Int = EvictionPool.score(entry, execution, at: time)
                 if candidates.count == EvictionPool.candidatesMax && score <= candidates[0].score { return }
                 let key = EvictedKey(database: database, hash: keyspace.hashOf(entry.key), version: entry.version)
@@ -85,11 +81,12 @@ package struct EvictionPool {
             }
             while let (key, score) = candidates.popLast() {
                 guard let entry = key.find(in: execution), entry.hasExpiry || !policy.isVolatile,
-                    EvictionPool.score(entry, execution, at: time) >= score
+                    EvictionPool.score(entry, execution, at: time) >= score, execution.mayEvict(entry.key)
                 else { continue }
+                misses = 0
                 chosen.insert(key.version)
                 key.append(to: output)
-                freed += EvictionPool.size(of: entry)
+                freed += entry.memoryBytes
                 break
             }
         }

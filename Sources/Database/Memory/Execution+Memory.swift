@@ -66,11 +66,21 @@ extension Execution {
     }
 
     private func refusal(of command: Command, cost: Int) -> String? {
+        if command.drains && clusterVersion >= .sixth { return mayDrain(command, cost: cost) ? nil : budget.drainError }
         if budget.maxmemoryRemaining <= 0 { return MemoryBudget.maxmemoryError }
         // Allow commands that move an element: workers use them to drain a queue, which frees memory.
         if command.movesElement { return nil }
         if budget.nodeRemaining <= 0 { return budget.nodeError(needed: nil) }
         return cost > max(Execution.smallGrowthBytes, budget.nodeRemaining) ? budget.nodeError(needed: cost) : nil
+    }
+
+    /// Field TTLs could double the size of the hashes, so they have a limit too.
+    private func mayDrain(_ command: Command, cost: Int) -> Bool { command.movesElement || cost <= budget.drainRemaining }
+
+    /// The error that a shard sends with its values for a transaction; empty if they may grow.
+    var growthRefusal: String {
+        if !budget.isExhausted { return "" }
+        return clusterVersion >= .sixth && budget.drainRemaining <= 0 ? budget.drainError : budget.refusal
     }
 
     @discardableResult
@@ -144,6 +154,7 @@ extension Execution {
         let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
+        if command.drains && clusterVersion >= .sixth && mayDrain(command, cost: cost) { return true }
         return !refuse(budget.scriptError, reply)
     }
 

@@ -11,6 +11,8 @@ import Base
 package final class KeyUsage {
     /// Marks a value from `stamp` as an LFU one: an existing key has its counter incremented instead of being overwritten.
     static let frequencyMark: UInt32 = 1 << 24
+    /// Marks a value from `stamp` as one for new keys only: an existing key keeps its usage (CLIENT NO-TOUCH).
+    static let noTouchMark: UInt32 = 1 << 25
     /// The counter of a new key, so that it is not evicted at once.
     private static let initialCount: UInt32 = 5
     /// Bytes of one queued read: database, hash of the key, usage.
@@ -40,6 +42,7 @@ package final class KeyUsage {
     /// Counts a write under an LFU policy. The key's version seeds the random number, so all nodes count alike.
     @inline(never)
     func countWrite(_ entry: StoredKey, _ stamp: ChangeStamp) {
+        if stamp.usage & KeyUsage.noTouchMark != 0 { return }
         var random = RandomGenerator(seed: stamp.version)
         entry.usage = counted(entry.usage, minute: stamp.usage >> 8 & 0xFFFF, random: random.next())
     }

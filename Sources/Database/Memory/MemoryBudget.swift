@@ -37,6 +37,15 @@ package struct MemoryBudget: Equatable, Sendable {
     /// Why a write is refused when `isExhausted`.
     package var refusal: String { charged >= maxmemoryCeiling ? MemoryBudget.maxmemoryError : nodeError(needed: nil) }
 
+    /// What is left for commands that are accepted at the limit although they take a little memory: a tenth of the node's limit.
+    var drainRemaining: Int { nodeRemaining + nodeLimitBytes / 10 }
+
+    /// The error when `drainRemaining` is used up.
+    var drainError: String { "\(nodeUsage); \(MemoryBudget.drainErrorEnd)" }
+    /// A vote has only a text for its shard's memory, so the home recognizes `drainError` by this end.
+    static let drainErrorEnd: String =
+        "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
+
     /// Redis's text, which clients match.
     package static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
 

@@ -3,8 +3,12 @@ import Base
 /// Applies the leader's memory decisions on every replica. Each carries the term in which it was made, because a deposed leader
 /// proposes its internal commands again, and by then its measurements are stale.
 extension StateMachine {
-    /// Bytes that count towards `maxmemory`: `usedMemory` without the data that awaits lazy freeing.
+    /// The keys and the system keys: `usedMemory` without the data that awaits lazy freeing.
     package var dataBytes: Int { execution.keyspaces.reduce(0) { $0 + $1.memoryBytes } }
+    /// What the system keys add to an empty state.
+    package var systemBytes: Int { execution.system.memoryBytes - Keyspace.emptyBytes }
+    /// The bytes that count towards `maxmemory`.
+    package var keyBytes: Int { dataBytes - systemBytes }
 
     private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }
 
@@ -30,9 +34,14 @@ extension StateMachine {
                 database: Int(keys[offset]), hash: keys.integer(at: offset + 1, as: UInt64.self),
                 version: keys.integer(at: offset + 9, as: UInt64.self))
             guard let entry = key.find(in: execution), entry.hasExpiry || !execution.memory.policy.isVolatile else { continue }
-            if execution.isLocked(entry.key) || shard?.moves.serves(KeySlot.of(entry.key)) == false { continue }
+            if !execution.mayEvict(entry.key) { continue }
             execution.evict(entry, in: execution.keyspaces[key.database])
         }
         execution.endCommand()
     }
+}
+
+extension Execution {
+    /// False for a key that a transaction has locked, or whose slot is frozen or in another shard.
+    func mayEvict(_ key: ByteView) -> Bool { !isLocked(key) && shard?.moves.serves(KeySlot.of(key)) != false }
 }

@@ -102,6 +102,9 @@ extension Execution {
         if bytes > Execution.subscriptionBytesMax && clusterVersion >= .second {
             return "ERR the names of all subscriptions may have \(Execution.subscriptionBytesMax) bytes, and would have \(bytes)"
         }
+        if let error = refusal(ofStoring: .subscriptions, keys: names.count, bytes: bytes - subscriptions.byteCount) {
+            return error
+        }
         let counts: SubscriptionCounts = subscriptions.counts(of: client)
         let (own, all): (Int, Int) = (counts.channels + counts.patterns + counts.shards, subscriptions.count)
         let (ownMax, allMax): (Int, Int) = (Execution.subscriptionsOfClientMax, Execution.subscriptionsMax)

@@ -111,8 +111,9 @@ final class MoveSource {
     /// Call after an entry's last item.
     func advance() {
         if exchange(&isVoid, with: false) { abort("a database was flushed or swapped") }
-        if changed.byteCount > MoveSource.changedBytesMax {
-            abort("the names of the changed keys take more than \(MoveSource.changedBytesMax) bytes; raise the rate")
+        let changedBytesMax: Int = min(MoveSource.changedBytesMax, execution.share(of: .move))
+        if changed.byteCount > changedBytesMax {
+            abort("the names of the changed keys take more than \(changedBytesMax) bytes; raise the rate")
         }
         if let deadline, deadline <= execution.now.microseconds {
             abort(

@@ -53,6 +53,12 @@ package struct ScriptCache {
         return true
     }
 
+    /// - Parameter share: the limit for the scripts cached by EVAL. The newest may exceed it, because it is about to run.
+    func isOverfull(share: Int) -> Bool {
+        evaluatedCount > ScriptCache.evaluatedMax || byteCount > ScriptCache.bytesMax
+            || evaluatedCount > 1 && byteCount - loadedByteCount > share
+    }
+
     /// The script to evict next.
     var leastRecentlyUsed: [UInt8]? {
         evaluated.min { a, b in
@@ -142,6 +148,8 @@ extension Execution {
             return
                 "ERR the scripts would have more than \(ScriptCache.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
         }
+        // In a sharded cluster, shard 0 has decided before it relayed the script.
+        if isLoaded, !isSharded, let error = refusal(ofLoading: source) { return error }
         let before: UInt64 = changes
         defer { onceCapture.noteScriptCached(changes: changes - before) }
         if known != nil { removeScript(hash) }
@@ -151,11 +159,16 @@ extension Execution {
         value.append(source)
         scripting.cache.add(changes + 1, hash, bytes: source.count, isLoaded: isLoaded)
         scriptKey(hash).withView { setSystemKey(.script, $0, value.view) }
-        while scripting.cache.evaluatedCount > ScriptCache.evaluatedMax || scripting.cache.byteCount > ScriptCache.bytesMax {
+        while scripting.cache.isOverfull(share: share(of: .scripts)) {
             guard let oldest = scripting.cache.leastRecentlyUsed else { break }
             removeScript(oldest)
         }
         return nil
+    }
+
+    /// The error if the scripts from SCRIPT LOAD would exceed their share of the nodes' memory.
+    func refusal(ofLoading source: ByteView) -> String? {
+        scripting.cache.loadedByteCount + source.count <= share(of: .scripts) ? nil : shareError(.scripts)
     }
 
     private func removeScript(_ hash: [UInt8]) {

@@ -41,6 +41,21 @@ package final class Outboxes {
 }
 
 extension Execution {
+    /// The reason if an outbox takes no more from clients; otherwise nil. Below its share it takes a message of any size, so that
+    /// a small node can still send a large one.
+    func outboxExcess(ofBytes bytes: Int, to target: ShardID) -> String? {
+        guard let outboxes = shard?.outboxes else { return nil }
+        let (waiting, limit): (Int, Int) = (outboxes[target].byteCount, share(of: .outboxes))
+        if waiting < limit { return outboxes.excess(ofBytes: bytes, to: target) }
+        return "\(waiting) bytes of messages wait for shard \(target), and the limit on nodes of this size is \(limit)"
+    }
+
+    /// Keyspace events may fill only half of the outbox for shard 0, so that they never keep out a transaction or a PUBLISH.
+    func outboxTakesEvent(ofBytes bytes: Int) -> Bool {
+        let limit: Int = clusterVersion >= .sixth ? min(Outboxes.bytesMax, share(of: .outboxes)) / 2 : Outboxes.bytesMax
+        return (shard?.outboxes[.first].byteCount ?? 0) + bytes <= limit
+    }
+
     /// Adds an internal command to a shard's outbox, unless that shard has been removed.
     func send(_ message: Arguments, to target: ShardID) {
         guard let outboxes = shard?.outboxes else { unreachable("only a shard sends messages") }

@@ -49,9 +49,15 @@ extension StateMachine {
             || execution.refuses(command, innerArguments.views, forMemory: writer)
         if !isRefused, let shard {
             let full = shard.record.slots.shards.lazy.compactMap {
-                shard.outboxes.excess(ofBytes: self.arguments.byteCount, to: $0)
+                self.execution.outboxExcess(ofBytes: self.arguments.byteCount, to: $0)
             }
-            if let excess = full.first { writer.error(text: "CLUSTERDOWN \(excess); the command was not executed") }
+            if let excess = full.first {
+                writer.error(text: "CLUSTERDOWN \(excess); the command was not executed")
+            } else if command.kind == .scriptLoad, !isLoadedScript(command),
+                let error = execution.refusal(ofLoading: innerArguments[2])
+            {
+                writer.error(text: error)
+            }
         }
         if error.isEmpty { return false }
         reply.integer(0)
@@ -86,13 +92,18 @@ extension Execution {
     /// The error if PUBLISH can't pass its message to shard 0; otherwise nil. It is not CLUSTERDOWN, because clients would
     /// repeat the script, which may have written already.
     package func refusalOfMessage(bytes: Int) -> String? {
-        guard relaysMessages, let excess = shard?.outboxes.excess(ofBytes: bytes, to: .first) else { return nil }
+        guard relaysMessages, let excess = outboxExcess(ofBytes: bytes, to: .first) else { return nil }
         return "ERR \(excess); the message was not published"
     }
 
     /// A keyspace event that does not fit into the outbox is dropped, because its command has already run.
     func relay(_ channel: ByteView, _ message: ByteView, isEvent: Bool) {
-        if refusalOfMessage(bytes: channel.count + message.count) != nil { return }
+        let bytes: Int = channel.count + message.count
+        if isEvent && !outboxTakesEvent(ofBytes: bytes) {
+            statistics.droppedEvents += 1
+            return
+        }
+        if shard?.outboxes.excess(ofBytes: bytes, to: .first) != nil { return }
         let command: Arguments = Arguments()
         command.replace(with: [[InternalCommand.publishRelayed.rawValue], [isEvent ? 1 : 0], channel.array, message.array])
         send(command, to: .first)

@@ -12,6 +12,7 @@ extension StateMachine {
         }
         if let timeout = execution.shard?.transactions.nextTimeout { next = min(next ?? .max, timeout) }
         if let timeout = execution.shard?.moves.nextTimeout { next = min(next ?? .max, timeout) }
+        if let trim = execution.nextHistoryTrim { next = min(next ?? .max, trim) }
         guard let next else { return nil }
         let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)

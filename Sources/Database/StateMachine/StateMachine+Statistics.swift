@@ -44,6 +44,7 @@ extension StateMachine {
     package func checkAccounting() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
         execution.indexes.watches.checkInvariants()
+        execution.indexes.sizes.checkInvariants(execution.system)
     }
 
     /// Whether the given node has a partly applied large command.

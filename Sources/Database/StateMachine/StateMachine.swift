@@ -22,6 +22,8 @@ import RESP
         package var version = RESPVersion.two
         /// The `User.id` of the connection.
         package var user: UInt64 = 0
+        /// Whether the item counts as an access to its keys; false under CLIENT NO-TOUCH. It affects only `KeyUsage`.
+        package var tracksAccess: Bool = true
 
         /// The client that sent the item.
         package var client: ClientReference {
@@ -209,7 +211,7 @@ import RESP
             return Item(
                 kind: item.kind, owner: cursor.owner, incarnation: cursor.incarnation, number: number,
                 connection: item.connection,
-                database: item.database, version: item.version, user: item.user)
+                database: item.database, version: item.version, user: item.user, tracksAccess: item.tracksAccess)
         }
     }
 
@@ -298,6 +300,7 @@ import RESP
         }
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
+        execution.trimHistory()
         if execution.isSharded { execution.shard?.moves.changed.save() }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)

@@ -65,8 +65,9 @@ extension Execution {
     /// - Parameter expiryTime: its expiry time, in milliseconds since 1970 (`systemKeyExpired`).
     package func setSystemKey(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteView, expiryTime: Int64? = nil) {
         let stamp = stamp()
-        system.setString(
+        let replaced: Int = system.setString(
             systemKeys.key(kind, key), value, form: .plain, expiryTime: expiryTime.map { .at($0) } ?? .none, stamp: stamp)
+        indexes.sizes.added(kind, bytes: 1 + key.count + value.count, replaced: replaced)
     }
 
     /// The value of a system key, valid until the next change; nil if it does not exist.
@@ -79,7 +80,8 @@ extension Execution {
     @discardableResult
     package func removeSystemKey(_ kind: SystemKeyKind, _ key: ByteView) -> Bool {
         let key = systemKeys.key(kind, key)
-        if system.find(key) == nil { return false }
+        guard let entry = system.find(key) else { return false }
+        indexes.sizes.removed(kind, entry)
         _ = stamp()
         return system.remove(key)
     }

@@ -155,6 +155,7 @@ extension Execution {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system key has a known kind") }
         changeTracker.countChange()
+        indexes.sizes.removed(kind, entry)
         let removed = system.remove(entry.key)
         check(removed, "only an existing system key expires")
         key.withView { SystemTables.of(kind).expired($0.dropFirst(1), bytes: bytes, self) }
@@ -165,6 +166,7 @@ extension StateMachine {
     /// Rebuilds the indexes of the system keys after a state was loaded.
     func indexSystemKeys() {
         check(open == nil, "indexes are rebuilt between entries")
+        execution.indexes.sizes.load(execution.system)
         for table in SystemTables.all { table.index(execution) }
         startFeeds()
     }

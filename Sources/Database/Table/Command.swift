@@ -30,6 +30,10 @@ package final class Command: Sendable {
     package let work: CommandWork
     /// See `CommandTraits.movesElement`.
     package let movesElement: Bool
+    /// Whether it only moves an element or sets TTLs. Workers drain a queue that way, so it is accepted at a limit.
+    package let drains: Bool
+    /// Whether it may bring new data into the shard of one of its keys.
+    let addsData: Bool
     /// See `CommandTraits.claimsEntries`.
     let claimsEntries: Bool
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
@@ -72,6 +76,8 @@ package final class Command: Sendable {
         let factor: Int = definition.group == .sortedSet || definition.group == .geo ? Command.growthFactorMax : 1
         growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
         movesElement = definition.traits.contains(.movesElement)
+        drains = movesElement || definition.traits.contains(.setsExpiry)
+        addsData = definition.flags.contains(.denyOOM) && !drains || definition.traits.contains(.movesValue)
         claimsEntries = definition.traits.contains(.claimsEntries)
         runsScript = categories.contains(.scripting) && container == nil
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)

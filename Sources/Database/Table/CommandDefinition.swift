@@ -105,6 +105,11 @@ package struct CommandTraits: OptionSet, Sendable {
     /// A write whose reply holds entries that stay in the stream. Unlike the reply of a pop, it may be dropped when memory is
     /// short.
     package static let claimsEntries: CommandTraits = CommandTraits(rawValue: 1 << 4)
+    /// Only sets TTLs. It is flagged `denyoom` because a TTL takes memory, but it is a way to free memory, and so is accepted at the
+    /// limit.
+    package static let setsExpiry: CommandTraits = CommandTraits(rawValue: 1 << 5)
+    /// Gives a value another key. That takes no memory, unless the key is in another shard.
+    package static let movesValue: CommandTraits = CommandTraits(rawValue: 1 << 6)
 }
 
 /// `deprecated_since` and `replaced_by` in COMMAND DOCS.

@@ -53,6 +53,10 @@ extension Execution {
         }
         let sent: OnceID = onceID(id, of: inner, commandArguments)
         if repeatReply(of: sent, reply) { return }
+        if let error = refusal(ofNew: sent) {
+            refuse(error, reply)
+            return
+        }
         if refuses(inner, commandArguments.views, forMemory: reply) { return }
         let outer = reply
         // If the script is missing, reply with the error but don't store it: the client will load the script and retry.
@@ -60,6 +64,12 @@ extension Execution {
             return call(inner, commandArguments.views, reply: outer)
         }
         once(sent, outer) { call(inner, commandArguments.views, reply: $0, mayWait: blocking.mayBlock) }
+    }
+
+    /// The error if there is no memory for another id. Making room would forget an id early, and its retry would execute twice.
+    func refusal(ofNew once: OnceID) -> String? {
+        guard let error = refusal(ofStoring: .onceReplies, bytes: once.id.count) else { return nil }
+        return waiters.blockedCommandDigest(with: once.id, user: scope(of: once)) == nil ? error : nil
     }
 
     /// The id of a command in the selected database.

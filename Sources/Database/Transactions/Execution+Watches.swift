@@ -43,7 +43,7 @@ extension Execution {
         if indexes.watches.byteCount + bytes > Execution.watchedBytesMax {
             return "ERR the names of all watched keys may have \(Execution.watchedBytesMax) bytes at most; none was added"
         }
-        return nil
+        return refusal(ofStoring: .watches, keys: keys, bytes: bytes)
     }
 
     private func watch(_ name: ByteView, _ client: ClientReference) {

@@ -36,7 +36,7 @@ extension StateMachine {
                 return
             }
         }
-        if let error = execution.memoryRefusal(of: item, arguments, innerArguments) {
+        if let error = once.flatMap(execution.refusal(ofNew:)) ?? execution.memoryRefusal(of: item, arguments, innerArguments) {
             execution.stopWatching(client)
             execution.refuse(TransactionItem.abortPrefix + error, reply)
             return

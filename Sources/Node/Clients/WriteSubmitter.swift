@@ -112,10 +112,16 @@ final class WriteSubmitter: NodeComponent {
         proposer.queue.unretainedOpenBuffer._withUnsafeGuaranteedRef {
             CommandBatch.appendItem(
                 kind, database: database, connection: connection.id.rawValue, version: connection.version,
-                user: connection.login.user, arguments: arguments, to: $0)
+                user: connection.login.user, tracksAccess: tracksAccess(connection), arguments: arguments, to: $0)
         }
         proposer.itemAdded()
         connection.proposalsInFlight += 1
+    }
+
+    /// Only cluster version 6 has a mark for CLIENT NO-TOUCH in the log.
+    @inline(__always)
+    private func tracksAccess(_ connection: ClientConnection) -> Bool {
+        !connection.isNoTouch || replica.machine.clusterVersion < .sixth
     }
 
     /// Proposes an item on behalf of a local command, whose reply then comes from the log.
@@ -127,6 +133,8 @@ final class WriteSubmitter: NodeComponent {
 
     /// Proposes a bounced item, which still counts as in flight. No large command may be under way if it is large itself.
     func proposeAgain(_ item: CommandBatch.Item, _ arguments: Arguments) {
+        var item: CommandBatch.Item = item
+        if replica.machine.clusterVersion < .sixth { item.tracksAccess = true }
         proposer.announceReadTime()
         item.append(arguments, limits: context.options.limits, to: { proposer.queue.openBuffer }, didAppend: proposer.itemAdded)
     }
@@ -236,7 +244,7 @@ final class WriteSubmitter: NodeComponent {
         retained.takeOffsets(of: arguments)
         let item = CommandBatch.LargeItem(
             kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
-            user: connection.login.user, arguments: arguments)
+            user: connection.login.user, tracksAccess: tracksAccess(connection), arguments: arguments)
         large = LargeCommand(
             connection: connection, arguments: retained, source: source, item: item, skipsReply: connection.skipsNextReply)
         connection.skipsNextReply = false

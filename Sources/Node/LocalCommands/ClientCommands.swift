@@ -128,7 +128,7 @@ struct ClientCommands: LocalCommandFamily {
         "UNBLOCK <clientid> [TIMEOUT|ERROR]", "    End a client's blocking command with a timeout or an error.",
         "UNPAUSE", "    Resume the clients paused by CLIENT PAUSE.",
         "NO-EVICT (ON|OFF)", "    Exempt this connection from client eviction.",
-        "NO-TOUCH (ON|OFF)", "    Keep this connection's reads from resetting the idle time of keys.",
+        "NO-TOUCH (ON|OFF)", "    Keep this connection's commands from resetting the idle time of keys.",
     ]
 
     // MARK: lists

@@ -98,7 +98,7 @@ struct ReshardingCommands: LocalCommandFamily {
         let numbers: [(String, Int)] = [
             ("shard", node.ownShard.rawValue), ("shards", state?.record.slots.shardCount ?? 1),
             ("accepts-slots", state?.record.acceptsSlots == true ? 1 : 0), ("epoch", Int(state?.record.slots.epoch ?? 0)),
-            ("keys", (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }), ("bytes", machine.dataBytes),
+            ("keys", (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }), ("bytes", machine.keyBytes),
             ("move-id", Int(move.id)), ("move-source", move.id == 0 ? -1 : (move.isSource ? node.ownShard : move.peer).rawValue),
             ("move-target", move.id == 0 ? -1 : (move.isSource ? move.peer : node.ownShard).rawValue),
             ("move-permille", state?.moves.progress ?? 1000), ("move-keys", Int(move.keyCount)),

@@ -35,7 +35,7 @@ struct ServerCommands: LocalCommandFamily {
         let used = machine.usedMemory
         let resident = context.driverStatistics.residentBytes
         if used < 5 << 20 {
-            return reply("This node uses too little memory for a useful report.\n")
+            return reply("This node uses too little memory for a useful report.\n" + systemStateReport)
         }
         var text = ""
         if resident > used * 2 + (512 << 20) {
@@ -47,7 +47,27 @@ struct ServerCommands: LocalCommandFamily {
             text +=
                 "Client \(worst.address) has \(worst.output.count >> 20) MiB of replies waiting for it: it reads too slowly.\n"
         }
-        reply(text.isEmpty ? "Nothing is wrong with this node's memory.\n" : text)
+        let execution: Execution = machine.execution
+        if execution.storedBytes(of: .onceReplies) > execution.share(of: .onceReplies) / 10 * 9 {
+            text +=
+                "KV.ONCE is refused while its stored replies take \(MemoryBudget.text(execution.share(of: .onceReplies))), and they "
+                + "are above 90 % of that: add memory, or use it for fewer commands or shorter replies.\n"
+        }
+        if execution.storedBytes(of: .outboxes) > 1 << 20, execution.statistics.droppedEvents > 0 {
+            text += "Messages wait for another shard, and keyspace events were dropped: check that shard 0 is available.\n"
+        }
+        reply((text.isEmpty ? "Nothing is wrong with this node's memory.\n" : text) + systemStateReport)
+    }
+
+    /// The large kinds of state other than keys; empty if there are none.
+    private var systemStateReport: String {
+        let lines: [String] = SystemUse.allCases.compactMap { use in
+            let bytes: Int = machine.execution.storedBytes(of: use)
+            return bytes < 1 << 20 ? nil : "  \(use.noun): \(MemoryBudget.text(bytes))\n"
+        }
+        if lines.isEmpty { return "" }
+        return "The keys take \(MemoryBudget.text(machine.keyBytes)). This other state does not count towards maxmemory:\n"
+            + lines.joined()
     }
 
     /// The most entries that one MEMORY PURGE frees, so that it does not delay heartbeats.

@@ -6,6 +6,8 @@ import Database
 struct MemoryGovernor {
     /// The most keys evicted in one round. Choosing them takes a few milliseconds.
     private static let evictionsMax: Int = 4096
+    /// System keys may take the node's limit divided by this from its reserve. It is more than the largest `Execution.share(of:)`.
+    private static let systemDivisor: Int = 8
 
     private var pool: EvictionPool = EvictionPool()
     /// The number of the last proposed internal command.
@@ -27,6 +29,8 @@ struct MemoryGovernor {
     }
 
     /// The budget to propose; nil while the current one is close enough, so that an idle cluster writes nothing.
+    ///
+    /// - Parameter data: `StateMachine.dataBytes`.
     func budget(for machine: StateMachine, data: Int, limitingNode: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
         let (current, parameters) = (machine.execution.budget, machine.execution.memory)
         var wanted = MemoryBudget()
@@ -34,10 +38,12 @@ struct MemoryGovernor {
         if (1..<MemoryBudget.unlimited / 2).contains(parameters.limit),
             let evictable = EvictionPool.evictableBytes(in: machine.execution)
         {
-            wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - evictable)
+            wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - machine.systemBytes - evictable)
         }
         if let (node, report) = limitingNode {
-            let available: Int = report.availableBytes(data: data)
+            // System keys live in the reserve, so that they take nothing from the keys.
+            let reserved: Int = min(machine.systemBytes, report.limitBytes / MemoryGovernor.systemDivisor)
+            let available: Int = report.availableBytes(data: data - reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
             wanted.workBytes = report.workBytes(data: data)
@@ -55,7 +61,9 @@ struct MemoryGovernor {
         return isCurrentClose ? nil : wanted
     }
 
-    /// Appends the keys to evict, if the data is over `maxmemory` or close to what the nodes can hold.
+    /// Appends the keys to evict, if the keys are over `maxmemory` or close to what the nodes can hold.
+    ///
+    /// - Parameter data: `StateMachine.keyBytes`.
     mutating func chooseEvictions(
         from machine: StateMachine, data: Int, limitingNode: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
         into output: ByteBuffer

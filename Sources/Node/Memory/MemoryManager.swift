@@ -12,7 +12,6 @@ final class MemoryManager: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let clients: ClientTable
-    private let pause: ClientPause
     private let transactions: Transactions
     private let shardComponents: ShardComponents
     private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
@@ -31,14 +30,13 @@ final class MemoryManager: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ pause: ClientPause, _ transactions: Transactions, _ sharding: ShardComponents
+        _ transactions: Transactions, _ sharding: ShardComponents
     ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.proposer = proposer
         self.clients = clients
-        self.pause = pause
         self.transactions = transactions
         shardComponents = sharding
     }
@@ -129,13 +127,13 @@ final class MemoryManager: NodeComponent {
             proposer.propose(.memoryBudget, [term, UInt64(parameters.limit), UInt64(parameters.policy.rawValue)] + budget.grant)
             governor.proposedThrough = proposer.lastNumber
         }
-        // As in Redis, a pause of writes also pauses eviction.
-        guard parameters.evicts, !pause.isActive else { return }
+        // CLIENT PAUSE doesn't stop eviction, because the other nodes' clients keep writing.
+        guard parameters.evicts else { return }
         internalCommand.append(byte: InternalCommand.evict.rawValue)
         internalCommand.append(integer: term)
         let head: Int = internalCommand.count
         governor.chooseEvictions(
-            from: machine, data: data, limitingNode: limitingNode?.report, at: max(context.now.wall, machine.time),
+            from: machine, data: machine.keyBytes, limitingNode: limitingNode?.report, at: max(context.now.wall, machine.time),
             random: &context.random,
             into: internalCommand)
         if internalCommand.count == head { return internalCommand.truncate(to: 0) }
@@ -146,7 +144,7 @@ final class MemoryManager: NodeComponent {
     var leak: String? {
         let machine: StateMachine = replica.machine
         let couldEvict: Bool =
-            machine.dataBytes > machine.execution.memory.limit && replica.raft.role == .leader
+            machine.keyBytes > machine.execution.memory.limit && replica.raft.role == .leader
             && EvictionPool.evictableCount(in: machine.execution) > 0
         return couldEvict ? "data over maxmemory that it could evict" : nil
     }

@@ -88,6 +88,7 @@ struct NodeStatistics {
         totals.expiredFields += replaced.expiredFields
         totals.evictedKeys += replaced.evictedKeys
         totals.memoryRefusals += replaced.memoryRefusals
+        totals.droppedEvents += replaced.droppedEvents
         return totals
     }
 

@@ -76,7 +76,8 @@ final class BouncedCommands {
     func retry(_ kind: CommandBatch.ItemKind, _ words: [[UInt8]], database: Int, watched: [ShardID], of id: ConnectionID) {
         guard let connection = clients.open(id.rawValue) else { return }
         let item: CommandBatch.Item = CommandBatch.Item(
-            kind: kind, database: database, connection: id.rawValue, version: connection.version, user: connection.login.user)
+            kind: kind, database: database, connection: id.rawValue, version: connection.version, user: connection.login.user,
+            tracksAccess: !connection.isNoTouch)
         let entry: BounceQueue.Entry = BounceQueue.Entry(
             bounce: Bounce(item, words), shard: context.id.shard, discards: connection.skipsReply, watched: watched)
         if !exchange(&add(entry, to: connection).isDeferred, with: false) { connection.proposalsInFlight += 1 }

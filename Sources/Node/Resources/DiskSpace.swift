@@ -223,8 +223,7 @@ final class DiskSpace: NodeComponent {
             guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
             (command, arguments) = (inner, innerArguments)
         }
-        // Allow commands that move an element, because workers that drain a queue free space.
-        if command.movesElement { return false }
+        if command.drains { return false }
         return command.flags.contains(.denyOOM)
             || command.categories.contains(.scripting) && replica.machine.scriptMayGrow(command, arguments)
     }

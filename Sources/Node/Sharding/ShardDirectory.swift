@@ -189,6 +189,7 @@ final class ShardDirectory: NodeComponent {
         status.shardCount = replica.machine.shard?.record.initialCount ?? 0
         (status.resources, status.stateBytes) = (links.ownResources, replica.machine.usedMemory)
         if !role.leads { return status }
+        status.clusterVersion = replica.machine.clusterVersion
         status.workBytes = replica.machine.execution.budget.workBytes
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
         let index: LogIndex = replica.raft.commitIndex

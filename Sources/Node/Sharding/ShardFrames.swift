@@ -48,6 +48,8 @@ package struct ShardStatus: Equatable {
     var stateBytes: Int = 0
     /// `MemoryBudget.workBytes`.
     var workBytes: Int = MemoryBudget.unlimited
+    /// Only a leader reports it, and only from version 6.
+    var clusterVersion: ClusterVersion = .fifth
     /// The error for refused writes.
     var diskError: String = ""
     /// Only a leader reports them.
@@ -67,6 +69,7 @@ package struct ShardStatus: Equatable {
             let stateBytes = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
             let status = reader.integer(UInt8.self).flatMap(ShardRecord.Status.init)
         else { return nil }
+        clusterVersion = max(.fifth, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
         (self.stateBytes, self.seed) = (Int(clamping: stateBytes), seed)
         resources = Resources(memoryPool: pool, replyBytes: Int(clamping: replyBytes), disk: disk)
         role = Role(
@@ -100,6 +103,7 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: stateBytes))
         output.append(integer: seed)
         output.append(byte: role.status.rawValue)
+        if clusterVersion >= .sixth { output.append(byte: clusterVersion.rawValue) }
     }
 }
 

@@ -97,12 +97,17 @@ final class ShardRequests: NodeComponent {
         _ kind: CommandBatch.ItemKind, _ command: Command, _ arguments: Arguments, in shard: ShardID,
         for connection: ClientConnection, _ completion: @escaping Completion
     ) {
+        // The home of a transaction passes the mark on to the other shards.
+        let tracksAccess: Bool =
+            !connection.isNoTouch || replica.machine.clusterVersion < .sixth || !forwarder.sessions.allSatisfy(\.knowsNoTouch)
         if let session = forwarder[shard] {
-            return session.addWrite(kind, arguments, request(command, connection, completion), of: connection)
+            return session.addWrite(
+                kind, arguments, request(command, connection, completion), of: connection, tracksAccess: tracksAccess)
         }
         CommandBatch.appendItem(
             kind, database: connection.database, connection: connection.id.rawValue | ShardRequests.ownWriteMark,
-            version: connection.version, user: connection.login.user, arguments: arguments, to: proposer.queue.openBuffer)
+            version: connection.version, user: connection.login.user, tracksAccess: tracksAccess, arguments: arguments,
+            to: proposer.queue.openBuffer)
         proposer.itemAdded()
         ownWrites[proposer.lastNumber] = OwnWrite(number: proposer.lastNumber, generation: replica.generation, completion)
     }

@@ -194,7 +194,7 @@ final class ShardRouter {
         let destination: Destination = destinations.add(command, arguments, to: &transaction.sharding, from: connection)
         if let error = transaction.sharding.error { return error }
         // As in this shard, `maxmemory` is checked when a command is queued, and again by EXEC.
-        if case .shard(let shard) = destination, command.growthFactor != 0, connection.proposalsInFlight == 0,
+        if case .shard(let shard) = destination, command.growthFactor != 0, !command.drains, connection.proposalsInFlight == 0,
             forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
         {
             return MemoryBudget.maxmemoryError

@@ -93,6 +93,9 @@ final class ShardSession: DeliveryHost {
 
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
+    /// Whether the shard's log may hold the mark for CLIENT NO-TOUCH.
+    var knowsNoTouch: Bool { leaderStatus?.clusterVersion ?? .fifth >= .sixth }
+
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
     var isRefusingCommands: Bool { unavailableSince.map { context.now.instant - $0 >= context.options.noLeaderGrace } ?? false }
 
@@ -104,12 +107,15 @@ final class ShardSession: DeliveryHost {
     // MARK: adding commands
 
     /// Adds a command or a transaction that goes through the shard's log.
-    func addWrite(_ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection) {
+    func addWrite(
+        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection,
+        tracksAccess: Bool? = nil
+    ) {
         connection.shardRouting.noteWrite(in: self)
         addWrite(
             CommandBatch.Item(
                 kind: kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
-                user: connection.login.user), arguments, request)
+                user: connection.login.user, tracksAccess: tracksAccess ?? !connection.isNoTouch), arguments, request)
     }
 
     /// Sends the oldest unanswered read through the log instead.
@@ -120,6 +126,7 @@ final class ShardSession: DeliveryHost {
         else {
             unreachable("a read that this node encoded is well-formed")
         }
+        item.tracksAccess = !GuestReadOptions(rawValue: item.connection).contains(.noTouch)
         (item.connection, request.itemBytes) = (request.connection.rawValue, 0)
         addWrite(item, arguments, request)
         _ = takeRead()
@@ -128,6 +135,8 @@ final class ShardSession: DeliveryHost {
     @inline(__always)
     func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ request: Request) {
         var request: Request = request
+        var header: CommandBatch.Item = header
+        if !header.tracksAccess && !knowsNoTouch { header.tracksAccess = true }
         request.itemOffset = queue.openBytes
         var count: Int = 0
         header.append(arguments, limits: context.options.limits, to: { queue.openBuffer }) {
@@ -308,12 +317,14 @@ extension CommandBatch.Item {
             kind != .internalCommand
         else {
             CommandBatch.appendItem(
-                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer()
+                kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
+                arguments: arguments, to: buffer()
             )
             return didAppend()
         }
         var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
-            kind, database: database, connection: connection, version: version, user: user, arguments: arguments)
+            kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
+            arguments: arguments)
         while !item.isComplete {
             item.appendFragment(arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: buffer())
             didAppend()

@@ -80,6 +80,38 @@ import Testing
         #expect(EvictionPool.evictableBytes(in: driver.execution) == 0)
     }
 
+    @Test func theEvictableBytesAreExactForUnevenSizes() {
+        let driver: LogDriver = driver("volatile-lru")
+        let long: String = String(repeating: "x", count: 50_000)
+        for number in 0..<100 { driver.run("set \(number) \(number == 33 ? long : "v") ex \(100 + number)") }
+        for command in [
+            "rpush l a", "expire l 99", "rpush l \(long)", "rename l m", "sadd s a", "expire s 99", "sadd s \(long)", "persist s",
+            "copy m n", "move n 1", "append 1 \(long)", "xadd x * f v", "expire x 99", "xgroup create x g 0", "set m 1",
+            "del m s",
+        ] {
+            driver.run(command)
+            driver.machine.checkAccounting()
+        }
+        #expect(EvictionPool.evictableBytes(in: driver.execution) == driver.execution.databases.reduce(0) { $0 + $1.entryBytes })
+    }
+
+    @Test func lockedKeysAreNotChosen() {
+        let cluster: ThreeShards = ThreeShards()
+        cluster[2].run("kv.set-parameter maxmemory 100000000 maxmemory-policy allkeys-lru")
+        for command in ["set a 1", "set d 1"] { cluster.run(command) }
+        func chosenCount() -> Int {
+            var (pool, random): (EvictionPool, RandomGenerator) = (EvictionPool(), RandomGenerator(seed: 1))
+            let output: ByteBuffer = ByteBuffer()
+            pool.choose(bytes: .max, countMax: 9, from: cluster[2].execution, at: cluster[2].now, random: &random, into: output)
+            return output.count / EvictedKey.byteCount
+        }
+        cluster.start("mget b a")
+        cluster.deliver(from: 0, to: 2)
+        #expect(chosenCount() == 1)
+        cluster.settle()
+        #expect(chosenCount() == 2)
+    }
+
     @Test func aKeyThatChangedSinceItWasChosenStays() {
         let driver: LogDriver = driver("allkeys-lru")
         for key in "abcdefgh" { driver.run("set \(key) 1 \(key == "b" ? "" : "ex 100")") }

@@ -74,7 +74,7 @@ import Testing
         #expect(set(costing: 100_000) == "+OK", "as in Redis, the last write may cross maxmemory")
         grant(maxmemory: 0, node: 0)
         driver.expect([
-            "set a 1": maxmemoryError, "lmove list list left left": maxmemoryError, "lpop list": "$1|a", "del k": ":1",
+            "set a 1": maxmemoryError, "rpush list a": maxmemoryError, "lpop list": "$1|a", "del k": ":1",
         ])
         #expect(driver.run("set a 1") == "+OK", "the deleted string was credited")
         grant(node: 0)

@@ -61,7 +61,7 @@ import Testing
         freeing.afterProposing()
         expectEqual(machine.usedMemory, used)
         expectEqual([machine.hasPendingFrees, bench.takeTurnRequest()], [true, !hasCommand])
-        expectFields(bench.info("memory"), "mem_not_counted_for_evict:\(used - machine.dataBytes)")
+        expectFields(bench.info("memory"), "mem_not_counted_for_evict:\(used - machine.keyBytes)")
         if hasCommand {
             expectEqual(bench.ask("MEMORY PURGE"), "+OK")
         } else {

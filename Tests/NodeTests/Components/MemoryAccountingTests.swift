@@ -125,7 +125,7 @@ import Testing
         expectFields(console.info("memory"), "writes_refused_for_memory:0 memory_warning:")
     }
 
-    @Test func evictionStopsJustBelowItsTargetAndWaitsForAPause() throws {
+    @Test func evictionStopsJustBelowItsTarget() throws {
         let console = try Console()
         func expectData(near target: Int, sourceLocation: SourceLocation = #_sourceLocation) {
             console.cluster.run(milliseconds: 5)
@@ -139,11 +139,6 @@ import Testing
             CONFIG SET maxmemory 1000000 => +OK
             """)
         expectData(near: 1_000_000)
-        console.ask("CLIENT PAUSE 100 write")
-        let before: Int = console.node.machine.dataBytes
-        console.report(.memory(sample(free: 1_200_000)))
-        #expect(console.node.machine.dataBytes == before)
-        console.wait(100)
         console.report(.memory(sample(free: 1_200_000)))
         expectData(near: console.node.components.memory.report.dataLimitBytes / 10 * 9)
         // A spike in buffers evicts only down to a quarter of the limit.

@@ -37,6 +37,16 @@ import Testing
         #expect(state(2).shard!.transactions.lockCount == 1)
     }
 
+    @Test(arguments: 0..<3) func noTouchReachesEveryShard(origin: Int) {
+        #expect(cluster.call("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0 lfu-decay-time 0", on: origin) == "+OK")
+        #expect(cluster.call("MSET a 1 b 1", on: origin) == "+OK")
+        let commands = connect(origin)
+        #expect(commands("CLIENT NO-TOUCH ON", "INCR a", "GET a") == "+OK :2 2")
+        #expect(commands("MSET a 3 b 3") == "+OK")
+        #expect(commands("OBJECT FREQ a", "OBJECT FREQ b") == ":5 :5")
+        #expect(commands("CLIENT NO-TOUCH OFF", "INCR a", "OBJECT FREQ a") == "+OK :4 :6")
+    }
+
     @Test(arguments: 0..<3) func anyNodeRunsCommandsAcrossShards(origin: Int) {
         #expect(
             cluster.call("MSET a 1 b 2 c 3", "MGET a f b c", "MSETNX f 1 a 1", "RENAME a f", on: origin)

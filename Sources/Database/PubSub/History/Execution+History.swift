@@ -74,7 +74,7 @@ extension Execution {
         pubSub.history.append(.init(sequence: changes, time: nowMilliseconds, channel: channel), offset: offset, bytes: bytes)
         if hadNoMessages && !isNew { removeSystemKey(.history, sequenceKey(last)) }
         trimToLimits(in: channel)
-        trimToLimits()
+        trimToLimits(atMost: HistoryLimits.removedPerMessage)
     }
 
     /// Stores a newly published message; returns its stored size.
@@ -113,15 +113,47 @@ extension Execution {
         removeSystemKey(.history, sequenceKey(sequence))
     }
 
+    /// Messages take three quarters of the history's share, and empty channels the rest.
+    private var hasTooManyMessages: Bool {
+        let share: Int = share(of: .history) / 4 * 3
+        return pubSub.history.byteCount > HistoryLimits.allBytesMax
+            || pubSub.history.byteCount + pubSub.history.messageCount * Execution.uncountedBytes > share
+    }
+
+    /// What `SystemMemory` counts for a message beyond `MessageHistory.byteCount`. Its key has 9 bytes.
+    private static let uncountedBytes: Int = SystemMemory.overheadBytes + 9 - HistoryLimits.messageOverhead
+
+    private var hasTooManyEmptyChannels: Bool {
+        let (count, bytes): (Int, Int) = (pubSub.history.emptyChannelCount, pubSub.history.emptyChannelBytes)
+        // The index has a second copy of each name.
+        return count > HistoryLimits.emptyChannelsMax || bytes > HistoryLimits.emptyChannelBytesMax
+            || 2 * (bytes + count * SystemMemory.overheadBytes) > share(of: .history) / 4
+    }
+
+    /// When `trimHistory` has work, in milliseconds since 1970. It is a whole second, so that an idle cluster doesn't write an
+    /// entry for each message.
+    var nextHistoryTrim: Int64? {
+        if pubSub.history.isEmpty || clusterVersion < .sixth { return nil }
+        if hasTooManyMessages || hasTooManyEmptyChannels { return 0 }
+        return pubSub.history.oldest().map { ($0.time / 1000 + Int64(historyLimits.seconds) + 1) * 1000 }
+    }
+
+    /// Called at the end of each entry, so that messages leave even if no others are published.
+    func trimHistory() {
+        if pubSub.history.isEmpty || clusterVersion < .sixth { return }
+        trimToLimits(atMost: HistoryLimits.removedPerEntry)
+        services.endCommand()
+    }
+
     /// Trims messages that are too old, and the oldest messages overall while the history exceeds its total size limit.
-    private func trimToLimits() {
+    private func trimToLimits(atMost count: Int) {
         let start = historyStart
-        for _ in 0..<HistoryLimits.removedPerMessage {
+        for _ in 0..<count {
             guard let oldest = pubSub.history.oldest() else { break }
-            if oldest.time >= start && pubSub.history.byteCount <= HistoryLimits.allBytesMax { break }
+            if oldest.time >= start && !hasTooManyMessages { break }
             if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
-        evictEmptyChannels()
+        evictEmptyChannels(atMost: count + 1)
     }
 
     /// Replaces a channel's last message with a placeholder that keeps its offset.
@@ -139,14 +171,10 @@ extension Execution {
     }
 
     /// Evicts the oldest empty channels while their number or total size exceeds the limit.
-    private func evictEmptyChannels() {
+    private func evictEmptyChannels(atMost count: Int) {
         let before = pubSub.history.evictedThrough
-        for _ in 0...HistoryLimits.removedPerMessage {
-            if pubSub.history.emptyChannelCount <= HistoryLimits.emptyChannelsMax
-                && pubSub.history.emptyChannelBytes <= HistoryLimits.emptyChannelBytesMax
-            {
-                break
-            }
+        for _ in 0..<count {
+            if !hasTooManyEmptyChannels { break }
             guard let channel = pubSub.history.evictOldestEmpty() else {
                 unreachable("the count of idle channels matches the history")
             }

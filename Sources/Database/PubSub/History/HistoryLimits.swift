@@ -29,6 +29,8 @@ package struct HistoryLimits: Equatable {
     static let messageOverhead = 96
     /// The maximum number of messages trimmed in one pass of a PUBLISH.
     static let removedPerMessage = 32
+    /// The maximum number of messages trimmed at the end of an entry.
+    static let removedPerEntry: Int = 256
     /// The maximum bytes replayed to a resuming subscriber. Older messages are reported as a gap.
     static let returnBytesMax = 8 << 20
 

@@ -217,7 +217,9 @@ final class NamedSubscribers {
         var last = sequence
         if let known = execution.systemValue(.departure, execution.systemKeys.departure(kind, topic, name)) {
             last = max(last, known.integer(at: 0, as: UInt64.self))
-        } else if departureCount >= HistoryLimits.departuresMax {
+        } else if departureCount >= HistoryLimits.departuresMax
+            || execution.refusal(ofStoring: .positions, bytes: topic.count + name.count) != nil
+        {
             return
         } else {
             departureCount += 1

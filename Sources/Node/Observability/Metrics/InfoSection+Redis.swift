@@ -97,7 +97,7 @@ extension InfoSection {
             .gauge("number_of_cached_scripts", "Scripts in the EVALSHA cache.") { $0.scripts.scripts },
             .gauge("number_of_functions", "Functions available to FCALL.") { $0.scripts.functions },
             .gauge("number_of_libraries", "Function libraries loaded.") { $0.scripts.libraries },
-            .gauge("maxmemory", "Memory limit for the data, in bytes; 0 means no limit.") { $0.machine.execution.memory.limit },
+            .gauge("maxmemory", "Memory limit for the keys, in bytes; 0 means no limit.") { $0.machine.execution.memory.limit },
             .text("maxmemory_human", "`maxmemory`, human-readable.") { Metric.human($0.machine.execution.memory.limit) },
             .text("maxmemory_policy", "Eviction policy.") { $0.machine.execution.memory.policy.name.description },
             .gauge("node_memory_limit_bytes", "Memory limit of this process, in bytes; 0 if unknown.") {
@@ -116,12 +116,30 @@ extension InfoSection {
             .gauge("mem_fragmentation_bytes", "`used_memory_rss` minus `used_memory`.") {
                 $0.driver.residentBytes - $0.machine.usedMemory
             },
-            .gauge("mem_not_counted_for_evict", "Part of `used_memory` that is waiting to be freed.") {
-                $0.machine.usedMemory - $0.machine.dataBytes
+            .gauge("mem_not_counted_for_evict", "Part of `used_memory` that is not keys, or is waiting to be freed.") {
+                $0.machine.usedMemory - $0.machine.keyBytes
             },
+            .gauge("mem_keys_bytes", "Memory used by keys and their values. Only this counts towards `maxmemory`.") {
+                $0.machine.keyBytes
+            },
+            size("mem_pubsub_history_bytes", .history), size("mem_once_replies_bytes", .onceReplies),
+            .gauge("mem_once_replies_limit_bytes", "The size of stored replies at which KV.ONCE is refused; 0 if there is none.")
+            {
+                let limit: Int = $0.machine.execution.share(of: .onceReplies)
+                return limit == MemoryBudget.unlimited ? 0 : limit
+            },
+            size("mem_outboxes_bytes", .outboxes), size("mem_subscriptions_bytes", .subscriptions),
+            size("mem_subscriber_positions_bytes", .positions), size("mem_blocked_commands_bytes", .blockedCommands),
+            size("mem_watches_bytes", .watches), size("mem_scripts_bytes", .scripts),
+            size("mem_cross_shard_bytes", .transactions),
+            size("mem_slot_move_bytes", .move), size("mem_other_state_bytes", .other),
             .constant("mem_allocator", "libc"), .constant("active_defrag_running", "0"),
             .constant("lazyfree_pending_objects", "0"),
         ])
+
+    private static func size(_ name: String, _ use: SystemUse) -> Metric {
+        .gauge(name, "Estimated size of the \(use.noun), in bytes.") { $0.machine.execution.storedBytes(of: use) }
+    }
 
     static let stats = InfoSection(
         name: "stats",
@@ -154,6 +172,9 @@ extension InfoSection {
             },
             .counter("evicted_keys", "Keys evicted to free memory.") { $0.dataStatistics.evictedKeys },
             .counter("oom_refusals", "Commands refused with OOM.") { $0.dataStatistics.memoryRefusals },
+            .counter("dropped_keyspace_events", "Keyspace events that were dropped because too many waited for shard 0.") {
+                $0.dataStatistics.droppedEvents
+            },
             .constant("evicted_clients", "0"), .constant("total_eviction_exceeded_time", "0"),
             .constant("current_eviction_exceeded_time", "0"),
             .counter("keyspace_hits", "Key lookups that found the key.") { $0.dataStatistics.hits },
