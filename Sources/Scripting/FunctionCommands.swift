@@ -185,7 +185,7 @@ extension ScriptingCommands {
             }
             index += 1
         }
-        let libraries = engine(of: execution).loadedLibraries().filter { library in
+        let libraries = engine(of: execution).loadedLibraries().ordered.filter { library in
             guard let pattern else { return true }
             return library.name.withView { globMatch(pattern, $0, ignoringCase: true) }
         }
@@ -240,7 +240,7 @@ extension ScriptingCommands {
         reply.bulk("libraries_count")
         reply.integer(libraries.count)
         reply.bulk("functions_count")
-        reply.integer(libraries.reduce(0) { $0 + $1.functions.count })
+        reply.integer(libraries.functionCount)
     }
 
     // MARK: DUMP and RESTORE

@@ -9,6 +9,9 @@ struct ScriptFunction {
     let description: [UInt8]?
     let flags: ScriptFlags
     let callback: Value
+
+    /// Names are compared without case.
+    var key: [UInt8] { name.map { lowercased($0) } }
 }
 
 /// A loaded function library. Its source is a system key of kind `script`, named `f` plus the library name.
@@ -27,34 +30,25 @@ extension ScriptEngine {
     static let functionsMax = 10_000
     static let tooManyFunctions = "ERR the libraries would have more than \(functionsMax) functions, which is the limit"
 
-    /// All libraries, sorted by name. The first call after a restart loads them from their sources.
-    func loadedLibraries() -> [FunctionLibrary] {
+    /// All libraries. The first call after a restart loads them from their sources.
+    func loadedLibraries() -> LibraryTable {
         if let libraries { return libraries }
         var sources: [(name: [UInt8], source: [UInt8])] = []
         host.execution.forEachSystemKey(.script) { key, value, _ in
             if key[0] == UInt8(ascii: "f") { sources.append((key.dropFirst(1).array, value.array)) }
         }
         sources = sources.ordered { $0.name.lexicographicallyPrecedes($1.name) }
-        var all: [FunctionLibrary] = []
+        let all: LibraryTable = LibraryTable()
         for (_, source) in sources {
             // A library that this build can no longer load has no functions, but its source is kept.
-            if case .success(let library) = source.withView({ load($0, isNew: false) }) { all.append(library) }
+            if case .success(let library) = source.withView({ load($0, isNew: false) }) { all.add(library) }
         }
         libraries = all
         return all
     }
 
     /// Finds a function by name, ignoring case.
-    func function(_ name: ByteView) -> ScriptFunction? {
-        for library in loadedLibraries() {
-            for function in library.functions where function.name.withView({ ScriptEngine.isSame($0, name) }) { return function }
-        }
-        return nil
-    }
-
-    private static func isSame(_ a: ByteView, _ b: ByteView) -> Bool {
-        a.count == b.count && (0..<a.count).allSatisfy { lowercased(a[$0]) == lowercased(b[$0]) }
-    }
+    func function(_ name: ByteView) -> ScriptFunction? { loadedLibraries().function(name) }
 
     struct LoadError: Error {
         let text: [UInt8]
@@ -106,18 +100,20 @@ extension ScriptEngine {
 
     /// The error that prevents adding or replacing these libraries, if any. Function names must be unique across libraries.
     func rejectionReason(adding libraries: [FunctionLibrary], usesNewLimits: Bool) -> String? {
-        let replaced = Set(libraries.map(\.name))
-        let others = loadedLibraries().filter { !replaced.contains($0.name) }
-        let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
+        let (all, replaced): (LibraryTable, Set<[UInt8]>) = (loadedLibraries(), Set(libraries.map(\.name)))
+        let added: Int = libraries.reduce(0) { $0 + $1.functions.count }
+        let count: Int = replaced.reduce(all.functionCount + added) { $0 - (all[$1]?.functions.count ?? 0) }
         if usesNewLimits && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
-        host.execution.scripting.slice -= count * 100
-        func key(_ function: ScriptFunction) -> [UInt8] { function.name.map { lowercased($0) } }
-        var taken = Set(others.flatMap(\.functions).map(key))
+        host.execution.scripting.slice -= added * 100
+        var taken: Set<[UInt8]> = []
+        func isTaken(_ function: ScriptFunction) -> Bool {
+            taken.contains(function.key) || all.owner(of: function).map { !replaced.contains($0) } == true
+        }
         for library in libraries {
-            if let function = library.functions.first(where: { taken.contains(key($0)) }) {
+            if let function = library.functions.first(where: isTaken) {
                 return "ERR Function \(String(decoding: function.name, as: UTF8.self)) already exists"
             }
-            taken.formUnion(library.functions.map(key))
+            taken.formUnion(library.functions.map(\.key))
         }
         return nil
     }
@@ -125,23 +121,20 @@ extension ScriptEngine {
     /// Adds a library, replacing one with the same name.
     func add(_ library: FunctionLibrary) {
         removeLibrary(library.name)
-        var all = loadedLibraries()
-        all.insert(library, at: all.firstIndex { library.name.lexicographicallyPrecedes($0.name) } ?? all.count)
-        libraries = all
+        host.execution.scripting.slice -= library.functions.count * 100
+        loadedLibraries().add(library)
     }
 
     /// Removes a library, if it exists.
     func removeLibrary(_ name: [UInt8]) {
-        var all = loadedLibraries()
-        host.execution.scripting.slice -= all.count * 20
-        guard let position = all.firstIndex(where: { $0.name == name }) else { return }
-        discard(all.remove(at: position))
-        libraries = all
+        guard let library = loadedLibraries().remove(name) else { return }
+        host.execution.scripting.slice -= library.functions.count * 100
+        discard(library)
     }
 
     func removeLibraries() {
-        for library in libraries ?? [] { discard(library) }
-        libraries = []
+        for library in libraries?.ordered ?? [] { discard(library) }
+        libraries = LibraryTable()
     }
 
     func discard(_ library: FunctionLibrary) { for unit in library.units { engine.discard(unit) } }

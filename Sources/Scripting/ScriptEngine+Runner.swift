@@ -7,7 +7,7 @@ extension ScriptEngine: ScriptRunner {
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool { script(hash, source, reply) != nil }
     func flags(ofCalled digits: ByteView) -> ScriptFlags? { cachedScript(digits)?.routingFlags }
     func flags(ofFunction name: ByteView) -> ScriptFlags? { function(name)?.flags }
-    func loadFunctions() -> Int { loadedLibraries().reduce(0) { $0 + $1.functions.count } }
+    func loadFunctions() -> Int { loadedLibraries().functionCount }
     func setScriptNode(_ node: any ScriptNode) { host.node = node }
 
     var callsCommands: Bool { host.isRunning }

@@ -53,8 +53,8 @@ final class ScriptEngine {
     /// The globals that functions see, and the globals of a library while it loads, which contain only `redis`.
     let functionGlobals: Table
     let loadGlobals: Table
-    /// The loaded libraries, sorted by name. Nil until they are first needed after a restart.
-    var libraries: [FunctionLibrary]?
+    /// The loaded libraries. Nil until they are first needed after a restart.
+    var libraries: LibraryTable?
     private var compiled: [[UInt8]: Script] = [:]
     private var compiledBytes = 0
     /// A cache for EVALSHA, indexed by the last bits of the hash. Most calls go to a few scripts.
