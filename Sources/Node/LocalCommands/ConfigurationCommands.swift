@@ -7,7 +7,7 @@ struct ConfigurationCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
     let writes: WriteSubmitter
-    let clusterWide: ClusterWideCommands?
+    let clusterWide: ClusterWideCommands
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -57,8 +57,8 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
     }
 
-    /// CONFIG SET: sets all parameters or none. Per-node parameters are set at once. Cluster-wide ones go through the log, and
-    /// the reply is then sent when they are applied.
+    /// CONFIG SET: sets all parameters or none. Cluster-wide ones go through the log, which may refuse them, so the
+    /// per-node ones are set after that.
     private func configSet() {
         if arguments.count % 2 != 0 { return replyError("ERR wrong number of arguments for 'config|set' command") }
         var changes: [(position: Int, value: String)] = []
@@ -83,9 +83,27 @@ struct ConfigurationCommands: LocalCommandFamily {
                     "ERR CONFIG SET failed (possibly related to argument '\(name)') - this node was started with --protected-mode"
                 )
             }
-            if let error = listError(arguments[index], arguments[index + 1]) { return replyError(error) }
             changes.append((position, normalized))
         }
+        let replicated = changes.filter {
+            let parameter = context.configuration.parameters[$0.position]
+            return parameter.isReplicated && !isUnchangedDuringUpgrade(parameter.name, $0.value)
+        }
+        if replicated.isEmpty {
+            Self.set(changes, on: node)
+            return connection.writer.ok()
+        }
+        let texts: [String] =
+            ["KV.SET-PARAMETER"] + replicated.flatMap { [context.configuration.parameters[$0.position].nameInLog, $0.value] }
+        let words: [[UInt8]] = texts.map { Array($0.utf8) }
+        if replicated.count == changes.count && !context.topology.isSharded {
+            return writes.propose(.command, arguments: words, for: connection, database: connection.database)
+        }
+        clusterWide.changeSetting(words, for: connection) { [unowned node, changes] in Self.set(changes, on: node) }
+    }
+
+    private static func set(_ changes: [(position: Int, value: String)], on node: NodeView) {
+        let context: NodeContext = node.context
         for change in changes {
             if let warning = context.configuration.warning(about: change.value, at: change.position) {
                 context.log(.warning, warning)
@@ -94,19 +112,6 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
         context.effects.settings = context.configuration.driver
         for client in node.clients.all { client.parser.limits = context.configuration.requestLimits }
-        let replicated = changes.filter {
-            let parameter = context.configuration.parameters[$0.position]
-            return parameter.isReplicated && !isUnchangedDuringUpgrade(parameter.name, $0.value)
-        }
-        if replicated.isEmpty { return connection.writer.ok() }
-        proposeParameters(replicated.map { (context.configuration.parameters[$0.position].nameInLog, $0.value) })
-    }
-
-    /// The state machine checks these lists too, but by then the node's own parameters have been set.
-    private func listError(_ name: ByteView, _ value: ByteView) -> String? {
-        if name.equalsIgnoringCase(Execution.volatileChannelsParameter) { return Execution.error(forVolatileChannels: value) }
-        guard name.equalsIgnoringCase(SentinelNames.parameter), SentinelNames.names(value) == nil else { return nil }
-        return "ERR \(SentinelNames.rejectionReason)"
     }
 
     /// Whether a parameter is being set to its current value while a peer still runs a release that can't replicate it. Earlier
@@ -115,13 +120,6 @@ struct ConfigurationCommands: LocalCommandFamily {
         guard let version = Array(name.utf8).withView({ ClusterParameter.named($0)?.version }) else { return false }
         return machine.parameter(name) == value
             && node.transport.connectedPeers.contains { $0.release.map { $0.newest < version } == true }
-    }
-
-    private func proposeParameters(_ parameters: [(name: String, value: String)]) {
-        let commandArguments = ["KV.SET-PARAMETER"] + parameters.flatMap { [$0.name, $0.value] }
-        let words: [[UInt8]] = commandArguments.map { Array($0.utf8) }
-        if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
-        writes.propose(.command, arguments: words, for: connection, database: connection.database)
     }
 
     private func configResetStat() {

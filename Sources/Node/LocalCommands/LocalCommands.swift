@@ -106,7 +106,7 @@ final class LocalCommands: ScriptNode {
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
-            ConfigurationCommands(call: call, recorder: recorder, writes: writes, clusterWide: clusterWide).run(local)
+            ConfigurationCommands(call: call, recorder: recorder, writes: writes, clusterWide: settings).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
         case .kvShards: ShardCommands(call: call).run()
         case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:

@@ -50,12 +50,23 @@ final class ClusterWideCommands: NodeComponent {
 
     /// Changes a setting on behalf of a local command.
     ///
-    /// - Parameter words: a command, or an internal command that replaces the users.
-    func changeSetting(_ words: [[UInt8]], for connection: ClientConnection) {
+    /// - Parameters:
+    ///   - words: a command, or in a sharded cluster an internal command that replaces the users.
+    ///   - accepted: called before the reply, unless the change is refused. It is also called if the outcome is unknown, because
+    ///     the change is then still on its way.
+    func changeSetting(_ words: [[UInt8]], for connection: ClientConnection, accepted: @escaping () -> Void = {}) {
         guard let command = replica.table.find(ByteView("kv.set-parameter")) else { unreachable("every version has parameters") }
         scratch.replace(with: words)
-        if let error = refusal(of: command, scratch, in: [.first]) { return clients.replyError(connection, error) }
-        change(command, words, for: connection)
+        if context.topology.isSharded {
+            if let error = refusal(of: command, scratch, in: [.first]) { return clients.replyError(connection, error) }
+            return change(command, words, for: connection, accepted: accepted)
+        }
+        connection.waiting = .shards
+        requests.write(.command, command, scratch, in: .first, for: connection) { [unowned self, id = connection.id] reply in
+            if reply?[0] != UInt8(ascii: "-") { accepted() }
+            guard let reply else { return requests.giveUp(on: id) }
+            requests.finish(id) { $0.preformatted(reply) }
+        }
     }
 
     private func refusal(of command: Command, _ arguments: Arguments, in shards: [ShardID]) -> String? {
@@ -108,7 +119,9 @@ final class ClusterWideCommands: NodeComponent {
 
     // MARK: settings
 
-    private func change(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection) {
+    private func change(
+        _ command: Command, _ words: [[UInt8]], for connection: ClientConnection, accepted: @escaping () -> Void = {}
+    ) {
         connection.waiting = .shards
         let id: ConnectionID = connection.id
         // A Cluster client sends FUNCTION LOAD and DELETE to every master, but the first one has changed all shards.
@@ -116,9 +129,11 @@ final class ClusterWideCommands: NodeComponent {
         let library: [UInt8]? = mayBeRepeated && command.fullName == "function|load" ? words.last : nil
         scratch.replace(with: [[InternalCommand.changeSetting.rawValue]] + words)
         requests.write(.internalCommand, command, scratch, in: .first, for: connection) { [unowned self] reply in
+            if reply == nil { accepted() }
             guard let reply, let end = reply.firstIndex(of: 0x0A), end > 2, let version = parseInteger(reply.slice(1, end - 2))
             else { return requests.giveUp(on: id) }
             var result: [UInt8] = reply.dropFirst(end + 1).array
+            if result.first != UInt8(ascii: "-") { accepted() }
             if mayBeRepeated && command.fullName == "function|delete" && result.starts(with: "-ERR Library not found".utf8) {
                 result = Array("+OK\r\n".utf8)
             }

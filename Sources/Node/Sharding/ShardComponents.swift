@@ -78,7 +78,10 @@ final class ShardComponents {
     /// The directory decides whether this node leads before the others act on that. Messages follow their session's attachment.
     @inline(__always)
     func forEach(_ visitor: inout some ComponentVisitor) {
-        if !topology.hasLinks { return }
+        if !topology.hasLinks {
+            if requests.hasOwnWrites { visitor.visit(requests) }
+            return
+        }
         visitor.visit(directory)
         visitor.visit(links)
         visitor.visit(reads)

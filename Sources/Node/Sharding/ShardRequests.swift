@@ -123,6 +123,8 @@ final class ShardRequests: NodeComponent {
 
     // MARK: writes in this shard
 
+    var hasOwnWrites: Bool { !ownWrites.isEmpty }
+
     /// The writer for an item of this node, if it is one of `ownWrites`.
     func writer(for item: StateMachine.Item, on machine: StateMachine) -> ReplyWriter? {
         guard let write = ownWrites[item.number] else { return nil }
