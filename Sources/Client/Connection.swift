@@ -52,7 +52,8 @@ package final class Connection {
                 if other == nil { Access.keep(password: password) }
                 return
             }
-            if number < passwords.count && reply.text?.hasPrefix("WRONGPASS") == true { continue }
+            // A node without a quorum refuses a password that it doesn't know with CLUSTERDOWN.
+            if number < passwords.count, ["WRONGPASS", "CLUSTERDOWN"].contains(where: (reply.text ?? "").hasPrefix) { continue }
             let option: String = other == nil ? "" : " with --redis-password-file"
             throw Failure("can't log in to \(address) as '\(user)'\(option): \(reply.text ?? "error")")
         }

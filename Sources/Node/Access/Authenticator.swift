@@ -10,6 +10,11 @@ import RESP
 /// no password and becomes the user `default`.
 final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
+    private static let wrongPassword: String = "WRONGPASS invalid username-password pair or user is disabled."
+    /// The password may have been set since this node last heard from a leader, and clients don't retry WRONGPASS.
+    private static let unknownPassword: String =
+        "CLUSTERDOWN the password does not match this node's copy of the users, which may be out of date; "
+        + "check the password, or try again on a node that reaches the leader"
 
     private let context: NodeContext
     private let replica: Replica
@@ -201,7 +206,7 @@ final class Authenticator: NodeComponent {
             throttle.failed(throttleKey(credentials, connection), at: context.now.instant)
             denials.note(Denial(.auth, ByteView("AUTH"), user: credentials.name), .toplevel, connection)
             denials.logRefusedLogin(connection, "wrong name or password; see ACL LOG")
-            clients.replyError(connection, "WRONGPASS invalid username-password pair or user is disabled.")
+            clients.replyError(connection, isConfirmed(connection) ? Authenticator.wrongPassword : Authenticator.unknownPassword)
             return false
         }
         if isConfirmed(connection) {

@@ -71,7 +71,8 @@ extension Conversation {
     }
 
     private func takeLogin(_ name: String, _ password: String, _ reply: Reply, _ request: Request) throws(Violation) -> Bool {
-        if reply.isError && !reply.isError("WRONGPASS ") { return false }
+        let isUnconfirmed: Bool = reply.isError("CLUSTERDOWN the password does not match")
+        if reply.isError && !reply.isError("WRONGPASS ") && !isUnconfirmed { return false }
         if let failure = login.failure, failure.name == name, conditions.lastTurn < failure.sentAt + .milliseconds(10) {
             throw mismatch(request, "is answered without the delay after a wrong password", .access)
         }
@@ -79,7 +80,10 @@ extension Conversation {
         let mayBeStale: Bool = !login.isConfirmed && (hasWaited || conditions.wasIsolated(since: request.sentAt))
         let outcomes: [UInt64?] = logins(name, password, from: freshIndex(for: request))
         if reply.isError {
-            if !mayBeStale && !outcomes.contains(nil) {
+            if isUnconfirmed && !mayBeStale {
+                throw mismatch(request, "gets \(reply), but its node could confirm the users", .access)
+            }
+            if !isUnconfirmed && !outcomes.contains(nil) {
                 throw mismatch(request, "gets \(reply), but the password is right", .access)
             }
             login.failure = (name, request.sentAt)
