@@ -51,6 +51,7 @@ package struct CoverageMark: Sendable {
         // Node.
         .init("proposedAgain", "A leader receives commands that it has already appended."),
         .init("proposedToOldLeader", "A former leader receives forwarded commands."),
+        .init("readBehindExpiry", "A read waits for an entry that lets overdue keys expire."),
         .init("readBeforeApply", "A read has its read index, which is not applied yet."),
         .init("writeBehindReads", "A write waits for the reads that its connection sent before it."),
         .init("readBehindWrites", "A read goes through the log, after the writes of its connection."),

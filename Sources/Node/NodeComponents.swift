@@ -90,7 +90,7 @@ final class NodeComponents {
         rejoin = RejoinGuard(context, disk, transport, replica, recovered: recovered.raftState)
         let placement = LeaderPlacement(context, transport, replica)
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
-        readIndex = ReadIndexQueue(context, disk, replica, scripts)
+        readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts)
         let upgrader = ClusterUpgrader(context, transport, replica, proposer)
         let shardLinks: ShardLinks = ShardLinks(context, replica)
         absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)

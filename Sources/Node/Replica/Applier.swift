@@ -85,6 +85,7 @@ final class Applier: NodeComponent {
         for entry in batch {
             if !apply(entry, to: machine, sink) { break }
             if case .empty = entry.kind { upgrader.raiseVersionIfSupported() }
+            if case .command = entry.kind { replica.stampedTerm = entry.term }
             count += 1
             if digests.isRequested {
                 digests.beginRound(of: machine, now: context.now.instant)

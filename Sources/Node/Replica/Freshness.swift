@@ -62,7 +62,8 @@ struct Freshness {
 
     mutating func failed() { isRequested = false }
 
-    mutating func noteApplied(through index: LogIndex) {
-        if let refresh = unapplied, refresh.grant.index <= index { applied = unapplied.take() }
+    mutating func noteApplied(through index: LogIndex, isReadable: (WallTime, Instant) -> Bool = { _, _ in true }) {
+        guard let refresh = unapplied, refresh.grant.index <= index else { return }
+        if isReadable(refresh.grant.wall, refresh.requestedAt) { applied = unapplied.take() }
     }
 }

@@ -16,6 +16,7 @@ final class ReadIndexQueue: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
     private let replica: Replica
+    private let expiry: ExpiryBarrier
     private let confirmedLane: ReadLane
     private let localLane: ReadLane
     /// The cluster's parameters as of the applied index.
@@ -31,12 +32,13 @@ final class ReadIndexQueue: NodeComponent {
     private var freshness: Freshness = Freshness()
     private var lastRefreshID: UInt64 = ReadIndexQueue.firstRefreshID
 
-    init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ scripts: ScriptSupervisor) {
+    init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer, _ scripts: ScriptSupervisor) {
         self.context = context
         self.disk = disk
         self.replica = replica
-        confirmedLane = ReadLane(context, replica, scripts, firstID: 0)
-        localLane = ReadLane(context, replica, scripts, firstID: ReadIndexQueue.firstLocalID)
+        expiry = ExpiryBarrier(context, replica, proposer)
+        confirmedLane = ReadLane(context, replica, scripts, expiry, firstID: 0)
+        localLane = ReadLane(context, replica, scripts, expiry, firstID: ReadIndexQueue.firstLocalID)
     }
 
     /// The batch of this turn's reads that need the leader, if there is one.
@@ -142,7 +144,7 @@ final class ReadIndexQueue: NodeComponent {
 
     private func grantLocalReads() {
         let now: Instant = context.now.instant
-        freshness.noteApplied(through: replica.machine.appliedIndex)
+        completeRefresh()
         // Behind waiting batches, a moved read could overtake an earlier one of its connection.
         if !localLane.hasWaitingBatches, localReaders.contains(where: { !isFresh(within: $0.bound) }) { moveStaleReads() }
         if let bound = localReaders.lazy.map(\.bound).min() {
@@ -185,13 +187,20 @@ final class ReadIndexQueue: NodeComponent {
         hasLocalReads = freshness.isInUse(at: now) || !localLane.isEmpty
     }
 
+    /// A refresh is complete when a linearizable read that arrived with its request would be served.
+    private func completeRefresh() {
+        freshness.noteApplied(through: replica.machine.appliedIndex) { wall, since in
+            !replica.holdsBackReads && expiry.admits(at: wall, since: since)
+        }
+    }
+
     private var refreshDeadline: Instant { replica.leader == nil ? .never : freshness.deadline }
 
     func granted(_ grant: RaftEffects.ReadGrant) {
         if grant.id < ReadIndexQueue.firstLocalID { return confirmedLane.granted(grant) }
         if grant.id < ReadIndexQueue.firstRefreshID { return localLane.granted(grant) }
         freshness.granted(grant, at: context.now.instant)
-        freshness.noteApplied(through: replica.machine.appliedIndex)
+        completeRefresh()
     }
 
     func failed(_ id: UInt64) {

@@ -8,14 +8,16 @@ final class ReadLane {
     private let context: NodeContext
     private let replica: Replica
     private let scripts: ScriptSupervisor
+    private let expiry: ExpiryBarrier
     /// Added to the ids of this lane's requests, so that they differ from those of other lanes.
     private let firstID: UInt64
     private var queue: ReadQueue = ReadQueue()
 
-    init(_ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, firstID: UInt64) {
+    init(_ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ expiry: ExpiryBarrier, firstID: UInt64) {
         self.context = context
         self.replica = replica
         self.scripts = scripts
+        self.expiry = expiry
         self.firstID = firstID
     }
 
@@ -91,12 +93,19 @@ final class ReadLane {
         while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
             let applied: LogIndex = replica.machine.appliedIndex
             if needed > applied { return markCoverage("readBeforeApply") }
+            if awaitsExpiry(batch) { return }
             batch.runTasks(.confirmed(batch.wall))
             if !replica.sink.serve(batch) { return }
             queue.removeNext()
             batch.probe?()
             queue.recycle(batch)
         }
+    }
+
+    /// Logins and probes read no key. For local reads, the refresh has passed the barrier.
+    @inline(__always) private func awaitsExpiry(_ batch: ReadQueue.Batch) -> Bool {
+        batch.consistency != .local && (!batch.reads.isEmpty || !batch.tasks.isEmpty)
+            && !expiry.admits(at: batch.wall, since: batch.since)
     }
 
     // MARK: refusing
@@ -106,7 +115,7 @@ final class ReadLane {
         if replica.leader == nil { while let batch = queue.takeOverdue(isOverdue) { refuse(batch, replica.refusal) } }
         // Without a leader, the entries up to a granted index can't arrive.
         while replica.leader == nil, replica.isRefusingCommands, let batch = queue.next,
-            batch.index ?? .zero > replica.raft.commitIndex
+            batch.index ?? .zero > replica.raft.commitIndex || !replica.holdsBackReads && awaitsExpiry(batch)
         {
             queue.removeNext()
             refuse(batch, replica.refusal)

@@ -33,6 +33,8 @@ final class Replica: NodeComponent {
     private(set) var leaderlessSince: Instant?
     /// Counts the proposal rounds in which a leader was known.
     private(set) var roundsWithLeader: UInt64 = 0
+    /// The term of the last entry with a timestamp that this incarnation has applied.
+    var stampedTerm: Term = .zero
     /// When this node last became the leader.
     private(set) var leadsSince: Instant = Instant(nanoseconds: 0)
 
