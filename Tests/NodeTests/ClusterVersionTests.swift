@@ -106,4 +106,10 @@ import Testing
         cluster.run(milliseconds: 100)
         #expect(versions(cluster) == [ClusterVersionTests.version])
     }
+
+    @Test(arguments: [1, 3] as [UInt32]) func aNewShardGetsTheNewestVersionAtOnce(nodes: UInt32) throws {
+        let cluster: MiniCluster = try MiniCluster.serving(shards: 2, nodes: nodes)
+        cluster.run(milliseconds: 100)
+        #expect(versions(cluster).allSatisfy { $0 == .newest })
+    }
 }

@@ -23,7 +23,7 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         "probing": """
         set appendBytes=110 thrifty=0; follow; 2 append t4 1/1 1:a 2:b 2:c 4:d 4:e; 2 timeoutNow; 2 voteReply yes | *
         2 reject 5 1/1; 2 reject 6 7/1; 2 reject 6 5/3 | 2 append 4/2 commit=1 4:d 4:e 5:
-        2 reject 4 4/2; 2 reject 3 2/0 | 2 append 3/2 commit=1 2:c 4:d; 2 append 0/0 commit=1 1:version.5
+        2 reject 4 4/2; 2 reject 3 2/0 | 2 append 3/2 commit=1 2:c 4:d; 2 append 0/0 commit=1 1:version.6
         2 accept 1; 2 accept 3; 2 reject 3 1/1; show commit | 2 append 1/1 commit=1 1:a 2:b; 2 append 3/2 commit=1 2:c 4:d; = 1
         2 reject 5 1/1; 2 accept 5 | 2 append 3/2 commit=1 2:c 4:d; 2 append 5/4 commit=1 4:e 5:
         after 50; wait 150 | 4× 2 heartbeat commit=1; 4× 3 heartbeat
@@ -96,7 +96,7 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         """,
         // A state file replaces a log that lacks its last entry, and otherwise only the log up to that entry.
         "installing": """
-        set id=2; start; all link; 3 append t2 0/0 commit=3 1:version.5 1:{1,2,3+4} 2:a; a: SAVE; wait 50 | *
+        set id=2; start; all link; 3 append t2 0/0 commit=3 1:version.6 1:{1,2,3+4} 2:a; a: SAVE; wait 50 | *
         copyStateFile; wipe; set id=1; follow
         2 install t2 3/2; 2 append 1/1 1:{1,2,3+4} 2:a 2:b | term 2; 2 stateFileRequest; 2 accept 4
         2 stateFile; show log commit raft_durable_index cache | 2 installReply 3 yes; = 3..4 3 4 4:119
@@ -113,7 +113,7 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         // A state file closes exactly those clients whose commands it contains and the node has not applied.
         "lostReplies": """
         # Node 2 writes the file. The incarnation of node 1 will be the time of its start.
-        set id=2; start; all link; 3 append t1 0/0 1:version.5 1: | *
+        set id=2; start; all link; 3 append t1 0/0 1:version.6 1: | *
         3 append 2/1 commit=3 owner=1 incarnation=1767225701050 1:a,b,c; a: SAVE; wait 50; copyStateFile; wipe | *
         set id=1; follow; a: INCR a; b: INCR b; c: INCR c & d: INCR d; e: INCR e; 2 append 1/1 commit=2 1:a | *
         2 install 3/1; 2 stateFile | 2 stateFileRequest; 2 installReply 3 yes; b:,c: closed; warning …
@@ -209,7 +209,7 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
         set protected=1 thrifty=0; start; 2 link versions=3; 3 link; 2 timeoutNow; 2 voteReply yes; ignore heartbeat | *
         all responsive; wait 10; all accept 1; wait 245 | all append 1/1 commit=1 1:version.3.1
         watch notice; all accept 2; ignore notice; wait 250 | notice the cluster has version 3: all nodes support it
-        2,3 close; 2 link versions=6; 2 accept 2; wait 250; 3 link versions=4; 3 accept 2 | all append 2/1 commit=2
+        2,3 close; 2 link versions=7; 2 accept 2; wait 250; 3 link versions=4; 3 accept 2 | all append 2/1 commit=2
         after 250; all accept 3 | all append 2/1 commit=2 1:version.4
         3 close; 3 link versions=3 \
             | 3 refusal release r supports cluster versions up to 3, but this cluster has version 4…; 3 closed; warning …
@@ -217,12 +217,13 @@ final class AppendDrills: PeerDialogueDrill, DrillSuite {
             | error the cluster has version 4, but release own only supports versions up to 3…; exit 1
         wipe; start; all link; 2 append t1 0/0 commit=1 1:a; 2 timeoutNow; 2 voteReply yes | *
         all accept 2 | all append 2/2 commit=2 2:version.3
-        wipe; set versions=4; start; all link; 2 append t1 0/0 1:version.5 1:a | term 1; 2 accept 2
+        wipe; set versions=4; start; all link; 2 append t1 0/0 1:version.6 1:a | term 1; 2 accept 2
         2 heartbeat commit=2 | 2 heartbeatReply; error the cluster has version 6…; exit 1
-        wipe; set versions=5; follow; set shards=2; start; all link; 2 timeoutNow; 2 voteReply yes; all responsive | *
+        wipe; set versions=6; follow; set shards=2; start; all link; 2 timeoutNow; 2 voteReply yes; all responsive | *
         all accept 2; wait 500 | warning the cluster is not sharded…
         wipe; start; all link; 2 timeoutNow; 2 voteReply yes; all responsive | *
-        wait 10; all accept 1; wait 245; all accept 2 | all append 1/1 commit=1 1:shard.0.2.….1
+        wait 10; all accept 1; wait 245 | all append 1/1 commit=1 1:shard.0.2.….1
+        all accept 2 | all append 2/1 commit=2 1:version.6
         """,
         // A node exits rather than use the data of another shard.
         "otherShard": """

@@ -23,7 +23,7 @@ class PeerDialogueDrill: Drill {
 
     /// A follower of node 2 in term 1 with one entry, and the leader of term 2 with two. Both have committed their logs.
     private static let openings: [String: String] = [
-        "follow": "start; wait 200; all link; 2 append t1 0/0 commit=1 1:version.5",
+        "follow": "start; wait 200; all link; 2 append t1 0/0 commit=1 1:version.6",
         "lead": "follow; 2 timeoutNow; all voteReply yes; all accept 2",
     ]
     private(set) lazy var solo: SoloNode = SoloNode(world)
