@@ -90,6 +90,9 @@ import Testing
         let stale: Int = (leader + 1) % 3
         cluster.run(milliseconds: 300)
         #expect(cluster.call(login, on: stale).hasPrefix("-WRONGPASS"))
+        // With this entry the node stores a commit index, so that it has users after a restart.
+        #expect(cluster.call("SET k v", on: stale) == "+OK")
+        cluster.run(milliseconds: 60)
         cluster.crash(stale)
         #expect(cluster.ask("ACL SETUSER app on >rotated ~* +@all", cluster.machines[leader]) == "+OK\r\n")
         for index in 0..<3 where index != stale { cluster.crash(index) }

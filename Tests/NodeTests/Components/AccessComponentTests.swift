@@ -87,7 +87,7 @@ import Testing
             }
         }
         #expect(delays == [10, 20, 40, 80, 160, 250, 250])
-        #expect(connection.output.view.text.hasPrefix("-WRONGPASS") && !connection.login.isAccepted)
+        #expect(connection.output.view.text.hasPrefix("-CLUSTERDOWN the password") && !connection.login.isAccepted)
         #expect(authenticator.nextAttempt(with: try credentials("bob", "guess"), from: connection) == nil)
     }
 
