@@ -257,8 +257,8 @@ import Testing
         }
         subscribe(2)
         driver.tell(.clientDisconnected, 2, .max)
-        driver.run("spublish c m")
         driver.advance(milliseconds: absence)
+        driver.run("spublish c m")
         subscribe(3)
         #expect(driver.takeDeliveries() == (resumes ? ["to [3]: smessage c m"] : []))
     }

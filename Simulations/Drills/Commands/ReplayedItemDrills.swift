@@ -117,7 +117,8 @@ final class ReplayedItemDrills: CommandDrill, DrillSuite {
         try publish(1_200, to: "'c'", on: copy)
         try expectKept(41)
         try publish(1, to: "'c'", on: copy, after: 1)
-        try expectKept(9)
+        // The PUBLISH trims 32 old messages, and the end of its entry the rest.
+        try expectKept(1)
     }
 
     /// The history remembers the offsets of 16 MiB of idle channels, and forgets those first that have been idle longest.

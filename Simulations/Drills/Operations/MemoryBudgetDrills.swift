@@ -24,7 +24,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     private let overMaxmemory: String = "OOM command not allowed when used memory > 'maxmemory'."
     private var budget: MemoryBudget { leader.node?.machine.execution.budget ?? MemoryBudget() }
 
-    /// They don't count towards the 80 % mark.
+    /// They don't count towards the 80 % mark, up to an eighth of the limit.
     private var systemBytes: Int { leader.node?.machine.systemBytes ?? 0 }
 
     /// The data, the log cache and the script engine.
@@ -44,7 +44,15 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     }
 
     /// Sets the limit at which half of the memory below the 80 % mark is `bytes`.
-    private func offer(_ bytes: Int) throws(Violation) { try measure(free: (try accounted() - systemBytes + 2 * bytes) * 5 / 4) }
+    private func offer(_ bytes: Int) throws(Violation) {
+        let needed: Int = try accounted() + 2 * bytes
+        var limit: Int = (needed - systemBytes) * 5 / 4
+        if systemBytes > limit / 8 {
+            limit = needed * 40 / 37 - 8
+            while limit - limit / 5 + limit / 8 < needed { limit += 1 }
+        }
+        try measure(free: limit)
+    }
 
     private func grant(_ bytes: Int) throws(Violation) {
         // A failed attempt shows how many blocks the pool of payload buffers holds.

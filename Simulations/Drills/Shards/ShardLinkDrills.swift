@@ -61,7 +61,7 @@ final class ShardLinkDrills: ShardDrill, DrillSuite {
             (.guestReplies, zeros(7)), (.guestReplies, zeros(9)), (.proposals, zeros(9)), (.scriptKill, [2]),
             (.scriptKill, [0, 0]),
             (.scriptKillOutcome, [0]), (.keyInterests, zeros(16)), (.keyChanges, zeros(16)), (.slotMap, [1]), (.keepalive, []),
-            (.shardStatus, status.dropLast()), (.shardStatus, replacing(status, at: 2, with: [3])),
+            (.shardStatus, status.dropLast(2)), (.shardStatus, replacing(status, at: 2, with: [3])),
             (.shardStatus, replacing(status, at: 11, with: zeros(8))),
             (.shardStatus, adding(error: filler("E", count: 4_097), to: status)),
         ]

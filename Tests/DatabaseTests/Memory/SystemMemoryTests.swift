@@ -16,10 +16,13 @@ import Testing
 
     /// Runs commands until one is refused, and returns how many were not.
     private func fill(_ use: SystemUse, _ run: (Int) -> String) -> Int {
-        var count: Int = 0
-        while count < 2000, !run(count).contains("OOM the \(use.noun) are limited to") { count += 1 }
+        var (count, peak): (Int, Int) = (0, 0)
+        while count < 2000, !run(count).contains("OOM the \(use.noun) are limited to") {
+            count += 1
+            peak = driver.execution.storedBytes(of: use)
+        }
         let share: Int = driver.execution.share(of: use)
-        #expect((share - 1 << 20...share + 1 << 20).contains(driver.execution.storedBytes(of: use)))
+        #expect(count < 2000 && (share - 1 << 20...share + 1 << 20).contains(peak))
         #expect(driver.run("set plain 1", client: 9999) == "+OK")
         driver.machine.checkAccounting()
         return count

@@ -65,12 +65,12 @@ import Testing
         same(keys, keys.sorted())
     }
 
-    @Test func evictableBytesAreEstimatedFrom16EvenlySpacedKeys() {
+    @Test func evictableBytesCountEveryKeyWithATTL() {
         same(EvictionPool.evictableBytes(in: execution), 64)
         for number in 1..<32 {
             driver.run("set \(number) \(filler(number % 2 == 1 ? 500 : number == 30 ? 17 : 1)) ex \(100 + number)")
         }
-        same(EvictionPool.evictableBytes(in: execution), 2080)
+        same(EvictionPool.evictableBytes(in: execution), 10_000)
     }
 
     @Test func theBudgetsLimitsAreInclusive() {

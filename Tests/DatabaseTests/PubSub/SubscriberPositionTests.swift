@@ -159,6 +159,9 @@ import Testing
     }
 
     @Test(arguments: ["messages", "seconds"]) func aPublishTrimsAtMost32Messages(limit: String) {
+        // From version 6, the end of the entry trims more.
+        let driver: LogDriver = LogDriver(version: limit == "seconds" ? .fifth : .newest)
+        let execution: Execution = driver.execution
         for _ in 0..<40 { driver.run("publish c m") }
         driver.run("kv.set-parameter pubsub-history-\(limit) 1")
         driver.advance(milliseconds: 1001)
