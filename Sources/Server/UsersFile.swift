@@ -24,9 +24,11 @@ package enum UsersFile {
         }
     }
 
-    /// The text of an ACL file, without the byte order mark that some editors add.
+    /// The text of an ACL file, without the byte order mark that some editors add. A CR that ends a line alone becomes LF,
+    /// because otherwise a comment would hide the lines after it.
     package static func readUsers(_ path: String) throws(Failure) -> [UInt8] {
-        let bytes: [UInt8] = try read(path)
+        var bytes: [UInt8] = try read(path)
+        for index in bytes.indices.dropLast() where bytes[index] == 0x0D && bytes[index + 1] != 0x0A { bytes[index] = 0x0A }
         return Array(bytes.dropFirst(bytes.starts(with: SecretLine.byteOrderMark) ? SecretLine.byteOrderMark.count : 0))
     }
 

@@ -32,7 +32,9 @@ enum AccessFlags {
             switch (values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
             case (nil, nil): break
             case (let path?, nil): access.begin(withPassword: try password(in: path, warnings: &warnings), commands: .standard)
-            case (nil, let path?): try access.begin(withUsers: UsersFile.readUsers(path), path: path, commands: .standard)
+            case (nil, let path?):
+                let text: [UInt8] = try UsersFile.readUsers(path)
+                if let warning = try access.begin(withFile: text, path: path, commands: .standard) { warnings.append(warning) }
             default:
                 return Options.Problem(
                     message: "use --requirepass-file or --aclfile, not both: the ACL file sets the password of 'default'")

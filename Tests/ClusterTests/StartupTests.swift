@@ -35,6 +35,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func aclFileThatLeavesDefaultOpenIsReported() throws {
+            let place = try TemporaryDirectory()
+            let warnings: KeyValuePairs<String, String?> = [
+                "": "defines no user", "# user default off\n": "defines no user", "user a on >b\n": "has no line for the user",
+                "# users\ruser default off\r": nil, "# users\r\nuser default off\r\n": nil,
+            ]
+            for (text, warning) in warnings {
+                try Data(text.utf8).write(to: URL(filePath: "\(place.path)/users"))
+                let result = try run(["--aclfile", "\(place.path)/users", "--check"], data: "\(place.path)/data")
+                #expect(result.ending == .exited(0), "\(result)")
+                #expect(result.output.contains(warning ?? "the ACL file") == (warning != nil), "\(result)")
+            }
+        }
+
         @Test func portInUseIsReported() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let place = try TemporaryDirectory()

@@ -244,7 +244,7 @@ final class UserRuleDrills: ReportDrill, DrillSuite {
         let other: Terminal = try open(leader)
         other.send("ACL SETUSER default -acl|load")
         try wait(.microseconds(60))
-        try load("", by: admin, gives: "-NOPERM…'acl|load' command")
+        try load("user c", by: admin, gives: "-NOPERM…'acl|load' command")
         try other.expect("+OK")
         leader.harness.usersFile = { _ in .failed("no access") }
         try admin.check(["ACL SAVE": "-ERR no access", "ACL USERS": "[a b default]"])

@@ -10,6 +10,8 @@ package struct Users: Sendable {
     private var byteCount = 0
     /// Whether a user was ever set.
     package internal(set) var wereSet = false
+    /// For the content of an ACL file: whether a line defines `default`, which otherwise has all permissions and no password.
+    package private(set) var fileDefinesDefault: Bool = false
 
     /// The maximum size of `text`, because ACL LOAD sends it as one log item.
     package static let bytesMax = 1 << 20
@@ -61,6 +63,9 @@ package struct Users: Sendable {
     /// The users as an ACL file. It holds password hashes, never passwords.
     package var text: [UInt8] { all.flatMap { $0.line + [0x0A] } }
 
+    /// For the content of an ACL file: whether it has only blank lines and comments.
+    package var isFileEmpty: Bool { !fileDefinesDefault && count == 1 }
+
     /// Parses an ACL file.
     ///
     /// - Parameter grantsChannels: `acl-pubsub-default` is `allchannels`.
@@ -79,6 +84,7 @@ package struct Users: Sendable {
                 if !named.insert(user.name).inserted { throw AccessError("Duplicate user '\(user.name.text)' found") }
                 try checkSizeLimits(for: user)
                 insert(user)
+                if user.id == 0 { fileDefinesDefault = true }
             } catch {
                 throw AccessError("\(path):\(place + 1): \(error)")
             }

@@ -25,6 +25,17 @@ package struct AccessOptions: Sendable {
         filePath = path
     }
 
+    /// Like `begin(withUsers:)`, for a file that an operator wrote. Returns a warning if it leaves `default` open.
+    ///
+    /// A file without users provides no initial users, so that a corrected file, or that of another node, still can.
+    package mutating func begin(withFile text: [UInt8], path: String, commands: CommandTable) throws -> String? {
+        try begin(withUsers: text, path: path, commands: commands)
+        guard let users = firstUsers, !users.fileDefinesDefault else { return nil }
+        if users.isFileEmpty { firstUsers = nil }
+        return "the ACL file \(path) \(users.isFileEmpty ? "defines no user" : "has no line for the user 'default'"), so a new "
+            + "cluster gives 'default' full access without a password; add a line such as 'user default off'"
+    }
+
     /// Sets the initial password of the `default` user.
     package mutating func begin(withPassword password: [UInt8], commands: CommandTable) {
         firstUsers = password.withView { Users(password: $0, table: commands) }

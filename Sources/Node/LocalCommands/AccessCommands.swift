@@ -92,6 +92,11 @@ struct AccessCommands: LocalCommandFamily {
             let users = try Users(
                 text: text, path: context.options.access.filePath ?? "", grantsChannels: machine.accessParameters.grantsChannels,
                 table: node.replica.table)
+            if users.isFileEmpty {
+                return replyError(
+                    "ERR the ACL file defines no user, so loading it would give 'default' full access without a password; "
+                        + "no user was changed")
+            }
             let words: [[UInt8]] = [[InternalCommand.usersLoaded.rawValue], users.text]
             if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
             writes.propose(.internalCommand, arguments: words, for: connection, database: 0)

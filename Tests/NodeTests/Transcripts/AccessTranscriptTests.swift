@@ -152,9 +152,12 @@ import Testing
         console.expect("CONFIG GET aclfile => [aclfile /users]\nACL SETUSER old => +OK")
         #expect(load(.failed("can't read /users")) == "-ERR can't read /users")
         #expect(load(.read(Array("user new on\nuser bad other\n".utf8))).fits("-ERR /users:2…; no user was changed"))
+        for text in ["", "# user new on\n\n"] {
+            #expect(load(.read(Array(text.utf8))).fits("-ERR the ACL file defines no user…; no user was changed"))
+        }
         console.expect("ACL USERS => [default old]")
         #expect(load(.read(Array("user default on nopass +@all\nuser new on\n".utf8))) == "+OK")
-        console.expect("ACL USERS => [default new]\nINFO commandstats => …cmdstat_acl|load:calls=3,…,failed_calls=2…")
+        console.expect("ACL USERS => [default new]\nINFO commandstats => …cmdstat_acl|load:calls=5,…,failed_calls=4…")
     }
 
     @Test func aclSaveAnswersWhenTheDriverHasWrittenTheUsers() throws {
