@@ -18,7 +18,13 @@ package struct ArchiveRecovery {
         package init(index: LogIndex, term: Term, time: WallTime) { (self.index, self.term, self.time) = (index, term, time) }
 
         /// Whether the state can be the one after this entry. A new cluster with the same ID repeats the terms, but at later times.
-        fileprivate func follows(_ entry: Entry) -> Bool { entry.term == term && entry.time ?? time <= time }
+        package func follows(_ entry: Entry) -> Bool { entry.term == term && entry.time ?? time <= time }
+
+        /// Whether the two can't be positions in one log, along which terms and times never decrease.
+        package func contradicts(_ other: Base) -> Bool {
+            index <= other.index && (term > other.term || time > other.time)
+                || index >= other.index && (term < other.term || time < other.time)
+        }
 
         /// Whether the state includes nothing after the target.
         package func precedes(_ target: PointInTimeRecovery.Target) -> Bool {

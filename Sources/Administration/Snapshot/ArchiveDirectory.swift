@@ -91,10 +91,7 @@ final class ArchiveDirectory {
     func unreadable(_ error: StorageError) -> Failure { Failure("can't read the log archive '\(path)': \(error)") }
 
     /// The cluster's snapshots in the backup directory, newest first.
-    func snapshots() throws(Failure) -> [ScheduledSnapshot] {
-        try directoryEntries(backups).compactMap { ScheduledSnapshot(named: $0, in: backups, of: clusterID) }
-            .sorted { $0.id > $1.id }
-    }
+    func snapshots() throws(Failure) -> [ScheduledSnapshot] { try ScheduledSnapshot.all(in: backups, of: clusterID) }
 
     /// Deletes the files that only lead up to the oldest of the newest `keep` snapshots.
     ///

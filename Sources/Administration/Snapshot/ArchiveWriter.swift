@@ -71,19 +71,12 @@ final class ArchiveWriter {
     /// Moves the archive and its snapshots into a backup directory of their own, where retention leaves them alone, and starts an empty
     /// archive. Returns that directory.
     func setAside() throws(Failure) -> String {
-        let target: String = "\(backups)/.replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
-        if mkdir(target, 0o700) != 0 && errno != EEXIST { throw .system("can't create the directory '\(target)'") }
         // The archive moves last, so that the next run finishes an interrupted move.
-        let snapshots: [ScheduledSnapshot] = try ArchiveDirectory(in: backups, of: format.clusterID).snapshots()
-        for source in snapshots.filter({ !isFromNewCluster($0.base) }).map(\.path) + [path] {
-            if rename(source, target + source.dropFirst(backups.count)) != 0 {
-                throw .system("can't move '\(source)' to '\(target)'")
-            }
-        }
+        let snapshots: [ScheduledSnapshot] = try ScheduledSnapshot.all(in: backups, of: format.clusterID)
+        let target: String = try BackupDirectory.setAside(
+            snapshots.filter { !isFromNewCluster($0.base) }.map(\.path) + [path], in: backups)
         closeFile()
         (next, last) = (nil, nil)
-        try syncDirectory(target)
-        try syncDirectory(backups)
         return target
     }
 

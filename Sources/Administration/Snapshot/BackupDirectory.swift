@@ -1,8 +1,10 @@
 import Base
 import Client
+import Database
 import DistributedSnapshot
 import Glibc
 import Node
+import Restoring
 
 /// The directory that holds scheduled snapshots, and their retention. Files that the schedule did not create are never touched.
 final class BackupDirectory {
@@ -48,9 +50,11 @@ final class BackupDirectory {
 
     /// Deletes the snapshots beyond `keep`, once `newest` is verified. Returns a log line for each, whether or not it succeeded.
     func trim(keep: Int, newest: BackupName) throws(Failure) -> [String] {
+        guard let replacement = snapshot(newest) else { return [] }
         var lines: [String] = []
         for name in BackupName.surplus(try names(), keep: keep, newest: newest) {
             do throws(Failure) {
+                if snapshot(name)?.isAhead(of: replacement) == true { throw Failure("it has writes that the new snapshot lacks") }
                 try requireOwnSnapshot(name)
                 var removing = name
                 removing.isRemoving = true
@@ -60,6 +64,45 @@ final class BackupDirectory {
             } catch { lines.append("did not remove '\(path(of: name))': \(error.message)") }
         }
         return lines
+    }
+
+    private func snapshot(_ name: BackupName) -> ScheduledSnapshot? {
+        ScheduledSnapshot(named: name.text, in: path, of: clusterID)
+    }
+
+    /// The snapshots from before the cluster lost its data and started again with the same ID, oldest first.
+    ///
+    /// - Parameter isInLog: whether the cluster's log may have led to a position. The positions alone show nothing if the new log is
+    ///   already longer than the old one.
+    func snapshots(notContinuedBy newest: BackupName, isInLog: (ArchiveRecovery.Base) -> Bool) throws(Failure)
+        -> [ScheduledSnapshot]
+    {
+        guard let current = snapshot(newest) else { return [] }
+        let earlier: [ScheduledSnapshot] = try ScheduledSnapshot.all(in: path, of: clusterID).filter { $0.id != current.id }
+        if let previous = earlier.first, !isInLog(previous.base) { return earlier.reversed() }
+        var shards: Set<ShardID> = current.shards
+        for (index, snapshot) in earlier.enumerated() {
+            // A shard that was removed and added again has a new log.
+            shards.formIntersection(snapshot.shards.union([.first]))
+            for shard in shards {
+                guard let old = snapshot.base(of: shard), current.base(of: shard)?.contradicts(old) == true else { continue }
+                return earlier[index...].reversed()
+            }
+        }
+        return []
+    }
+
+    /// Moves snapshots and archives, in order, into a backup directory of their own, where retention leaves them alone. Returns
+    /// that directory.
+    static func setAside(_ paths: [String], in backups: String) throws(Failure) -> String {
+        let target: String = "\(backups)/.replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
+        if mkdir(target, 0o700) != 0 && errno != EEXIST { throw .system("can't create the directory '\(target)'") }
+        for source in paths where rename(source, target + source.dropFirst(backups.count)) != 0 {
+            throw .system("can't move '\(source)' to '\(target)'")
+        }
+        try syncDirectory(target)
+        try syncDirectory(backups)
+        return target
     }
 
     /// Deletes the archived log that the newest `keep` snapshots don't need. Returns a log line if that fails.

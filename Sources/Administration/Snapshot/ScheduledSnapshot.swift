@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import DistributedSnapshot
 import Restoring
 import Storage
@@ -19,6 +20,22 @@ struct ScheduledSnapshot {
     let parts: [Part]
 
     var base: ArchiveRecovery.Base { parts[0].base }
+
+    /// The most advanced position in a shard's log; nil without a part of that shard.
+    func base(of shard: ShardID) -> ArchiveRecovery.Base? { parts.first { $0.header.nodeID.shard == shard }?.base }
+
+    var shards: Set<ShardID> { Set(parts.map(\.header.nodeID.shard)) }
+
+    /// Whether it has entries that `other` lacks.
+    func isAhead(of other: ScheduledSnapshot) -> Bool {
+        shards.contains { shard in other.base(of: shard).map { $0.index < base(of: shard)?.index ?? .zero } ?? false }
+    }
+
+    /// The cluster's snapshots in a backup directory, newest first.
+    static func all(in backups: String, of clusterID: ClusterID) throws(Failure) -> [ScheduledSnapshot] {
+        try directoryEntries(backups).compactMap { ScheduledSnapshot(named: $0, in: backups, of: clusterID) }
+            .sorted { $0.id > $1.id }
+    }
 
     /// Nil unless the directory is a stored snapshot with a part of this cluster.
     init?(named text: String, in backups: String, of clusterID: ClusterID) {

@@ -114,7 +114,9 @@ struct SnapshotSchedule {
             let name = BackupName(timestamp: unfinished.timestamp, id: id, isPartial: isPartial)
             try backups.keep(unfinished, as: name)
             let seconds = Double((monotonicNow() - began).rawValue) / 1e9
-            let notes = try collector.removeFromNodes(collected) + backups.trim(keep: keep, newest: name)
+            var notes: [String] = collector.removeFromNodes(collected)
+            try setAsideEarlierHistory(before: name)
+            notes += try backups.trim(keep: keep, newest: name)
             archiver?.snapshotStored(bytes: collected.bytes)
             report(collected, backups.path(of: name), by: server.node.id, seconds, notes + backups.trimArchive(keep: keep))
             return true
@@ -128,6 +130,39 @@ struct SnapshotSchedule {
             }
             return false
         }
+    }
+
+    /// Keeps the snapshots of a cluster that started again without its data from displacing those that have the data.
+    private mutating func setAsideEarlierHistory(before newest: BackupName) throws(Failure) {
+        if try backups.snapshots(notContinuedBy: newest, isInLog: isInLog).isEmpty { return }
+        // The archiver may be moving the same files.
+        let archives: Bool = archiver != nil
+        archiver?.stop()
+        defer { if archives { restartArchiver() } }
+        let paths: [String] = try backups.snapshots(notContinuedBy: newest, isInLog: isInLog).map(\.path)
+        if paths.isEmpty { return }
+        // The snapshots move last, so that the next round finishes an interrupted move.
+        let archive: String = ArchiveDirectory.path(in: backups.path, of: backups.clusterID)
+        let target: String = try BackupDirectory.setAside((isAbsent(archive) ? [] : [archive]) + paths, in: backups.path)
+        Console.error(
+            "\(UTC.text(milliseconds: wallMilliseconds())) the new snapshot does not continue the earlier ones: the cluster was set "
+                + "up again with the same ID, or lost committed entries. Moved \(counted(paths.count, "snapshot")) to '\(target)'; "
+                + "restore the earlier data from there\n")
+    }
+
+    private mutating func restartArchiver() {
+        archiver = nil
+        do throws(Failure) { archiver = try LogArchiver(cluster, backups.clusterID, in: backups.path, isJSON: isJSON) } catch {
+            log(error.message)
+        }
+    }
+
+    /// False only if the cluster has a different entry at this position.
+    private func isInLog(_ base: ArchiveRecovery.Base) -> Bool {
+        guard cluster.shardCount == nil, base.index > .zero, let page = try? LogSource(cluster).page(from: base.index) else {
+            return true
+        }
+        return page.entries.first.map(base.follows) ?? true
     }
 
     /// The leader, or any responding node if there is no leader.
