@@ -38,21 +38,25 @@ package enum Console {
     /// The terminal type from TERM.
     package static let terminal = getenv("TERM").map { String(cString: $0) } ?? "dumb"
 
-    package static func output(_ text: String) { write(Array(text.utf8), to: STDOUT_FILENO) }
+    package static func output(_ text: String) { output(Array(text.utf8)) }
 
-    package static func output(_ bytes: [UInt8]) { write(bytes, to: STDOUT_FILENO) }
+    /// Exits if the reader has gone away, for example because the pipe was closed.
+    package static func output(_ bytes: [UInt8]) { if !write(bytes, to: STDOUT_FILENO) { exit(1) } }
 
-    package static func error(_ text: String) { write(Array(text.utf8), to: STDERR_FILENO) }
+    /// For a command that must clean up before it exits. Returns false if the reader has gone away.
+    package static func tryOutput(_ text: String) -> Bool { write(Array(text.utf8), to: STDOUT_FILENO) }
 
-    private static func write(_ bytes: [UInt8], to descriptor: Int32) {
+    package static func error(_ text: String) { _ = write(Array(text.utf8), to: STDERR_FILENO) }
+
+    private static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
         var rest = bytes[...]
         while !rest.isEmpty {
             let written = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             if written < 0 && errno == EINTR { continue }
-            // The reader has gone away, for example because the pipe was closed.
-            if written <= 0 { exit(1) }
+            if written <= 0 { return false }
             rest = rest.dropFirst(written)
         }
+        return true
     }
 
     /// The terminal's width; 80 without a terminal.

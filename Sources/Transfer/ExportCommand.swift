@@ -15,8 +15,8 @@ package enum ExportCommand {
     static let writeBytes = 1 << 20
     static let replyTimeout = Nanoseconds.milliseconds(60_000)
 
-    /// Runs the export, prints a summary and returns the exit code. `version` is stored in the file's header.
-    package static func run(_ request: TransferRequest, version: String) throws(Failure) -> Int32 {
+    /// Runs the export, prints a summary and returns the exit code. `tool` is stored in the file's header.
+    package static func run(_ request: TransferRequest, version: UInt16, tool: String) throws(Failure) -> Int32 {
         let isJSON = request.isJSON
         let connection = try request.connect()
         // Handle signals, so that the partly written file is deleted.
@@ -25,11 +25,12 @@ package enum ExportCommand {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         let file = try NewFile(request.path, replaces: request.replaces)
-        let writer = RDBFileWriter(auxiliaryFields: [
-            ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(time.tv_sec)"), ("coracle-tool", version),
-        ])
+        let fields: [(name: String, value: String)] = [
+            ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(time.tv_sec)"), ("coracle-tool", tool),
+        ]
         var run = ExportRun(
-            connection: connection, file: file, writer: writer, bar: ProgressBar("exporting", isWanted: !isJSON))
+            connection: connection, file: file, writer: RDBFileWriter(auxiliaryFields: fields, version: version),
+            version: version, bar: ProgressBar("exporting", isWanted: !isJSON))
         defer { run.bar.clear() }
         if request.database == nil { try run.exportLibraries() }
         if let database = request.database {
@@ -53,6 +54,8 @@ struct ExportRun {
     let connection: Connection
     let file: NewFile
     var writer: RDBFileWriter
+    /// The RDB version of the file.
+    let version: UInt16
     var bar: ProgressBar
     private var keys = 0
     private var libraries = 0
@@ -67,10 +70,11 @@ struct ExportRun {
     /// The target reply size per batch. The next batch grows below it and shrinks above it.
     private static let batchBytes = 1 << 20
 
-    init(connection: Connection, file: NewFile, writer: RDBFileWriter, bar: ProgressBar) {
+    init(connection: Connection, file: NewFile, writer: RDBFileWriter, version: UInt16, bar: ProgressBar) {
         self.connection = connection
         self.file = file
         self.writer = writer
+        self.version = version
         self.bar = bar
     }
 
@@ -160,17 +164,17 @@ struct ExportRun {
     private mutating func append(_ name: [UInt8], _ payload: [UInt8], deadline: Int64?, _ database: Int) throws(Failure) {
         var problem: String?
         payload.withView { payload in
-            guard let (body, version) = DumpPayload.open(payload), !body.isEmpty else {
+            guard let (body, needed) = DumpPayload.open(payload), !body.isEmpty else {
                 problem = "its payload is damaged, or has an unknown version"
                 return
             }
-            if version == RDBFormat.versionWithFieldExpiries, let value = ExportRun.withoutFieldTTLs(body) {
+            if needed > version, needed == RDBFormat.versionWithFieldExpiries, let value = ExportRun.withoutFieldTTLs(body) {
                 withoutFieldTTLs += 1
                 name.withView { append($0, value.view, deadline, database) }
                 return
             }
-            if version > RDBFormat.versionWritten {
-                problem = "its payload has RDB version \(version), but export writes version \(RDBFormat.versionWritten)"
+            if needed > version {
+                problem = "its payload has RDB version \(needed), but the file has version \(version)"
                 return
             }
             name.withView { append($0, body, deadline, database) }
@@ -215,15 +219,17 @@ struct ExportRun {
 
     func text(_ seconds: Double) -> String {
         "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
-            + "RDB version \(RDBFormat.versionWritten)) in \(fixed(seconds, 1)) s\n"
+            + "RDB version \(version)) in \(fixed(seconds, 1)) s\n"
             + (libraries == 0 ? "" : "the file includes \(counted(libraries, "function library", "function libraries"))\n")
             + (withoutFieldTTLs == 0
-                ? "" : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL\n")
+                ? ""
+                : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL. "
+                    + "--rdb-version \(RDBFormat.versionWithFieldExpiries) keeps it\n")
     }
 
     func json(_ seconds: Double) -> String {
         JSON.object([
-            ("file", JSON.string(file.path)), ("version", "\(RDBFormat.versionWritten)"), ("keys", "\(keys)"),
+            ("file", JSON.string(file.path)), ("version", "\(version)"), ("keys", "\(keys)"),
             ("libraries", "\(libraries)"),
             ("withoutFieldDeadlines", "\(withoutFieldTTLs)"),
             ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),

@@ -6,6 +6,8 @@ import RESP
 final class Pipeline<Tag> {
     /// The writer for the next command. Call `written` after each command.
     let writer: CommandWriter
+    /// No wait lasts beyond this time.
+    var deadline: Instant = .never
     private let connection: Connection
     private let pending = ByteBuffer(capacity: 256 << 10)
     /// The commands that await a reply, oldest first.
@@ -30,10 +32,20 @@ final class Pipeline<Tag> {
 
     /// Registers the command just written, then sends and receives as the limits require.
     func written(_ tag: Tag) throws(Failure) {
+        register(tag)
+        try proceed()
+    }
+
+    /// Registers the command just written.
+    func register(_ tag: Tag) {
         let bytes = pending.count - countedBytes
         countedBytes = pending.count
         waiting.append((tag, bytes))
         waitingBytes += bytes
+    }
+
+    /// Sends and receives as the limits require.
+    func proceed() throws(Failure) {
         if pending.count >= Pipeline.sendBytes { try send() }
         if waiting.count < Pipeline.commandsMax && waitingBytes < Pipeline.bytesMax { return }
         try send()
@@ -46,20 +58,15 @@ final class Pipeline<Tag> {
         while !waiting.isEmpty { try receive() }
     }
 
-    /// Sends the command just written and returns its reply. No other command may be in flight.
-    func ask() throws(Failure) -> Reply {
-        check(waiting.isEmpty, "the pipeline is drained before a single request")
-        try send()
-        return try connection.reply(deadline: monotonicNow() + Pipeline.replyTimeout)
-    }
-
+    /// After a signal, a later call continues where this one stopped.
     private func send() throws(Failure) {
-        try connection.send(pending)
-        countedBytes = 0
+        defer { countedBytes = pending.count }
+        try connection.stop?.check()
+        try connection.send(pending, deadline: deadline)
     }
 
     private func receive() throws(Failure) {
-        let reply = try connection.reply(deadline: monotonicNow() + Pipeline.replyTimeout)
+        let reply = try connection.reply(deadline: min(deadline, monotonicNow() + Pipeline.replyTimeout))
         guard let (tag, bytes) = waiting.popFirst() else { throw Failure("\(connection.address) sent an unexpected reply") }
         waitingBytes -= bytes
         handle(tag, reply)

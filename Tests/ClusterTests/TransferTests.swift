@@ -39,6 +39,15 @@ extension ClusterTests {
                 })
                 try Transfer.expectEqual(client, try target.client())
                 client = try source.client()
+
+                let directory = try TemporaryDirectory()
+                let tool = [Programs.tool, "--server", "127.0.0.1:\(node.clientPort)"]
+                let expiry = try inside.call("HPEXPIRETIME", "hash", "FIELDS", "1", "f")
+                #expect(try Run(tool + ["export", "--rdb-version", "12", "\(directory.path)/12.rdb"]).ending == .exited(0))
+                _ = try inside.call("FLUSHALL")
+                #expect(try Run(tool + ["import", "\(directory.path)/12.rdb"]).ending == .exited(0))
+                #expect(try inside.call("HPEXPIRETIME", "hash", "FIELDS", "1", "f") == expiry)
+                try Transfer.expectEqual(client, inside)
             }
         }
 

@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import RESP
 import Testing
 
@@ -164,5 +165,13 @@ private func encoded(_ commands: String...) -> String {
         #expect(SourcePosition.decode("1 all:\(Replica.id):12:3") == ["all": position])
         #expect(
             SourcePosition.decode("") == [:] && SourcePosition.decode("2") == nil && SourcePosition.decode("1 all:x:1:1") == nil)
+    }
+
+    @Test(arguments: ["", "key", "{tag}key", "a{b", "a}b", "{}key", "{" + String(repeating: "x", count: 300) + "}"])
+    func aLargeValueIsBuiltInItsKeysSlot(key: String) {
+        let bytes: [UInt8] = Array(key.utf8)
+        let name: [UInt8] = bytes.withView { StagedValue.temporaryName(for: $0) }
+        #expect(name != bytes && name.starts(with: bytes.prefix(100)))
+        #expect(name.withView { KeySlot.of($0) } == bytes.withView { KeySlot.of($0) })
     }
 }

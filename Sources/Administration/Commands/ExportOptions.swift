@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Client
+import Database
 import Node
 import Transfer
 
@@ -10,6 +11,11 @@ enum ExportOptions {
         "follow", placeholder: "host:port", help: "Copy the data into this running Redis, and keep it up to date.")
     private static let replace: Flag = Flag(
         "replace", help: "Overwrite an existing file. With --follow: accept a Redis with data, and delete what Coracle lacks.")
+    private static let rdbVersion: Option<Int> = Option(
+        "rdb-version", default: Int(RDBFormat.versionWritten), placeholder: "version",
+        help:
+            "RDB version of the file, from 10 to 12. Only 12 keeps the TTLs of hash fields; Coracle and Redis 7.4 or later load it.",
+        problem: Tool.between(Int(RDBFormat.versionWritten), Int(RDBFormat.versionWithFieldExpiries)))
     private static let finish: Flag = Flag(
         "finish", help: "With --follow: once the lag is zero, compare all keys and exit. SIGUSR1 does this for a running export.")
     private static let skipComparison: Flag = Flag(
@@ -26,7 +32,8 @@ enum ExportOptions {
 
                 kvctl export --follow 10.0.0.9:6379 --replace
             """,
-        declares: [file, replace, Tool.database, follow, finish, skipComparison] + Access.redisOptions, action: .exportFile)
+        declares: [file, replace, Tool.database, rdbVersion, follow, finish, skipComparison] + Access.redisOptions,
+        action: .exportFile)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if let target = values[ifGiven: follow] { return try follow(target, values) }
@@ -35,12 +42,12 @@ enum ExportOptions {
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[replace], isJSON: values[Tool.json]
         ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads().coveringAllShards() }
-        return try ExportCommand.run(request, version: "kvctl \(Version.coracle)")
+        return try ExportCommand.run(request, version: UInt16(values[rdbVersion]), tool: "kvctl \(Version.coracle)")
     }
 
     private static func follow(_ target: Address, _ values: Values) throws(Failure) -> Int32 {
-        if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil {
-            throw .usage("--follow copies all databases into a running Redis, so it takes no file or --database")
+        if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil || values[ifGiven: rdbVersion] != nil {
+            throw .usage("--follow copies all databases into a running Redis, so it takes no file, --database or --rdb-version")
         }
         let access: Access = try Access.redis(values)
         var options = MirrorCommand.Options()

@@ -15,6 +15,8 @@ enum ImportOptions {
         "cut-over", help: "With --follow: compare all keys, make Redis refuse writes, apply the last ones and end the import.")
     private static let skipComparison: Flag = Flag(
         "skip-comparison", help: "With --cut-over: compare only the number of keys, for example after --compare.")
+    private static let allowUnfencedReplicas: Flag = Flag(
+        "allow-unfenced-replicas", help: "With --cut-over: continue even if kvctl can't make a replica of Redis refuse writes.")
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
@@ -32,13 +34,17 @@ enum ImportOptions {
                 kvctl import --follow 10.0.0.9:6379
                 kvctl import --follow 10.0.0.9:6379 --cut-over
             """,
-        declares: [file, Tool.replace, Tool.skipUnsupported, Tool.database, follow, compare, cutOver, skipComparison]
+        declares: [
+            file, Tool.replace, Tool.skipUnsupported, Tool.database, follow, compare, cutOver, skipComparison,
+            allowUnfencedReplicas,
+        ]
             + Access.redisOptions, action: .importFile)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[skipComparison] && (!values[cutOver] || values[compare]) {
             throw .usage("--skip-comparison requires --cut-over, and contradicts --compare")
         }
+        if values[allowUnfencedReplicas] && !values[cutOver] { throw .usage("--allow-unfenced-replicas requires --cut-over") }
         if let sources = values[ifGiven: follow] { return try follow(sources, values) }
         if values[compare] || values[cutOver] { throw .usage("--compare and --cut-over require --follow") }
         guard let path = values[ifGiven: file] else {
@@ -68,6 +74,6 @@ enum ImportOptions {
             servers: given + discovered.filter { !given.contains($0) }, skipsUnsupported: values[Tool.skipUnsupported])
         return try request.run(
             compares: values[compare] || values[cutOver] && !values[skipComparison], cutsOver: values[cutOver],
-            isJSON: values[Tool.json])
+            allowsUnfencedReplicas: values[allowUnfencedReplicas], isJSON: values[Tool.json])
     }
 }

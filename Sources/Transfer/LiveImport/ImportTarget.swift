@@ -7,16 +7,31 @@ import RESP
 /// The Coracle side of a live import. It pipelines numbered batches. When a node fails, it resends the unanswered ones through
 /// another node, and the cluster skips those that it has already applied.
 final class ImportTarget {
+    /// A reply to KV.IMPORT STATUS.
+    private struct Status {
+        let phase: String
+        let generation: Int64
+        /// The position, or the error of a failed import.
+        let note: String
+
+        var isActive: Bool { phase != "inactive" }
+    }
+
     private static let batchesInFlightMax: Int = 16
     /// Errors for a batch that was not executed. Waiting for memory or disk space saves repeating the initial load.
     private static let temporaryErrors: [String] = ["CLUSTERDOWN ", "LOADING ", "BUSY ", "DISKFULL ", "OOM "]
 
     /// The time at which to stop retrying.
     var deadline: Instant = .never
+    /// Whether this importer has sent KV.IMPORT BEGIN, which may or may not have been executed.
+    private(set) var hasBegun: Bool = false
+    /// The state before this importer; nil until `inspect` has read it.
+    private var earlier: Status?
     private var servers: [Address]
     private var connection: Connection?
     private let progress: LiveImportProgress
-    private let stop: StopSignals
+    /// Nil once the importer is exiting.
+    private var stop: StopSignals?
     private let importer: Int64 = Int64.random(in: 1...Int64.max)
     private var lastBatch: Int64 = 0
     private var unanswered: RingBuffer<[UInt8]> = RingBuffer()
@@ -31,36 +46,77 @@ final class ImportTarget {
 
     // MARK: KV.IMPORT
 
-    /// Starts the import, or takes it over from an earlier kvctl.
+    /// Checks that an import can begin or be taken over, and changes nothing.
     ///
     /// - Returns: the stored positions; nil if the import is new, and so the cluster is empty.
-    func begin() throws(Failure) -> [String: SourcePosition]? {
-        let status: Reply = try ask(["KV.IMPORT", "STATUS"])
-        guard let fields = status.elements, fields.count == 6, case .integer(let generation) = fields[3] else {
+    func inspect() throws(Failure) -> [String: SourcePosition]? {
+        let status: Status = try status()
+        earlier = status
+        if !status.isActive {
+            if try hasKeys() { throw refusal("the cluster has keys, and a live import needs an empty cluster") }
+            return nil
+        }
+        if status.phase == "active" { return try ImportTarget.positions(in: status.note) }
+        progress.note("starting over after this error: \(status.note)")
+        return [:]
+    }
+
+    /// Starts the import, which suspends expiry, or takes it over from an earlier kvctl.
+    ///
+    /// - Returns: the stored positions, which that kvctl may have advanced since `inspect`.
+    func begin() throws(Failure) -> [String: SourcePosition] {
+        guard let earlier else { unreachable("the cluster is inspected before the import begins") }
+        hasBegun = true
+        let reply: Reply = try ask(["KV.IMPORT", "BEGIN", "\(importer)", "\(earlier.generation)"])
+        if reply.isError && reply.text == "\(ImportState.supersededError)" { throw .superseded }
+        guard !reply.isError, let text = reply.text else { throw refusal(reply.text ?? "error") }
+        return try ImportTarget.positions(in: text)
+    }
+
+    private func status() throws(Failure) -> Status {
+        let reply: Reply = try ask(["KV.IMPORT", "STATUS"])
+        guard let fields = reply.elements, fields.count == 6, case .integer(let generation) = fields[3] else {
             throw Failure(
-                "can't start a live import, which needs cluster version 5 and an administrator: \(status.text ?? "unexpected reply")"
+                "can't start a live import, which needs cluster version 5 and an administrator: \(reply.text ?? "unexpected reply")"
             )
         }
-        if fields[1].text == "failed" { progress.note("starting over after this error: \(fields[5].text ?? "")") }
-        let reply: Reply = try ask(["KV.IMPORT", "BEGIN", "\(importer)", "\(generation)"])
-        guard !reply.isError, let text = reply.text else {
-            // A command that is repeated after a cut-over must not lead the operator to flush production data.
-            let hasEnded: Bool = fields[1].text == "inactive" && generation > 0
-            let advice: String =
-                hasEnded
-                ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle"
-                : "Check --server"
-            throw Failure("can't start the import: \(reply.text ?? "error"). \(advice)")
-        }
-        if fields[1].text == "inactive" { return nil }
+        return Status(phase: fields[1].text ?? "", generation: generation, note: fields[5].text ?? "")
+    }
+
+    /// The replies to DBSIZE in every database.
+    func keyCounts() throws(Failure) -> [Reply] {
+        let databases: Range<Int> = 0..<ImportCommand.databases
+        let commands: [[String]] = databases.flatMap { [["SELECT", "\($0)"], ["DBSIZE"]] }
+        let replies: [Reply] = try ask(commands.map { $0.map { Array($0.utf8) } })
+        return databases.map { replies[2 * $0 + 1] }
+    }
+
+    private func hasKeys() throws(Failure) -> Bool {
+        let counts: [Reply] = try keyCounts()
+        if let error = counts.first(where: \.isError) { throw Failure("can't count the cluster's keys: \(error.text ?? "")") }
+        return counts.contains { $0 != .integer(0) }
+    }
+
+    private static func positions(in text: String) throws(Failure) -> [String: SourcePosition] {
         guard let positions = SourcePosition.decode(text) else {
             throw Failure("the stored position of the import has an unknown format; use the kvctl that started it")
         }
         return positions
     }
 
+    private func refusal(_ reason: String) -> Failure {
+        // A command that is repeated after a cut-over must not lead the operator to flush production data.
+        let hasEnded: Bool = earlier.map { !$0.isActive && $0.generation > 0 } ?? false
+        let advice: String =
+            hasEnded
+            ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle"
+            : "Check --server"
+        return Failure("can't start the import: \(reason). \(advice)")
+    }
+
     /// Sends a batch with the position after it, and empties the batch.
     func send(_ batch: ImportBatch, position: String) throws(Failure) {
+        check(hasBegun, "an import begins before its first batch")
         lastBatch += 1
         let request: ByteBuffer = ByteBuffer(capacity: batch.commands.count + position.utf8.count + 256)
         let writer: CommandWriter = CommandWriter(request)
@@ -109,6 +165,45 @@ final class ImportTarget {
                 + ", then run the command again. It will start with a full sync.")
     }
 
+    // MARK: exiting
+
+    /// Call it at every exit but a completed cut-over. It describes the state that remains in the cluster.
+    func leave() -> String {
+        let advice: String =
+            "Run the command again to resume, or end the import with 'kvctl --server \(servers[0]) kv.import end'."
+        if !hasBegun {
+            let other: String = " An earlier import is still active, so keys in Coracle don't expire. \(advice)"
+            return "Nothing was changed in Coracle." + (earlier?.isActive == true ? other : "")
+        }
+        // The connection may be in the middle of a command, and a pending signal would cancel every wait.
+        connection = nil
+        stop = nil
+        unanswered = RingBuffer()
+        unansweredBytes = 0
+        deadline = monotonicNow() + .milliseconds(5000)
+        do throws(Failure) {
+            let status: Status = try status()
+            if !status.isActive { return "No import is active, so keys in Coracle expire normally. Imported keys remain." }
+            if status.generation != earlier.map({ $0.generation &+ 1 }) {
+                return "The import is still active, so keys in Coracle don't expire until it ends."
+            }
+            if try withdraw(status) { return "No key was imported, so the import was ended. Keys in Coracle expire normally." }
+            return "The import is still active, so keys in Coracle don't expire. \(advice)"
+        } catch {
+            return "The import may still be active, and then keys in Coracle don't expire (\(error.message)). \(advice)"
+        }
+    }
+
+    /// Ends an import that this run has started, if it has stored neither a key nor a position.
+    private func withdraw(_ status: Status) throws(Failure) -> Bool {
+        let hasPosition: Bool = status.phase == "active" && SourcePosition.decode(status.note)?.isEmpty != true
+        guard earlier?.isActive == false, !hasPosition, try !hasKeys() else { return false }
+        // A new id locks out the batches that are still in flight. Unlike a plain END, it can't end another kvctl's import.
+        let closer: Int64 = Int64.random(in: 1...Int64.max)
+        guard try !ask(["KV.IMPORT", "BEGIN", "\(closer)", "\(status.generation)"]).isError, try !hasKeys() else { return false }
+        return try !ask(["KV.IMPORT", "END", "\(closer)", "1"]).isError
+    }
+
     // MARK: reading
 
     func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }
@@ -151,13 +246,14 @@ final class ImportTarget {
         var delay: UInt64 = 25
         while true {
             do throws(Failure) { return try body(try connected()) } catch {
-                try stop.check()
+                try stop?.check()
                 if monotonicNow() >= deadline { throw error }
                 progress.problem(error.message)
                 connection = nil
                 servers.append(servers.removeFirst())
                 delay = min(2 * delay, 1000)
-                if stop.wait(until: min(deadline, monotonicNow() + .milliseconds(delay))) { throw .stopped }
+                if stop == nil { poll(nil, 0, Int32(delay)) }
+                if stop?.wait(until: min(deadline, monotonicNow() + .milliseconds(delay))) == true { throw .stopped }
             }
         }
     }

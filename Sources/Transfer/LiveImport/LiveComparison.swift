@@ -40,11 +40,11 @@ struct LiveComparison {
     /// - Returns: the number of keys.
     static func compareKeyCounts(_ live: LiveImport, at marks: [(SourceLink, SourceInfo)]) throws(Failure) -> Int {
         let databases: Range<Int> = 0..<ImportCommand.databases
-        let replies: [Reply] = try live.target.ask(databases.flatMap { [words("SELECT", "\($0)"), words("DBSIZE")] })
+        let replies: [Reply] = try live.target.keyCounts()
         let counts: [Int] = databases.map { database in marks.reduce(0) { $0 + $1.1.keys(in: database) } }
         try require(
-            noneOf: databases.filter { replies[2 * $0 + 1] != .integer(Int64(counts[$0])) }.map {
-                "database \($0): \(counted(counts[$0], "key")) in the source, \(JSON.value(replies[2 * $0 + 1])) here"
+            noneOf: databases.filter { replies[$0] != .integer(Int64(counts[$0])) }.map {
+                "database \($0): \(counted(counts[$0], "key")) in the source, \(JSON.value(replies[$0])) here"
             })
         return counts.reduce(0, +)
     }

@@ -10,35 +10,35 @@ final class LiveImport {
     let links: [SourceLink]
     let target: ImportTarget
     let progress: LiveImportProgress
-    let sourceAccess: Access
+    let source: RedisSource
     let batch: ImportBatch = ImportBatch()
     /// Counts the loaded RDB files.
     private(set) var fullSyncs: Int = 0
     /// Whether `step` shows the status. The comparison shows its own.
     var showsStatus: Bool = true
 
-    private let source: RedisSource
     private let skipsUnsupported: Bool
     private let stop: StopSignals
+    /// The positions that the links started from.
+    private let inspected: [String: SourcePosition]?
     /// The position in the last batch.
     private var sentPosition: String = ""
     private var nextHeartbeat: Instant = Instant(nanoseconds: 0)
     private var nextLayoutCheck: Instant = monotonicNow() + LiveImport.layoutInterval
 
-    init(_ request: LiveImportRequest, progress: LiveImportProgress) throws(Failure) {
-        let stop: StopSignals = StopSignals()
+    init(_ request: LiveImportRequest, target: ImportTarget, progress: LiveImportProgress, stop: StopSignals) throws(Failure) {
         let source: RedisSource = RedisSource(request.sources, access: request.sourceAccess, stop: stop)
+        let stored: [String: SourcePosition]? = try target.inspect()
         let masters: [RedisSource.Master] = try source.masters()
-        // Don't begin an import, which suspends expiry, if the source won't accept a replica.
+        // Later, a refusal counts as temporary.
         for master in masters {
             let reply: Reply = try source.connect(to: master.address).connection
                 .ask(["REPLCONF", "capa", "psync2"], deadline: RedisSource.deadline)
             if reply.isError { throw Failure("\(master.address) does not accept a replica: \(reply.text ?? "error")") }
         }
-        sourceAccess = request.sourceAccess
-        target = ImportTarget(request.connection, others: request.servers, progress: progress, stop: stop)
-        let stored: [String: SourcePosition]? = try target.begin()
         links = masters.map { SourceLink($0, stored: stored, source, progress) }
+        inspected = stored
+        self.target = target
         (self.source, self.progress, self.stop, skipsUnsupported) = (source, progress, stop, request.skipsUnsupported)
         // The master's backlog may soon lose the stored position, so don't discover the masters again first.
         for link in links { connect(link, to: link.address) }
@@ -48,16 +48,25 @@ final class LiveImport {
     func step() throws(Failure) {
         try stop.check()
         try reconnect()
-        if !links.contains(where: \.hasWork) {
+        if !target.hasBegun || !links.contains(where: \.hasWork) {
             var sockets: [pollfd] = links.compactMap(\.descriptor).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             poll(&sockets, nfds_t(sockets.count), 100)
         }
         try keepAlive()
+        // The cluster stays unchanged until every master has delivered, and every RDB file is known to be importable.
+        if !target.hasBegun && !links.allSatisfy({ $0.isFollowing || $0.received != nil }) { return showStatus() }
+        var loads: [RDBLoad] = []
         for link in links {
-            if let received = link.received {
-                try RDBLoad(self, link).run(received, skipsUnsupported: skipsUnsupported)
-                fullSyncs += 1
-            }
+            guard let received = link.received else { continue }
+            loads.append(try RDBLoad(self, link, received, skipsUnsupported: skipsUnsupported))
+            try keepAlive()
+        }
+        if !target.hasBegun { try begin() }
+        for load in loads {
+            try load.run()
+            fullSyncs += 1
+        }
+        for link in links {
             for _ in 0..<32 where link.hasWork {
                 try link.apply(into: batch)
                 if batch.isFull { try send() }
@@ -73,6 +82,15 @@ final class LiveImport {
         if showsStatus { showStatus() }
     }
 
+    /// An earlier kvctl applies the stream until this one takes over, so a link may have to resume at a later position.
+    private func begin() throws(Failure) {
+        let stored: [String: SourcePosition] = try target.begin()
+        for link in links where stored[link.name] != inspected?[link.name] {
+            link.position = stored[link.name]
+            if link.isFollowing { connect(link, to: link.address) }
+        }
+    }
+
     /// Sends the batch.
     func send() throws(Failure) {
         sentPosition = position
@@ -83,6 +101,7 @@ final class LiveImport {
     /// Keeps the masters from dropping this replica during long work.
     func keepAlive() throws(Failure) {
         try stop.check()
+        if progress.isClosed { throw Failure("standard output was closed") }
         for link in links { try link.exchange() }
     }
 
@@ -91,7 +110,7 @@ final class LiveImport {
     /// Follows until the cluster has everything that the masters had a moment ago.
     func catchUp() throws(Failure) {
         while true {
-            repeat { try step() } while !links.allSatisfy(\.isFollowing)
+            repeat { try step() } while !target.hasBegun || !links.allSatisfy(\.isFollowing)
             if let marks = marks(), try advance(to: marks) { return }
         }
     }

@@ -7,6 +7,8 @@ import Glibc
 final class LiveImportProgress {
     typealias Fields = [(String, String)]
 
+    /// Whether the reader of standard output has gone away. The import then stops at its next safe point.
+    private(set) var isClosed: Bool = false
     private let isJSON: Bool
     private let hasBar: Bool
     private var bar: ProgressBar
@@ -25,7 +27,10 @@ final class LiveImportProgress {
     func note(_ message: String, event: String = "note", _ fields: Fields = []) {
         bar.clear()
         let object: Fields = [("event", JSON.string(event)), ("message", JSON.string(message))] + fields
-        Console.output((isJSON ? JSON.object(object) : printable(message)) + "\n")
+        let line: String = (isJSON ? JSON.object(object) : printable(message)) + "\n"
+        if Console.tryOutput(line) { return }
+        isClosed = true
+        Console.error(line)
     }
 
     /// Reports an error that the import will retry.

@@ -15,26 +15,30 @@ package struct LiveImportRequest {
     }
 
     /// Follows the source until the cut-over, a signal or an error, and returns the exit code.
-    package func run(compares: Bool, cutsOver: Bool, isJSON: Bool) throws(Failure) -> Int32 {
+    package func run(compares: Bool, cutsOver: Bool, allowsUnfencedReplicas: Bool, isJSON: Bool) throws(Failure) -> Int32 {
         let progress: LiveImportProgress = LiveImportProgress(isJSON: isJSON)
         defer { progress.clear() }
-        let live: LiveImport = try LiveImport(self, progress: progress)
+        let stop: StopSignals = StopSignals()
+        let target: ImportTarget = ImportTarget(connection, others: servers, progress: progress, stop: stop)
         var awaitsComparison: Bool = compares
         do throws(Failure) {
+            let live: LiveImport = try LiveImport(self, target: target, progress: progress, stop: stop)
             try live.catchUp()
             progress.note("caught up with the source", event: "caughtUp")
             if compares { try LiveComparison.run(live) }
             awaitsComparison = false
             while !cutsOver { try live.step() }
-            try CutOver(live).run()
+            try CutOver(live, allowsUnfencedReplicas: allowsUnfencedReplicas).run()
         } catch {
+            let state: String = target.leave()
             // Exit code 0 means that the comparison found no difference, and after a cut-over that the applications can switch.
             if error == .stopped && cutsOver {
-                throw Failure("stopped by a signal before the cut-over; Redis still accepts writes")
+                throw Failure("stopped by a signal before the cut-over; Redis still accepts writes\n\(state)")
             }
-            if cutsOver || awaitsComparison || ![.stopped, .superseded, .importEnded].contains(error) { throw error }
-            let advice: String = "; run the command again to resume. Keys don't expire until the cut-over or KV.IMPORT END"
-            progress.note(error.message + (error == .stopped ? advice : ""), event: "stopped")
+            if cutsOver || awaitsComparison || ![.stopped, .superseded, .importEnded].contains(error) {
+                throw Failure("\(error.message)\n\(state)")
+            }
+            progress.note("\(error.message). \(state)", event: "stopped")
         }
         return 0
     }

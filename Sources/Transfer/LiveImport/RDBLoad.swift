@@ -8,22 +8,31 @@ import RESP
 struct RDBLoad {
     private let live: LiveImport
     private let link: SourceLink
+    private let sync: SourceLink.FullSync
+    private let file: MappedFile
+    private let report: ImportReport
+    private let started: Instant = monotonicNow()
 
-    init(_ live: LiveImport, _ link: SourceLink) { (self.live, self.link) = (live, link) }
-
-    func run(_ sync: SourceLink.FullSync, skipsUnsupported: Bool) throws(Failure) {
-        let started: Instant = monotonicNow()
-        let file: MappedFile = try sync.file.mapped(as: "the RDB file of \(link.address)")
-        let report: ImportReport = try ImportCommand.scan(file, nil)
+    /// Validates the file, and changes nothing.
+    init(_ live: LiveImport, _ link: SourceLink, _ sync: SourceLink.FullSync, skipsUnsupported: Bool) throws(Failure) {
+        self.live = live
+        self.link = link
+        self.sync = sync
+        file = try sync.file.mapped(as: "the RDB file of \(link.address)")
+        report = try ImportCommand.scan(file, nil)
         for part in report.unsupported {
             let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
             if !skipsUnsupported { throw Failure("\(text). Remove it, or pass --skip-unsupported if it is not a key") }
             live.progress.note(text)
         }
+        if report.hasUnsupportedKeys { throw Failure("a live import can't skip keys; remove them from \(link.address)") }
+    }
+
+    func run() throws(Failure) {
         link.position = nil
         try removeOldData()
         link.mayHaveKeys = true
-        try load(file, keys: report.keys)
+        try load(keys: report.keys)
         var position: SourcePosition = sync.position
         position.database = max(0, report.facts.first { $0.name == "repl-stream-db" }.flatMap { Int($0.value) } ?? 0)
         link.follow(from: position)
@@ -60,7 +69,7 @@ struct RDBLoad {
         }
     }
 
-    private func load(_ file: MappedFile, keys total: Int) throws(Failure) {
+    private func load(keys total: Int) throws(Failure) {
         var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view, comparesChecksum: false)
         }
         var keys: Int = 0
@@ -90,28 +99,32 @@ struct RDBLoad {
 
     /// Keys whose expiry time has passed are loaded too. The source will delete them.
     private func write(_ key: RDBFileReader.Key) throws(Failure) {
-        if let kind = ImportCommand.unsupported(key) { throw failure(key, "a live import can't skip \(kind)") }
         if !link.shard.owns(key.name) { throw failure(key, "it is outside the master's slots, so slots are being moved") }
         if key.decompressedBytes <= ImportCommand.restoreBytesMax {
             return ImportCommand.writeRestore(key, replaces: false, to: live.batch.writer(in: key.database))
         }
-        let reader: RDBReader = RDBReader(key.value, expandedBytesMax: .max)
-        let value: RDBValue
-        do throws(RDBError) { value = try RDBDecoder(reader, seed: 1).value(key.type) } catch { throw failure(key, error.text) }
-        let command: ByteBuffer = ByteBuffer()
-        var problem: Failure?
-        // The reader owns the bytes of a decompressed string.
-        withExtendedLifetime(reader) {
-            RDBRebuild.write(value, key: key.name, to: CommandWriter(command)) {
-                defer { command.truncate(to: 0) }
-                if problem != nil { return }
-                live.batch.writer(in: key.database).buffer.append(command.view)
-                do throws(Failure) { try sendIfFull() } catch { problem = error }
-            }
+        let staged: StagedValue
+        do throws(RDBError) { staged = try StagedValue(key) } catch { throw failure(key, error.text) }
+        // The lease runs out only if the import is cancelled. The next full sync removes the temporary key too.
+        var hasLease: Bool = false
+        try staged.build { (command: ByteView) throws(Failure) -> Bool in
+            let writer: CommandWriter = live.batch.writer(in: key.database)
+            writer.buffer.append(command)
+            if !exchange(&hasLease, with: true) { writer.command(staged.lease(renews: false)) }
+            try sendIfFull()
+            return true
         }
-        if let problem { throw problem }
-        guard let time = key.attributes.expiryTime else { return }
-        live.batch.writer(in: key.database).command([Array("PEXPIREAT".utf8), key.name.array, Array("\(max(1, time))".utf8)])
+        // If the temporary key was evicted meanwhile, a remainder of it has no TTL.
+        try live.send()
+        let select: [[UInt8]] = [Array("SELECT".utf8), Array("\(key.database)".utf8)]
+        let reply: Reply = try live.target.ask([select, staged.lease(renews: true)])[1]
+        if reply != .integer(1) {
+            _ = try live.target.ask([select, staged.command("DEL")])
+            throw failure(key, reply.isError ? reply.text ?? "error" : StagedValue.lostError)
+        }
+        let writer: CommandWriter = live.batch.writer(in: key.database)
+        writer.command(staged.expiry(key.attributes.expiryTime))
+        writer.command(staged.command("RENAME", key.name.array))
     }
 
     private func failure(_ key: RDBFileReader.Key, _ reason: String) -> Failure {

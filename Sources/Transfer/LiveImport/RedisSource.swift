@@ -35,6 +35,16 @@ struct SourceInfo {
     var id: String { self["master_replid"] }
     var offset: Int64 { Int64(self["master_repl_offset"]) ?? 0 }
 
+    /// The addresses that the attached replicas announce. An importer announces no port, and is left out.
+    var replicas: [Address] {
+        (0..<fields.number("connected_slaves")).prefix(fields.fields.count).compactMap { (index: Int) -> Address? in
+            guard let host = self["slave\(index)"].split(separator: ",").first(where: { $0.hasPrefix("ip=") }),
+                let port = UInt16(exactly: fields.number("port", in: "slave\(index)")), port > 0
+            else { return nil }
+            return Address(host: String(host.dropFirst("ip=".count)), port: port)
+        }
+    }
+
     /// The number of keys in a database, including expired ones that Redis has not removed yet.
     func keys(in database: Int) -> Int { fields.number("keys", in: "db\(database)") }
 }
@@ -47,8 +57,8 @@ final class RedisSource {
     }
 
     /// The addresses from the command line, then the other known nodes of a Redis Cluster.
-    private var addresses: [Address]
-    private let access: Access
+    private(set) var addresses: [Address]
+    let access: Access
     private let stop: StopSignals
 
     init(_ addresses: [Address], access: Access, stop: StopSignals) {

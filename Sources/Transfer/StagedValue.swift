@@ -1,0 +1,77 @@
+import Base
+import Client
+import Database
+import RESP
+
+/// A value that is too large for one RESTORE. It is built under a temporary name and then renamed, so that its key arrives whole or
+/// not at all.
+struct StagedValue {
+    /// The TTL of the temporary key, which removes it if the importer is killed.
+    static let leaseMinutes: Int = 10
+    static let lostError: String = "it was evicted or deleted before it was complete; check maxmemory and maxmemory-policy"
+    /// The part of the key that the temporary name repeats.
+    private static let prefixBytesMax: Int = 256
+
+    /// The temporary name. It is in the key's hash slot, and begins like the key so that the same ACL patterns match.
+    let name: [UInt8]
+    private let value: RDBValue
+    /// It owns the bytes of a decompressed string.
+    private let reader: RDBReader
+
+    init(_ key: RDBFileReader.Key) throws(RDBError) {
+        reader = RDBReader(key.value, expandedBytesMax: .max)
+        value = try RDBDecoder(reader, seed: 1).value(key.type)
+        name = StagedValue.temporaryName(for: key.name)
+    }
+
+    static func temporaryName(for key: ByteView) -> [UInt8] {
+        let slot: Int = KeySlot.of(key)
+        let prefix: [UInt8] = key.slice(0, min(key.count, prefixBytesMax)).array + Array(":kvctl-import:".utf8)
+        // If the prefix has a hash tag, it is the key's. Otherwise one name in 16,384 fits.
+        var number: UInt64 = UInt64.random(in: 0...1 << 62)
+        while true {
+            let name: [UInt8] = prefix + Array(String(number, radix: 16).utf8)
+            if name.withView({ KeySlot.of($0) }) == slot { return name }
+            number += 1
+        }
+    }
+
+    /// Passes each encoded command that builds the value to `send`, until that returns false.
+    func build(_ send: (ByteView) throws(Failure) -> Bool) throws(Failure) {
+        let command: ByteBuffer = ByteBuffer()
+        var isWanted: Bool = true
+        var failure: Failure?
+        withExtendedLifetime(reader) {
+            name.withView { (name: ByteView) in
+                RDBRebuild.write(value, key: name, to: CommandWriter(command)) {
+                    defer { command.truncate(to: 0) }
+                    if !isWanted || failure != nil { return }
+                    do throws(Failure) { isWanted = try send(command.view) } catch { failure = error }
+                }
+            }
+        }
+        if let failure { throw failure }
+    }
+
+    /// Whether it is a hash that vanishes when its fields get their TTLs.
+    func hasOnlyExpiredFields(at milliseconds: Int64) -> Bool {
+        guard case .collection(let collection) = value, let hash = collection as? HashValue else { return false }
+        var latest: Int64 = .min
+        hash.forEach { field, _ in field.withBytes { latest = max(latest, hash.expiryTime(ofField: $0) ?? .max) } }
+        return latest <= milliseconds
+    }
+
+    /// A command on the temporary key.
+    func command(_ verb: String, _ rest: [UInt8]...) -> [[UInt8]] { [Array(verb.utf8), name] + rest }
+
+    /// Sets or renews the TTL. A renewal answers 0 if the key was evicted or deleted meanwhile, even if a later command has
+    /// created it again, because that key has no TTL.
+    func lease(renews: Bool) -> [[UInt8]] {
+        command("EXPIRE", Array("\(StagedValue.leaseMinutes * 60)".utf8)) + (renews ? [Array("XX".utf8)] : [])
+    }
+
+    /// Replaces the lease with the key's own expiry time. It answers 0 like a renewal.
+    func expiry(_ time: Int64?) -> [[UInt8]] {
+        time.map { command("PEXPIREAT", Array("\(max(1, $0))".utf8), Array("XX".utf8)) } ?? command("PERSIST")
+    }
+}
