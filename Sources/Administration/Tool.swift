@@ -240,7 +240,8 @@ package enum Tool {
         discussion: """
             Anything that is not a subcommand is sent as a Redis command, and the reply is printed as redis-cli would print it. \
             The command goes to --server, or to the first responding node of the local cluster in --data. Put options before \
-            the command. Put '--' before a Redis command that has the same name as a subcommand.
+            the command. Put '--' before a Redis command that has the same name as a subcommand, or an argument that looks \
+            like an option.
 
                 kvctl cluster up --detach
                 kvctl set greeting hello
@@ -392,7 +393,8 @@ package enum Tool {
                             Runs in the foreground until SIGTERM, so it suits a service manager. The first snapshot is taken \
                             immediately. The leader starts each snapshot, or any node if there is no leader. The nodes' copies \
                             and snapshots beyond --keep are deleted only after the new snapshot is verified; nothing is deleted \
-                            after a failure. Snapshots with missing parts get the suffix '-partial' and are counted separately.
+                            after a failure. Snapshots with missing parts get the suffix '-partial' and are counted separately. \
+                            If the cluster starts again without its data, the earlier snapshots move into .replaced-<time>.
 
                             The committed log is copied continuously into the hidden subdirectory .log-<cluster ID>, for \
                             'snapshot restore --until'. It is kept back to the oldest of the last --keep snapshots.

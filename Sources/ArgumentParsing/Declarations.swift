@@ -209,6 +209,8 @@ package struct Values: Sendable {
     var words: [String: [String]] = [:]
     /// The flags that the environment has turned off, so that the configuration file doesn't turn them on.
     var flagsTurnedOff: [String] = []
+    /// Whether `--` came before the words that name no subcommand.
+    package internal(set) var isLineQuoted: Bool = false
     /// What was ignored although the user may have meant it. The program should log these.
     package internal(set) var warnings: [String] = []
 

@@ -27,7 +27,10 @@ struct Parsing<Action: Sendable> {
     mutating func run() throws(Interruption) -> Invocation<Action> {
         while let word = words.popFirst() {
             if word == "--" {
-                if let otherwise = current.otherwise, !words.isEmpty { return takeLine(otherwise, from: words) }
+                if let otherwise = current.otherwise, !words.isEmpty {
+                    values.isLineQuoted = true
+                    return takeLine(otherwise, from: words)
+                }
                 while let argument = words.popFirst() { try positional(argument) }
             } else if word == "-h" || word == "--help" {
                 throw .message(Help.text(path))

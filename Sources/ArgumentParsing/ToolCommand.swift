@@ -94,6 +94,13 @@ package struct ToolCommand<Action: Sendable>: Sendable {
         (action == nil ? [] : [[]]) + subcommands.flatMap { command in command.actions.map { [command.name] + $0 } }
     }
 
+    /// The long name of this command's own option or flag that is spelled `word`, such as `--name` or `-n`.
+    package func option(called word: String) -> (name: String, takesValue: Bool)? {
+        if word == "-h" || word == "--help" { return ("help", false) }
+        if word == "--version" && version != nil { return ("version", false) }
+        return declarations.first { $0.isCalled(word) }.map { ($0.name, $0.kind == .option) }
+    }
+
     /// Parses a command line, excluding the program name.
     package func parse(_ words: [String]) -> Invocation<Action> {
         var parsing = Parsing(tool: self, words: words[...])

@@ -84,7 +84,7 @@ extension ClusterTests {
                 _ = try Run([Programs.tool, "--data", copy] + words)
                 for node in 1...3 { #expect(try cluster.state(node) == "running") }
             }
-            for option in [["--data", copy], ["--server", "127.0.0.1:\(cluster.clientPort)"]] {
+            for option in [["--data", copy], ["--server", "127.0.0.1:\(cluster.clientPort)"], ["-s", "\(cluster.clientPort)"]] {
                 let refused = try cluster.run(["del", "invoice"] + option)
                 #expect(refused.ending == .exited(64) && refused.errors.contains("put options first"), "\(refused)")
             }

@@ -108,6 +108,33 @@ import Administration
         #expect(!help.contains("--resp3"))
     }
 
+    @Test func globalOptionAfterARedisCommandIsFoundInEverySpelling() {
+        func found(_ line: String, isQuoted: Bool = false) -> String? {
+            MisplacedOption.first(in: line.split(separator: " ").map(String.init), isQuoted: isQuoted)?.spelling
+        }
+        let valued: [String] = [
+            "--server", "-s", "--data", "--user", "--password", "--password-file", "--tls-ca-file", "--tls-cert-file",
+            "--tls-key-file", "--tls-server-name",
+        ]
+        for option in valued {
+            for line in ["del k \(option) 1", "del k \(option)=1", "del \(option) 1 k", "del k \(option)"] {
+                #expect(found(line) == option, "\(line)")
+                if option != "--server" { #expect(found(line, isQuoted: true) == nil, "\(line)") }
+            }
+        }
+        for flag in ["--json", "--raw", "--no-raw", "--resp3", "--tls", "--help", "-h", "--version"] {
+            #expect(found("del k \(flag)") == flag && found("nosuch \(flag)") == flag && found("set k \(flag)") == nil)
+        }
+        for line in ["del k -sh:1", "del -s h:1", "set k -s=h:1,h:2", "set k --server 1"] {
+            #expect(found(line) != nil && found(line, isQuoted: true) != nil, "\(line)")
+        }
+        for line in [
+            "set --data text", "lrange k 0 -3", "rpush k 1 -3", "zadd k -inf -sm", "config set dir --raw", "del k --other",
+        ] {
+            #expect(found(line) == nil, "\(line)")
+        }
+    }
+
     /// With `--server`, kvctl either connects only to that server or fails without side effects.
     @Test(.long, arguments: OptionTests.commands.keys.sorted())
     func serverOptionNeverFallsBackToTheLocalCluster(_ name: String) throws {

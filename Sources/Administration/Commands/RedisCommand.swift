@@ -11,10 +11,8 @@ enum RedisCommand {
     /// An error reply goes to standard error and gives exit code 1.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let arguments = values[Tool.line]
-        if let option = misplacedOption(arguments) {
-            throw .usage(
-                "'\(option)' comes after the command and would be sent to the server; put options first, as in "
-                    + "'kvctl \(option) \(arguments[0]) …'")
+        if let option = MisplacedOption.first(in: arguments, isQuoted: values.isLineQuoted) {
+            throw .usage(option.message(command: arguments[0]))
         }
         let connection: Connection
         do throws(Failure) { connection = try Servers.connect(values) } catch {
@@ -58,20 +56,6 @@ enum RedisCommand {
             while true { show(try connection.reply(), style) }
         }
         return first.isError ? 1 : 0
-    }
-
-    /// Finds a `--data` or `--server` option placed after the Redis command, which would send the command to the wrong cluster.
-    /// To avoid false positives, `--data` must name a cluster directory and `--server` must end the line.
-    private static func misplacedOption(_ arguments: [String]) -> String? {
-        for (option, value) in zip(arguments.dropFirst(), arguments.dropFirst(2)) {
-            if option == "--data", fileExists("\(value)/cluster.json") { return "\(option) \(shellWord(value))" }
-        }
-        guard arguments.count > 2, arguments[arguments.count - 2] == "--server",
-            ServerList(argument: arguments[arguments.count - 1]) != nil
-        else {
-            return nil
-        }
-        return "--server \(arguments[arguments.count - 1])"
     }
 
     /// Whether Redis has this command and, if not, a "Did you mean" hint.
