@@ -11,7 +11,7 @@ package struct Lease: Sendable {
 
     // MARK: On a voter
     /// Until this time, the member neither votes nor campaigns, except in a leadership transfer.
-    var promisedUntil: Instant = Instant(nanoseconds: 0)
+    package internal(set) var promisedUntil: Instant = Instant(nanoseconds: 0)
     /// The newest request of the leader of `term` that is not answered yet.
     var unanswered: (request: Message.LeaseRequest, term: Term)?
 
@@ -19,7 +19,7 @@ package struct Lease: Sendable {
     /// The length of the promises that the leader asks for; 0 if leases are off.
     var duration: Nanoseconds = Nanoseconds(0)
     /// When the leader next asks for promises.
-    var renewAt: Instant = .never
+    package internal(set) var renewAt: Instant = .never
     /// When a read last asked for the lease.
     var usedAt: Instant = Instant(nanoseconds: 0)
     /// The end of the log when the leader last told a voter to campaign. There is no lease until a later entry is committed.

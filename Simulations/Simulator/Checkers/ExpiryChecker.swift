@@ -85,9 +85,11 @@ struct ExpiryChecker {
 
     /// Checks a read that was sent at `sentAt` and answered at `time`.
     ///
-    /// - Parameter slack: how much wall clocks may differ; nil if they jump in this run.
+    /// - Parameters:
+    ///   - slack: how much wall clocks may differ; nil if they jump in this run.
+    ///   - lateness: how long a read may still return an expired key; nil for no limit.
     mutating func read(
-        _ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, slack: Nanoseconds?
+        _ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, slack: Nanoseconds?, lateness: Nanoseconds? = nil
     ) throws(Violation) {
         let entry = entries[number]
         let name = String(decoding: self.name(number), as: UTF8.self)
@@ -104,6 +106,12 @@ struct ExpiryChecker {
                     .expiry,
                     "\(name) was set before \(seconds(setAt)) for \(entry.lifetime.rawValue / 1_000_000) ms, and outlives a write "
                         + "sent at \(seconds(write.sentAt))")
+            }
+            if let slack, let lateness, let setAt = entry.setAt, sentAt > setAt + entry.lifetime + slack + lateness {
+                throw Violation(
+                    .expiry,
+                    "\(name) was set before \(seconds(setAt)) for \(entry.lifetime.rawValue / 1_000_000) ms, and a read that was "
+                        + "sent at \(seconds(sentAt)) returns it")
             }
             if let gone = entry.goneAt, gone < sentAt {
                 throw Violation(.expiry, "\(name) was gone at \(seconds(gone)) and is back at \(seconds(time))")

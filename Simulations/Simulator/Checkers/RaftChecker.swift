@@ -47,6 +47,15 @@ final class RaftChecker: GroupComponent {
         }
     }
 
+    /// Checks an entry that a node has given to a client as committed.
+    func checkServedEntry(of node: NodeID, _ entry: Entry) throws(Violation) {
+        if committed.term(at: entry.index) != entry.term {
+            throw Violation(
+                .committedEntryChanged, "node \(node) serves entry \(entry.index) of term \(entry.term), which is not committed")
+        }
+        try require { () throws(InvariantViolation) in try contents.commits(node, entry) }
+    }
+
     /// Traces the votes, state files and overwritten entries of this turn. They become the arrows of a `Timeline`.
     func traceExchanges(_ machine: Machine, _ node: Node, _ raft: Raft) {
         let state = HardState(term: raft.term, vote: raft.vote)

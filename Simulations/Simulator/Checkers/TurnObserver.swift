@@ -50,6 +50,7 @@ final class TurnObserver: Component {
         try checkers[machine].raft.observeProgress(machine, raft)
         // The white-box checks are off with a planted bug, which is meant to test one of the other checkers.
         if options.planted == nil { try checkers[machine].whiteBox.checkTurn(machine, node, raft) }
+        if !options.isScripted { try machine.seen.refusals.check(node, on: machine, at: machine.clock.now(at: time).instant) }
         var leads = raft.role == .leader
         if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, world.triggersPlantedBug() {
             leads = true

@@ -60,6 +60,10 @@ final class Client {
         case parameters
         /// Checks eviction and OOM errors at the end.
         case memory
+        /// Writes and reads large values, up to the nodes' memory limit.
+        case ballast
+        /// Copies the committed log.
+        case archiver
         /// Scans a collection while changing it.
         case scanner
         /// Resumes its subscription by name (`NamedSubscribers`).
@@ -123,6 +127,8 @@ final class Client {
     var listener: ClientListener = .ordinary
     /// Whether it disconnects while the batch that it is sending is in progress.
     var leavesEarly: Bool = false
+    /// Whether it reconnects before its next batch.
+    var changesNode: Bool = false
     /// The machine that it connects to next; nil for any.
     var nextMachine: Int?
     /// Whether it has stopped sending.

@@ -40,6 +40,8 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.composed.addClients()
         workloads.readModes.addClients()
         workloads.sharded.addClients()
+        workloads.ballast.addClients()
+        workloads.archive.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
@@ -82,6 +84,8 @@ final class ClientDriver: Component, ClientEndpoint {
             // Its replies are sent a few bytes at a time, so connections break and nodes crash in the middle of a reply.
             if options.hasSlowConsumers, client.index % 4 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
         }
+        // Through a small window, it would never catch up with the log.
+        if case .archiver = client.role { link.capacity = 1 << 20 }
         if case .subscriber = client.role { link.use = .subscribes }
         note("client \(client.index) connects to node \(machine.id), connection \(link.number)")
         world.post(.clientOpened(link), to: machine)
@@ -98,6 +102,8 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: workloads.expiry.sendExpiry(client, buffer)
         case .parameters: workloads.parameters.sendBatch(client, link, to: buffer)
         case .memory: workloads.memory.sendBatch(client, to: buffer)
+        case .ballast: workloads.ballast.sendBatch(client, to: buffer)
+        case .archiver: workloads.archive.sendBatch(client, link, to: buffer)
         case .generator: workloads.generated.sendGenerated(client, buffer)
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
         case .subscriber: workloads.composed.namedSubscribers.send(from: client, link, to: buffer)
@@ -294,6 +300,10 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: pause(client, mean: .milliseconds(25))
         case .parameters: pause(client, mean: .milliseconds(40))
         case .memory: connections.schedule(client, after: workloads.memory.pause)
+        case .ballast: pause(client, mean: .milliseconds(150))
+        case .archiver:
+            if client.changesNode { connections.disconnect(client) }
+            pause(client, mean: .milliseconds(phase == .safety ? 50 : 5))
         case .scanner, .readModes: pause(client, mean: .milliseconds(15))
         case .generator: pause(client, mean: options.thinkTime)
         case .subscriber: pause(client, mean: .milliseconds(150))
@@ -327,6 +337,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .subscriber:
             workloads.composed.namedSubscribers.isSubscribed(client) || workloads.composed.namedSubscribers.canNeverSubscribe
         case .memory: workloads.memory.isDone
+        case .archiver: phase != .settling || workloads.archive.isDone
         default: true
         }
     }

@@ -64,6 +64,7 @@ package struct Omission: Sendable {
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("readModes", \.readModeClientCount, 0),
+        setting("archive", \.wantsArchive, false), setting("ballast", \.memoryLimit, nil),
         setting("drills", \.runsDrills, false),
         setting("inspector", \.inspects, false),
         setting("otherClients", \.clientCount, 1),

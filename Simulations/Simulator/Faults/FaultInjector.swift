@@ -84,9 +84,18 @@ final class FaultInjector: Component {
         case .divergeLeader where world.faultRandom.chance(1, in: 3): .candidate
         case .divergeLeader where options.changesMembers: .changingLeader
         case .resetNode where options.aimedOneIn > 0 && world.faultRandom.chance(1, in: 3): .logReader
+        case _
+        where Self.againstLeases.contains(kind) && FaultTarget.promiser.canOccur(in: options)
+            && world.faultRandom.chance(1, in: 3):
+            world.faultRandom.choice(of: FaultTarget.leaseSteps)
         default: nil
         }
     }
+
+    /// These lose or delay a lease message, or end a leadership or a process while a promise lasts.
+    private static let againstLeases: [FaultKind] = [
+        .crashNode, .isolateNode, .oneWay, .resetNode, .pauseNode, .slowLink, .cutLink, .drift, .transferLeadership,
+    ]
 
     /// The leader in half of the cases, otherwise a node with some other role, or any node.
     private func drawVictim(of kind: FaultKind) -> Machine {

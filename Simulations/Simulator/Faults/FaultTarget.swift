@@ -36,6 +36,11 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     /// The leader of a shard at a phase of a move.
     case mover
 
+    /// A leader that has just asked for promises, a voter that has just made one, and a leader that has just got or used its lease.
+    case leaseRequester, promiser, leaseHolder
+
+    static let leaseSteps: [FaultTarget] = [.leaseRequester, .promiser, .leaseHolder]
+
     /// Its name for `--without`, such as "atLeader".
     var omissionName: String { "at" + rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
 
@@ -45,6 +50,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .recorder: options.takesSnapshots
         case .origin, .feedSender, .outboxSender, .coordinator, .lockHolder, .parker: options.isSharded
         case .mover: options.movesSlots
+        case .leaseRequester, .promiser, .leaseHolder: options.readModeClientCount > 0 && options.planted == nil
         case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
         default: true
         }
@@ -59,6 +65,11 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .voter: return raft.vote != nil && raft.vote != machine.id ? raft.term.rawValue : 0
         case .restarted: return machine.generation > 1 && node.isActive ? machine.generation : 0
         case .stateFileInstaller: return node.stateFilesInstalled
+        case .leaseRequester: return raft.role == .leader && raft.lease.renewAt != .never ? raft.lease.renewAt.nanoseconds : 0
+        case .promiser:
+            let end: Instant = raft.lease.promisedUntil
+            return raft.leader != nil && end > machine.clock.now(at: world.time).instant ? end.nanoseconds : 0
+        case .leaseHolder: return raft.holdsLease(at: machine.clock.now(at: world.time).instant) ? 1 + raft.lease.hits : 0
         case .logger: return machine.logLineCount
         case .learner: holds = raft.configuration.learners.contains(machine.id)
         case .neededFollower:

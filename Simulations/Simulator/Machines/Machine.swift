@@ -40,6 +40,7 @@ final class Machine {
         /// The terms that the node has won in its last turn, according to its log lines. It may have lost them in the same turn.
         var wonTerms: [Term] = []
         var role = Role.follower
+        var refusals: RefusalChecker = RefusalChecker()
         /// Kept only while there is a trace.
         var traced: (hardState: HardState, last: WhiteBoxState.Position, installs: UInt64)?
     }

@@ -50,6 +50,8 @@ final class NodeDriver: Component {
         machine.busyUntil = time
         machine.pausedUntil = time
         machine.seen = Machine.Seen()
+        // `Server` measures in its first turn.
+        if options.memoryLimit != nil { machine.nextResourceReportAt = time }
         var nodeOptions = factory.nodeOptions(machine)
         checkers.inspector.configure(&nodeOptions)
         machine.harness.configure?(&nodeOptions)
@@ -131,6 +133,7 @@ final class NodeDriver: Component {
         }
         node.handle(.turnEnded, now: now, into: &machine.effects)
         workloads.composed.observe(node, on: machine, at: now.instant)
+        try workloads.ballast.checkMemory(of: node, on: machine)
         try checkers.inspector.endTurn(machine, node, now)
         try checkers.snapshots.observeChannels(machine)
         if !isAsked { try checkers[machine].budgets.checkPushLatency(at: machine, node, workloads.composed) }
@@ -439,6 +442,10 @@ final class NodeDriver: Component {
         if workloads.memory.shortMachines.contains(machine.index) { percent = 110 }
         var sample = MemorySample()
         sample.privateFreeBytes = node.machine.usedMemory / 100 * percent
+        if let limit = options.memoryLimit, phase == .safety {
+            sample.residentBytes = workloads.ballast.usedBytes(of: node, on: machine)
+            sample.privateFreeBytes = limit - sample.residentBytes
+        }
         node.handle(.memory(sample), now: now, into: &machine.effects)
     }
 

@@ -65,7 +65,13 @@ final class PhaseController: Component {
         case .auditing: if clients.allSatisfy(\.isRetired) { enter(.settling) }
         case .settling:
             guard workloads.memory.isDone, try isSettled() else { break }
-            if let client = workloads.memory.start() { connections.connect(client) } else { world.phases.enter(.over, at: time) }
+            if let client = workloads.memory.start() {
+                connections.connect(client)
+            } else if workloads.archive.isDone {
+                world.phases.enter(.over, at: time)
+            } else if clients.allSatisfy(\.isRetired) {
+                connections.connect(world.addClient(.archiver, waitsForever: true))
+            }
         case .over: break
         }
         if phase == .over { return }
@@ -93,7 +99,8 @@ final class PhaseController: Component {
         // A long reply, such as that of ACL LOG, can itself take longer than the bound.
         let arriving: Int = clients.reduce(0) { $0 + $1.reader.unread }
         // So can a step of the memory workload that only reads. That workload limits how long it repeats a step.
-        world.phases.note(progress: applied + UInt64(arriving + workloads.memory.replyCount), at: time)
+        world.phases.note(
+            progress: applied + UInt64(arriving + workloads.memory.replyCount + workloads.archive.finalRequests), at: time)
         if world.phases.eventsSince(received: received, events: Int(world.statistics.events)) > Self.livelockEvents {
             return true
         }

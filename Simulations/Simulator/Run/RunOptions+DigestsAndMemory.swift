@@ -1,5 +1,6 @@
 import Base
-import Database
+import Consensus
+import Node
 
 extension RunOptions {
     /// Half of the runs compare digests often, which must never raise an alarm by itself. Some of those also corrupt replicas.
@@ -26,9 +27,25 @@ extension RunOptions {
         (streamerCount, expiryClientCount, scans) = (0, 0, false)
         generatorCount = 2
         // The keys of the workers have no TTL, so only the allkeys policies would evict them.
-        evictionPolicies = EvictionPolicy.allCases.filter { $0 == .noEviction || $0.isVolatile }
-        if random.chance(1, in: 3) { (evictionPolicies, clientCount) = (EvictionPolicy.allCases, 0) }
+        evictionPolicies = CachePolicy.all.filter { $0.candidates != .allKeys }
+        if random.chance(1, in: 3) { (evictionPolicies, clientCount) = (CachePolicy.all, 0) }
         // The workers of a cluster restored from this run would inherit the limits.
         continuesFromCuts = false
+    }
+
+    /// Gives all nodes one small limit, and the options that `kvd` has with it. Megabytes would not pass through tiny windows and
+    /// chunks in time.
+    mutating func fixMemoryLimit() {
+        let (limit, raft): (Int, RaftOptions) = (32 << 20, node.raft)
+        memoryLimit = limit
+        node = NodeOptions.template
+        (node.raft.electionTimeoutMin, node.raft.electionTimeoutMax) = (raft.electionTimeoutMin, raft.electionTimeoutMax)
+        node.raft.heartbeatInterval = raft.heartbeatInterval
+        node.log.segmentBytes = 256 * 4096
+        node.scaleBuffers(toMemoryLimit: limit)
+        (capacity, splitsOneIn) = (1 << 20, 100)
+        // These would copy the whole state again and again, or need the drawn options.
+        (generatorCount, takesSnapshots, changesParameters, inspects) = (0, false, false, false)
+        constrainNodeOptions()
     }
 }

@@ -132,7 +132,9 @@ package struct RunOptions: Sendable {
     /// One state file or snapshot part in this many is corrupt as soon as it is written; 0 for none.
     package var filesLostOneIn: UInt64 = 0
     /// The policies that clients set along with `maxmemory`; empty in a run without memory limits.
-    var evictionPolicies: [EvictionPolicy] = []
+    var evictionPolicies: [CachePolicy] = []
+    /// The fixed memory limit of every node, which `BallastWorkload` tries to exceed. Only some runs with memory limits have one.
+    var memoryLimit: Int?
     /// Whether nodes are added and removed.
     package var changesMembers = false
     /// Whether nodes are upgraded one by one to a release with a newer cluster version, and sometimes rolled back.
@@ -147,6 +149,10 @@ package struct RunOptions: Sendable {
     package var snapshotInterval: Nanoseconds
     /// Whether new clusters are started from some of the snapshots.
     package var continuesFromCuts = true
+    /// Whether the log is archived if the run allows it (`ArchiveWorkload`). A recovery starts from a snapshot, needs one log, and
+    /// refuses a later release's cluster version.
+    var wantsArchive: Bool = false
+    var archivesLog: Bool { wantsArchive && takesSnapshots && !isSharded && !mixesReleases }
 
     /// Whether the `Inspector` visits the nodes.
     package var inspects: Bool = false
@@ -253,6 +259,10 @@ package struct RunOptions: Sendable {
             readModeClientCount = 3
         }
         pacesLoad = planted == nil && allowsStress && random.chance(9, in: 10)
+        // These have a sequence of their own too.
+        var extras: RandomGenerator = Randomness(seed: seed).generator(for: .options, of: 3)
+        wantsArchive = planted == nil && allowsStress && extras.chance(7, in: 8)
+        if !evictionPolicies.isEmpty && extras.chance(1, in: 4) { fixMemoryLimit() }
     }
 
     /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.

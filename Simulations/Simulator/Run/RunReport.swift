@@ -50,6 +50,10 @@ package struct RunStatistics: Equatable, Sendable {
     /// Clusters that were restored from this run's snapshots, and clusters that were resumed from them.
     package var restored = 0
     package var resumed = 0
+    /// Recoveries from the log archive whose state was compared.
+    package var recoveries: Int = 0
+    /// The most memory that a node has used, in percent of a fixed limit.
+    package var memoryPercent: Int = 0
     /// Keys for which the linearizability checker reached its step limit.
     package var undecided = 0
     /// Machines that restarted with data loss.
@@ -104,6 +108,8 @@ package struct RunReport: Sendable {
             text += ", \(s.snapshots) snapshots (\(s.completeSnapshots) complete, \(s.strictSnapshots) strict, "
             text += "\(s.framesInFlight) frames in flight, \(s.restored) restored, \(s.resumed) resumed)"
         }
+        if s.recoveries > 0 { text += ", \(s.recoveries) recoveries from the archive" }
+        if s.memoryPercent > 0 { text += ", \(s.memoryPercent) % of the memory limit" }
         if s.compared > 0 { text += ", \(s.compared) compared with the model" }
         if s.applicationReplies > 0 { text += ", \(s.applicationReplies) replies to applications" }
         if s.scans > 0 { text += ", \(s.scans) scans" }

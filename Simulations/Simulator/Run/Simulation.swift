@@ -55,6 +55,7 @@ package final class Simulation {
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry,
             parameters: ParameterWorkload(world, connections: connections), memory: MemoryWorkload(world),
+            ballast: BallastWorkload(world), archive: ArchiveWorkload(world),
             generated: generated, scanning: scanning, streaming: streaming, readModes: ReadModeWorkload(world),
             composed: ComposedWorkload(world, connections: connections),
             sharded: ShardedWorkload(world, connections: connections, activeFaults: activeFaults))
@@ -62,6 +63,7 @@ package final class Simulation {
         let groups: [GroupCheckers] = options.shards.map { [world, network, crashes, workloads] in
             GroupCheckers(world, shard: $0, network: network, factory: factory, crashes: crashes, workloads: workloads)
         }
+        workloads.archive.checkEntry = groups[0].raft.checkServedEntry
         let continuations = ContinuationRunner(world, keyWorkload: keyWorkload)
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
         checkers = Checkers(groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world))
@@ -121,6 +123,7 @@ package final class Simulation {
         while world.phases.current != .over { try step() }
         try workloads.keys.checkHistory()
         for machine in world.machines { try checkers[machine].state.readStateFile(of: machine) }
+        try workloads.archive.checkRecoveries()
     }
 
     /// Starts the nodes and schedules the first events.

@@ -111,7 +111,7 @@ final class ReshardingApplication: Application {
     private func compare(_ one: StateMachine, with other: StateMachine, in database: Int, _ move: SlotMove) throws(Violation) {
         var different: [UInt8]?
         one.forEachEntry(database) { entry in
-            guard move.slots.contains(key: entry.key) else { return }
+            guard move.slots.contains(World.slot(of: entry.key.array)) else { return }
             let copy: StoredKey? = other.entry(of: entry.key, database)
             // Each shard expires keys and fields by its own time.
             if entry.hasFieldExpiries || copy?.hasFieldExpiries == true || copy == nil && entry.expiryTime != nil { return }

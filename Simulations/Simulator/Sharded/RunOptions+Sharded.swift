@@ -60,11 +60,12 @@ extension RunOptions {
         // Those checks need default parameters, and slots that have never moved.
         options.availabilityCheck = nil
         options.evictionPolicies = []
+        options.memoryLimit = nil
         // The snapshot may hold a move.
         options.faultWeights.removeAll { $0.kind == .corruptReplica }
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
-            CacheApplication.name, ModelApplication.name,
+            CacheApplication.name, ModelApplication.name, EventApplication.name,
         ]
         return options
     }
@@ -81,18 +82,26 @@ extension RunOptions {
         takesSnapshots = false
     }
 
-    /// The applications' keys have no TTL, so they stay. The generators set the limit and write the keys that are evicted.
+    /// The generators set the limit and write keys with a TTL. The other clients' keys have none, so under an allkeys policy only
+    /// the applications remain whose checks hold if any key may disappear.
     private mutating func adaptEviction() {
-        if availabilityCheck != nil { evictionPolicies = [] }
-        evictionPolicies.removeAll { $0 != .noEviction && !$0.isVolatile }
+        if availabilityCheck != nil { (evictionPolicies, memoryLimit) = ([], nil) }
         if evictionPolicies.isEmpty { return }
         (generatorCount, expiryClientCount) = (2, 0)
         // It would replace the limit.
         omittedFeatures.append(SettingsApplication.name)
+        if memoryLimit != nil { fixMemoryLimit() }
+        guard evictionPolicies.contains(where: { $0.candidates == .allKeys }) else { return }
+        let remaining: [String] = [
+            LeaseApplication.name, CacheApplication.name, EventApplication.name, LimitsApplication.name,
+            ReshardingApplication.name,
+        ]
+        clientCount = 0
+        omittedFeatures = ShardedWorkload.applicationTypes.map { $0.name }.filter { !remaining.contains($0) }
     }
 
     private mutating func omitUnshardedFeatures() {
-        (composedClientCount, readModeClientCount, favouredFeatures) = (0, 0, [])
+        (composedClientCount, favouredFeatures) = (0, [])
         (inspects, mixesReleases) = (false, false)
         // A snapshot sends a marker on every link, and the nodes store many more parts.
         snapshotInterval = max(snapshotInterval, .milliseconds(100))

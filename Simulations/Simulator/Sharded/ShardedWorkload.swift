@@ -76,12 +76,14 @@ final class ShardedWorkload: Component {
             ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
-            ModelApplication.self,
+            ModelApplication.self, EventApplication.self,
         ]
     }
 
     private let connections: ClientConnections
     private var applications: [Application] = []
+    /// After the final checks, `MemoryWorkload` may delete the applications' keys.
+    private var isChecked: Bool = false
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
 
@@ -134,7 +136,7 @@ final class ShardedWorkload: Component {
     /// Call when all nodes are idle. Once the clients have everything, they disconnect, and the shards must forget them.
     func isSettled() -> Bool {
         if !options.isSharded { return true }
-        if let missing = applications.lazy.compactMap(\.missing).first {
+        if !isChecked, let missing = applications.lazy.compactMap(\.missing).first {
             world.unsettledReason = missing
             return false
         }
@@ -170,7 +172,7 @@ final class ShardedWorkload: Component {
     }
 
     func checkFinalState() throws(Violation) {
-        if !options.isSharded { return }
+        if !options.isSharded || exchange(&isChecked, with: true) { return }
         for shard in world.shards where !options.movesSlots {
             let reader: StateReader = StateReader(world.finalState(of: shard))
             for database in 0...FlushApplication.databases.upperBound {

@@ -181,6 +181,7 @@ final class ContinuationRunner: Component {
         next.generatorCount = 1
         // No memory limits: workers need their keys, and the other checkers expect no OOM errors.
         next.evictionPolicies = []
+        next.memoryLimit = nil
         next.takesSnapshots = false
         next.continuesFromCuts = false
         return next

@@ -5,6 +5,8 @@ import Node
 /// Sets and reads keys with a TTL, and checks when they expire.
 final class ExpiryWorkload: Component {
     private(set) var expiries: ExpiryChecker
+    /// When a node first had cluster version 4 or later. Every later read sees that version.
+    private var upgradedAt: Instant = .never
 
     override init(_ world: World) {
         expiries = world.startingPoint == nil ? ExpiryChecker() : ExpiryChecker(prefix: "expiring:\(world.options.seed):")
@@ -24,7 +26,9 @@ final class ExpiryWorkload: Component {
     var haveAllExpired: Bool { realTime >= expiries.lastEnd + .milliseconds(200) }
 
     func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {
-        if expiries.count == 0 || client.random.chance(1, in: 3) {
+        // After an outage, a write would advance the log's time before the read.
+        let hasReconnected: Bool = client.link?.pipes[0].isUnused == true
+        if expiries.count == 0 || client.random.chance(1, in: 3) && !hasReconnected {
             let value = Array(client.nextToken().utf8)
             let lifetime = client.random.duration(in: .milliseconds(20)...Nanoseconds.milliseconds(1_500)).rawValue / 1_000_000
             let number = expiries.set(value: value, lifetime: .milliseconds(lifetime), at: realTime)
@@ -68,6 +72,7 @@ final class ExpiryWorkload: Component {
     /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
     /// would expire early.
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
+        if upgradedAt == .never && node.machine.clusterVersion >= .fourth { upgradedAt = realTime }
         // The bound below assumes a drift that this fault exceeds.
         if options.planted == .driftBeyondBound { return }
         let group: [Machine] = world.group(machine.shard)
@@ -95,7 +100,9 @@ final class ExpiryWorkload: Component {
     func takeExpiryGet(_ number: Int, _ reply: Reply, sentAt: Instant, _ client: Client) throws(Violation) {
         if world.isRefusal(reply) { return }
         let seen = options.planted == .expireEarly && world.triggersPlantedBug() ? .null : reply
-        try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack)
+        // docs/internals/read-path.md allows 100 ms, from cluster version 4 on.
+        let lateness: Nanoseconds? = sentAt > upgradedAt ? .milliseconds(102) : nil
+        try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack, lateness: lateness)
         if reply == .null { try checkExpired(number, sentAt: sentAt, client) }
     }
 

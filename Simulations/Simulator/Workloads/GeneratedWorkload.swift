@@ -62,8 +62,8 @@ final class GeneratedWorkload: Component {
         var commands: [[String]] = []
         if client.random.chance(1, in: 12), let data = world.leader()?.node?.machine.keyBytes {
             let limit: Int = client.random.chance(1, in: 4) ? 0 : data / 100 * client.random.choice(of: [90, 100, 103, 120])
-            let policy: EvictionPolicy = client.random.choice(of: options.evictionPolicies)
-            commands.append(["CONFIG", "SET", "maxmemory", "\(limit)", "maxmemory-policy", policy.name.description])
+            let policy: CachePolicy = client.random.choice(of: options.evictionPolicies)
+            commands.append(["CONFIG", "SET", "maxmemory", "\(limit)", "maxmemory-policy", policy.name])
         }
         let value = filler("c", count: client.random.index(below: 300))
         commands.append(["SET", "cache:\(client.random.index(below: 200))", value, "EX", "1000"])

@@ -75,7 +75,7 @@ final class ReadModeWorkload: Component {
 
     private func expectingOK(_ command: String, _ then: @escaping () -> Void) -> Client.Expectation {
         .checked { [self] reply throws(Violation) in
-            if world.isRefusal(reply) { return }
+            if world.isRefusal(reply) || options.isSharded && reply.isError("ERR the change is committed") { return }
             guard reply == .ok else { throw Violation(.reply, "\(command) is answered with \(reply)") }
             then()
         }

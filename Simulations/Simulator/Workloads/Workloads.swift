@@ -4,6 +4,8 @@ struct Workloads {
     let expiry: ExpiryWorkload
     let parameters: ParameterWorkload
     let memory: MemoryWorkload
+    let ballast: BallastWorkload
+    let archive: ArchiveWorkload
     let generated: GeneratedWorkload
     let scanning: ScanWorkload
     let streaming: StreamingWorkload

@@ -1,9 +1,9 @@
-import Node
+import Consensus
 
 extension NodeOptions {
     /// Shrinks the caches and queues whose default sizes would fill a small node. None of them affects results: a lagging follower is
     /// served from disk, writers wait, and client-side caches are invalidated earlier.
-    mutating func scaleBuffers(toMemoryLimit limitBytes: Int) {
+    package mutating func scaleBuffers(toMemoryLimit limitBytes: Int) {
         let share: Int = max(raft.spareCacheBytesMax, limitBytes / 32)
         raft.cacheBytesMax = min(raft.cacheBytesMax, share)
         limits.proposalBytesMax = min(limits.proposalBytesMax, share)
