@@ -111,8 +111,10 @@ import Testing
         execution.setImportState(execution.importState)
         // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
         var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
-        // These exist only while several shards work together. `TransactionFuzzTests` and `SlotMoveTests` corrupt them.
-        absent += [.parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient]
+        // These exist only while several shards work together. The tests of transactions and moves corrupt them.
+        absent += [
+            .parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient, .largeKey, .arrivingKey,
+        ]
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

@@ -46,6 +46,15 @@ import Transfer
         #expect(excess(12 << 20) == "shard 0 would have 16.0 MiB of data, and maxmemory is 12.0 MiB")
     }
 
+    @Test func keysAreLimitedOnlyBeforeClusterVersion6() {
+        func info(_ version: Int, limit: Int) -> String {
+            "# A\r\ncluster_version:\(version)\r\nnode_memory_limit_bytes:\(limit)\r\nnode_memory_used_bytes:500\r\n"
+        }
+        #expect(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(6, limit: 600)]) == nil)
+        #expect(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(5, limit: 900)]) == 20)
+        #expect(MoveCapacity.keyBytesMax(infos: [info(5, limit: 0), info(5, limit: 1 << 40)]) == 64 << 20)
+    }
+
     @Test func emptyClusterIsDividedBySlots() {
         let moves: [PlannedMove] = RebalancePlanner(slots: [.all, SlotSet()], bytes: Self.noData).rebalance()
         #expect(applying(moves, to: [.all, SlotSet()]).map(\.description) == ["0-8191", "8192-16383"])

@@ -74,6 +74,7 @@ extension RunOptions {
         movePause = .milliseconds(random.choice(of: [10, 60, 300]))
         node.moveStep.visits = random.choice(of: [4, 30, 2048, 2048])
         node.moveStep.bytes = random.choice(of: [1, 2_000, node.moveStep.bytes])
+        node.moveStep.wholeBytesMax = random.choice(of: [1, 1, 40, 1_000, node.moveStep.wholeBytesMax])
         // A flush aborts every move.
         if random.chance(1, in: 2) { omittedFeatures.append(FlushApplication.name) }
         guard availabilityCheck == nil, random.chance(1, in: 3) else { return }

@@ -8,8 +8,6 @@ import Transfer
 
 /// Looks for data and scripts that don't suit a cluster with several shards.
 struct ShardCheck {
-    /// Half of the limit for a move, because a key's size in RAM is only an estimate of its encoded size, and it may grow.
-    private static let keyBytesMax: Int = 32 << 20
     /// A slot is reported if it has this much, and a tenth of all data.
     private static let slotBytesMax: Int = 32 << 20
 
@@ -21,9 +19,9 @@ struct ShardCheck {
         let isShown: Bool = !values[Tool.json]
         seconds = values[ShardOptions.observe]
         let sizes: SlotSizes = try SlotSizes(of: try service.progress(), service, isShown: isShown)
-        for key in sizes.largeKeys where key.bytes >= ShardCheck.keyBytesMax {
+        for key in sizes.largeKeys where key.bytes > sizes.movableBytesMax ?? .max {
             let text: String = "the key \(key.name) in database \(key.database) has \(byteSize(Int64(key.bytes)))"
-            findings.append(("key", text + ", and a key above 64 MiB can't move; split it"))
+            findings.append(("key", text + " and can't move: \(sizes.pinReason)"))
         }
         let total: Int = sizes.bytes(in: .all)
         for (slot, bytes) in sizes.bytes.enumerated()

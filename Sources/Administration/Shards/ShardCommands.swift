@@ -54,8 +54,7 @@ enum ShardCommands {
         let sizes: SlotSizes = try SlotSizes(of: all.count > 1 ? all : [], runner.service, isShown: runner.isShown)
         let moves: [PlannedMove] = RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes, pinned: sizes.pinned).rebalance()
         if !sizes.pinned.isEmpty {
-            Console.error(
-                "warning: slots with a key above 64 MiB can't move (\(sizes.pinned.summary)); see 'kvctl shard check'\n")
+            Console.error("warning: the slots \(sizes.pinned.summary) stay, because of a large key: \(sizes.pinReason)\n")
         }
         let fields: [(String, String)] = try runner.run(moves, sizes: sizes)
         let leaders: [Int] = try spreadLeaders(runner.service, values)

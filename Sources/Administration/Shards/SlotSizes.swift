@@ -11,8 +11,6 @@ struct SlotSizes {
         let bytes: Int
     }
 
-    /// The limit for a move applies to a key's encoding, for which its size in RAM is an estimate.
-    private static let movableBytesMax: Int = 64 << 20
     private static let largeKeysMax: Int = 20
 
     private(set) var keys: [Int] = Array(repeating: 0, count: KeySlot.count)
@@ -21,6 +19,14 @@ struct SlotSizes {
     private(set) var largeKeys: [LargeKey] = []
     /// The slots of the keys that are too large to move.
     private(set) var pinned: SlotSet = SlotSet()
+    /// Nil if keys of any size can move, or if no key is large.
+    private(set) var movableBytesMax: Int?
+
+    /// Why the pinned slots can't move, and the remedy.
+    var pinReason: String {
+        "before cluster version 6 a key moves in one piece, for which these nodes allow \(byteSize(Int64(movableBytesMax ?? 0))); "
+            + "upgrade all nodes, or split the key"
+    }
 
     init(of shards: [ShardProgress], _ service: ShardService, isShown: Bool) throws(Failure) {
         var bar: ProgressBar = ProgressBar("measuring", isWanted: isShown)
@@ -35,6 +41,7 @@ struct SlotSizes {
                 }
                 cursor = try SlotSizes.number(parts[0])
                 counted += try add(slots: slots)
+                if largeKeys.isEmpty && !large.isEmpty { movableBytesMax = try SlotSizes.keyLimit(service) }
                 try add(largeKeys: large)
                 bar.show(counted, of: shards.reduce(0) { $0 + $1.keys }, keys: counted)
             } while cursor != 0
@@ -62,11 +69,17 @@ struct SlotSizes {
             guard case .bulk(let name) = found[index + 1] else { throw SlotSizes.unexpected }
             let (database, size): (Int, Int) = (try SlotSizes.number(found[index]), try SlotSizes.number(found[index + 2]))
             largeKeys.append(LargeKey(database: database, name: ReplyText.quoted(name), bytes: size))
-            if size > SlotSizes.movableBytesMax, case let slot = name.withView(KeySlot.of) {
+            if size > movableBytesMax ?? .max, case let slot = name.withView(KeySlot.of) {
                 pinned = pinned.union(SlotSet([slot..<slot + 1]))
             }
         }
         largeKeys = Array(largeKeys.sorted { $0.bytes > $1.bytes }.prefix(SlotSizes.largeKeysMax))
+    }
+
+    private static func keyLimit(_ service: ShardService) throws(Failure) -> Int? {
+        var infos: [String] = []
+        for shard in try service.progress() { infos.append(try service.ask(shard.shard, ["INFO", "everything"]).text ?? "") }
+        return MoveCapacity.keyBytesMax(infos: infos)
     }
 
     private static let unexpected: Failure = Failure("unexpected reply to KV.SHARD SIZES; the server may run another kvd version")

@@ -43,8 +43,9 @@ extension BitmapCommands {
 
     private static func bitfield(_ execution: Execution) {
         guard let operations = fieldOperations(execution) else { return }
-        var end = 0
+        var (start, end): (Int, Int) = (.max, 0)
         for operation in operations where operation.action != .get {
+            start = min(start, operation.offset >> 3)
             end = max(end, (operation.offset + operation.bits - 1) >> 3 + 1)
         }
         let key = execution.arguments[1]
@@ -58,7 +59,8 @@ extension BitmapCommands {
         if !execution.reserve(growing: entry, to: end) { return }
         let grows = text.count < end
         let bytes = execution.mutableString(
-            key, entry: entry, byteCount: max(text.count, end), isChange: grows || changes(operations, text))
+            key, entry: entry, byteCount: max(text.count, end), writing: start..<end, isChange: grows || changes(operations, text)
+        )
         execution.reply.array(operations.count)
         var isChanged = false
         for operation in operations where execute(operation, bytes, execution.reply, grows: grows) { isChanged = true }

@@ -63,7 +63,8 @@ enum BitmapCommands {
                 return position < text.count && (text[position] & mask != 0) == (bit == 1)
             } ?? false
         if !execution.reserve(growing: entry, to: position + 1) { return }
-        let bytes = execution.mutableString(key, entry: entry, byteCount: max(count, position + 1), isChange: !isSame)
+        let bytes = execution.mutableString(
+            key, entry: entry, byteCount: max(count, position + 1), writing: position..<position + 1, isChange: !isSame)
         let old = bytes.load(fromByteOffset: position, as: UInt8.self)
         bytes.storeBytes(of: bit == 1 ? old | mask : old & ~mask, toByteOffset: position, as: UInt8.self)
         if position >= count || (old & mask != 0) != (bit == 1) { execution.notify(.string, "setbit", key) }

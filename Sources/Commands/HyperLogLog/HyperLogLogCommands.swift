@@ -132,7 +132,8 @@ enum HyperLogLogCommands {
             let (register, value) = HyperLogLog.place(of: arguments[index])
             let now = target.map { ByteView(UnsafeRawBufferPointer($0)) } ?? bytes
             if HyperLogLog.denseValue(now, register) >= value { continue }
-            let writable = target ?? execution.mutableString(arguments[1], entry: entry, byteCount: HyperLogLog.denseBytes)
+            let size: Int = HyperLogLog.denseBytes
+            let writable = target ?? execution.mutableString(arguments[1], entry: entry, byteCount: size, writing: 0..<size)
             target = writable
             HyperLogLog.setDenseValue(writable, register, value)
         }

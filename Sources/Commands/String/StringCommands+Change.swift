@@ -81,7 +81,8 @@ extension StringCommands {
         if !entry.isString { return execution.wrongType() }
         let before = entry.stringCount
         if !isAllowed(before + suffix.count, execution) || !execution.reserve(growing: entry, to: before) { return }
-        let bytes = execution.mutableString(key, entry: entry, byteCount: before + suffix.count)
+        let after: Int = before + suffix.count
+        let bytes = execution.mutableString(key, entry: entry, byteCount: after, writing: before..<after)
         UnsafeMutableRawBufferPointer(rebasing: bytes[before...]).copyMemory(from: suffix.rawBuffer)
         execution.notify(.string, "append", key)
         execution.reply.integer(before + suffix.count)
@@ -100,7 +101,7 @@ extension StringCommands {
         if !isAllowed(overflow ? Int.max : end, execution) { return }
         if !execution.reserve(growing: entry, to: end) { return }
         let after = max(before, end)
-        let bytes = execution.mutableString(key, entry: entry, byteCount: after)
+        let bytes = execution.mutableString(key, entry: entry, byteCount: after, writing: Int(offset)..<end)
         UnsafeMutableRawBufferPointer(rebasing: bytes[Int(offset)..<end]).copyMemory(from: value.rawBuffer)
         execution.notify(.string, "setrange", key)
         execution.reply.integer(after)

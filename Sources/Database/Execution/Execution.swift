@@ -394,6 +394,7 @@ import RESP
 
     /// Sets or removes the expiry time (milliseconds since 1970) of an existing key.
     package func setExpiry(_ key: ByteView, _ expiryTime: Int64?) {
+        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: 0..<0) }
         keyspace.setExpiry(key, expiryTime, stamp: stamp())
         noteChange(key)
     }
@@ -402,10 +403,12 @@ import RESP
     /// are zero. The key must be absent or hold an unexpired string. The result is valid until the next change.
     ///
     /// - Parameter entry: the result of `lookupWrite`, with no change since.
+    /// - Parameter range: covers all bytes that the caller writes, and the last one if the string grows.
     /// - Parameter isChange: false if only the encoding changes.
     package func mutableString(
-        _ key: ByteView, entry: StoredKey?, byteCount: Int, isChange: Bool = true
+        _ key: ByteView, entry: StoredKey?, byteCount: Int, writing range: Range<Int>, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
+        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range) }
         if isChange || clusterVersion < .second { noteChange(key) }
         if entry == nil { notify(.new, "new", key) }
         if let entry {

@@ -13,6 +13,8 @@ import Base
     final var entry: StoredKey?
     /// Whether the value is in `OpenValues`, which then holds the reference instead of the entry.
     final var isOpen = false
+    /// Set while a move sends the value in fragments. Every change in place must be reported to it.
+    final var journal: EditJournal?
 
     package init() {}
 

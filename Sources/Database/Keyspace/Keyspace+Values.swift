@@ -196,6 +196,34 @@ extension Keyspace {
         return UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount)
     }
 
+    /// Writes into a string that arrives in slices, and extends it with zeros as needed. If the key is absent or can't change in
+    /// place, it gets `capacity`, which stays untouched until it is written. The key must not hold an integer or a collection.
+    func write(
+        _ bytes: ByteView, at offset: Int, into key: ByteView, capacity: Int, isRaw: Bool, expiryTime: Int64?, stamp: ChangeStamp
+    ) {
+        let hash: UInt64 = hashOf(key)
+        let location: Location = locate(hash)
+        let slot: Int = location.subtable.find(key, tag: location.tag)
+        var entry: StoredKey? = slot < 0 ? nil : location.subtable.entry(at: slot)
+        let old: ByteView = entry?.bytes ?? .empty
+        let count: Int = max(old.count, offset + bytes.count)
+        if entry.flatMap({ mutableString($0, byteCount: count, stamp: stamp) }) == nil {
+            let isHeld: Bool = preserve(entry)
+            let larger: StoredKey = StoredKey.allocate(
+                key: key, type: .string, flags: expiryTime == nil ? [] : [.hasExpiry], capacity: max(capacity, count),
+                usage: stamp.usage)
+            larger.lengthField = count
+            larger.capacityField = max(capacity, count)
+            larger.bytesStart.copyMemory(from: old.start, byteCount: old.count)
+            (larger.bytesStart + old.count).initializeMemory(as: UInt8.self, repeating: 0, count: count - old.count)
+            place(larger, location, slot, hash, expiryTime: expiryTime, stamp, isOldHeld: isHeld)
+            entry = larger
+        }
+        guard let entry else { unreachable("the string exists") }
+        if isRaw { entry.flags.insert(.raw) } else { entry.flags.remove(.raw) }
+        (entry.bytesStart + offset).copyMemory(from: bytes.start, byteCount: bytes.count)
+    }
+
     /// Sets or removes a key's expiry time. Returns the key, which may have been reallocated; nil if it does not exist.
     @discardableResult
     func setExpiry(_ key: ByteView, _ expiryTime: Int64?, stamp: ChangeStamp) -> StoredKey? {

@@ -16,7 +16,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .watch: self = .watches
         case .script: self = .scripts
         case .parkedCommand, .share, .transaction, .skippedKey: self = .transactions
-        case .slotMove, .changedKey: self = .move
+        case .slotMove, .changedKey, .largeKey, .arrivingKey: self = .move
         default: self = .other
         }
     }

@@ -1,18 +1,12 @@
 import Base
 
-/// In the source of a move: the keys that have changed since they were sent. Each has a system key of kind `changedKey`, whose name
-/// is its database (UInt8; 16 for a system key) and the key.
+/// In the source of a move: the keys that have changed since they were sent. Each has a system key of kind `changedKey`, under its
+/// `KeyName`.
 final class ChangedKeys {
-    private struct Name: Comparable {
-        let bytes: [UInt8]
-
-        static func < (a: Name, b: Name) -> Bool { a.bytes.lexicographicallyPrecedes(b.bytes) }
-    }
-
     private unowned let execution: Execution
-    private var names: OrderedSet<Name> = OrderedSet()
+    private var names: OrderedSet<KeyName> = OrderedSet()
     /// A key changes in the middle of a command, which can't write a system key then.
-    private var unsaved: [Name] = []
+    private var unsaved: [KeyName] = []
     /// What the names take in memory, roughly.
     private(set) var byteCount: Int = 0
 
@@ -22,13 +16,13 @@ final class ChangedKeys {
     var isEmpty: Bool { names.isEmpty }
 
     func insert(_ key: ByteView, in database: Int) {
-        let name: Name = Name(bytes: [UInt8(database)] + key.array)
+        let name: KeyName = KeyName(key, in: database)
         if index(name) { unsaved.append(name) }
     }
 
     /// Removes and returns the first name after `previous`; nil if there is none.
     func take(after previous: [UInt8]) -> [UInt8]? {
-        guard let name = names.first(skipping: { $0 <= Name(bytes: previous) }) else { return nil }
+        guard let name = names.first(skipping: { $0 <= KeyName(bytes: previous) }) else { return nil }
         names.remove(name)
         byteCount -= ChangedKeys.cost(of: name)
         name.bytes.withView { _ = execution.removeSystemKey(.changedKey, $0) }
@@ -43,15 +37,15 @@ final class ChangedKeys {
         }
     }
 
-    func load() { execution.forEachSystemKey(.changedKey) { key, _, _ in _ = index(Name(bytes: key.array)) } }
+    func load() { execution.forEachSystemKey(.changedKey) { key, _, _ in _ = index(KeyName(bytes: key.array)) } }
 
-    private func index(_ name: Name) -> Bool {
+    private func index(_ name: KeyName) -> Bool {
         if !names.insert(name) { return false }
         byteCount += ChangedKeys.cost(of: name)
         return true
     }
 
-    private static func cost(of name: Name) -> Int { 2 * name.bytes.count + 128 }
+    private static func cost(of name: KeyName) -> Int { 2 * name.bytes.count + 128 }
 }
 
 struct ChangedKeySystemTable: SystemTable {

@@ -2,8 +2,6 @@ import Base
 
 /// The source's part of a move. Every replica does the same walk, so a new leader continues it. The keys travel through the outbox.
 final class MoveSource {
-    /// The largest key that can move, as encoded.
-    static let keyBytesMax: Int = 64 << 20
     /// After this many passes over the changed keys, the source freezes however many are left.
     static let passesMax: Int = 4
     /// The limit for `ChangedKeys.byteCount`.
@@ -12,11 +10,12 @@ final class MoveSource {
     private unowned let execution: Execution
     private let store: MoveStore
     private let changed: ChangedKeys
+    private let large: LargeKeySender
     /// A database was flushed or swapped in the middle of a command. False between entries.
     var isVoid: Bool = false
 
-    init(_ execution: Execution, _ store: MoveStore, _ changed: ChangedKeys) {
-        (self.execution, self.store, self.changed) = (execution, store, changed)
+    init(_ execution: Execution, _ store: MoveStore, _ changed: ChangedKeys, _ large: LargeKeySender) {
+        (self.execution, self.store, self.changed, self.large) = (execution, store, changed, large)
     }
 
     private var shard: ShardState {
@@ -41,6 +40,7 @@ final class MoveSource {
 
     /// Call for a key of the moving slots, or a reply of KV.ONCE that belongs to them.
     func noteChange(_ key: ByteView, in database: Int) {
+        if let journal = large.journal(of: key, in: database) { return journal.noteChange() }
         let position: UInt64 = Keyspace.position(execution.keyspaces[database].hashOf(key))
         // After the seal only expiry changes the keys, and the target has the same expiry times.
         if store.move.phase != .sealed && position < store.move.cursor.extent(in: database) { changed.insert(key, in: database) }
@@ -51,22 +51,34 @@ final class MoveSource {
     /// Sends the next keys.
     func step(_ budget: MoveBudget) {
         if isVoid { return }
-        let chunk: Chunk = Chunk(budget, seed: execution.seed)
-        if store.move.phase == .copying { copy(into: chunk) } else { catchUp(into: chunk) }
+        let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
+        large.sendEdits()
+        fill(chunk)
         execution.endCommand()
-        if let key = chunk.oversizedKey {
-            return abort("the key '\(key)' is larger than \(MoveSource.keyBytesMax) bytes, which is the limit for a move")
-        }
-        if let excess = shard.outboxes.excess(ofBytes: chunk.values.count, to: store.move.peer) { return abort(excess) }
-        if chunk.keyCount > 0 { store.send(.keys, withExtendedLifetime(chunk) { chunk.values.view.array }) }
+        if let failure = chunk.failure { return abort(failure) }
+        if let excess = shard.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) { return abort(excess) }
+        if !chunk.values.isEmpty { store.send(.keys, withExtendedLifetime(chunk) { chunk.values.view.array }) }
+        if !chunk.edits.isEmpty { store.send(.edits, withExtendedLifetime(chunk) { chunk.edits.view.array }) }
         store.move.keyCount += chunk.keyCount
-        store.move.byteCount += UInt64(chunk.values.count)
-        if store.move.phase == .copying && store.move.cursor == .end { store.move.phase = .catchingUp }
-        if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) { freeze() }
+        store.move.byteCount += UInt64(chunk.byteCount)
+        if !large.hasUnfinished {
+            if store.move.phase == .copying && store.move.cursor == .end { store.move.phase = .catchingUp }
+            if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) { freeze() }
+        }
         store.save()
     }
 
-    private func copy(into chunk: Chunk) {
+    /// The walk waits at a large key until all of it is sent.
+    private func fill(_ chunk: MoveChunk) {
+        repeat {
+            large.copy(into: chunk)
+            if chunk.isFull || store.move.phase == .catchingUp && store.move.passes == MoveSource.passesMax { return }
+            if store.move.phase == .copying { copy(into: chunk) } else { catchUp(into: chunk) }
+            for name in chunk.takeLargeKeys() { large.begin(name) }
+        } while large.hasUnfinished
+    }
+
+    private func copy(into chunk: MoveChunk) {
         var cursor: KeyCursor = store.move.cursor
         let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
         cursor.advance(in: execution) { entry, database in
@@ -80,7 +92,7 @@ final class MoveSource {
         store.move.cursor = cursor
     }
 
-    private func catchUp(into chunk: Chunk) {
+    private func catchUp(into chunk: MoveChunk) {
         while !changed.isEmpty {
             guard let name = changed.take(after: store.move.lastChangedKey) else {
                 (store.move.lastChangedKey, store.move.passes) = ([], min(store.move.passes + 1, MoveSource.passesMax))
@@ -110,6 +122,7 @@ final class MoveSource {
 
     /// Call after an entry's last item.
     func advance() {
+        large.sendEdits()
         if exchange(&isVoid, with: false) { abort("a database was flushed or swapped") }
         let changedBytesMax: Int = min(MoveSource.changedBytesMax, execution.share(of: .move))
         if changed.byteCount > changedBytesMax {
@@ -120,7 +133,8 @@ final class MoveSource {
                 "writes to the slots were paused for \(store.move.pauseLimit) ms, which is the limit; check that all shards are "
                     + "available, or allow a longer pause for large keys that keep changing")
         }
-        guard store.move.phase == .frozen, changed.isEmpty, !shard.transactions.participant.hasLocks(takenBy: store.move.time),
+        guard store.move.phase == .frozen, changed.isEmpty, !large.hasUnfinished,
+            !shard.transactions.participant.hasLocks(takenBy: store.move.time),
             !shard.transactions.coordinator.store.hasID(in: store.move.slots)
         else { return }
         // Messages and keyspace events go through shard 0, and the target's must not overtake this shard's.
@@ -188,42 +202,5 @@ final class MoveSource {
         store.send(.abort, Array(reason.utf8))
         store.beginCleaning(failure: reason)
         shard.transactions.deferred.retry()
-    }
-}
-
-/// How much one step of a move may do. The leader chooses it.
-package struct MoveBudget: Sendable {
-    /// The keys that it looks at.
-    package var visits: Int = 2048
-    /// It ends after the key with which it has sent this much.
-    package var bytes: Int = 256 << 10
-
-    package init() {}
-}
-
-/// The keys of one message.
-private final class Chunk {
-    let values: ByteBuffer = ByteBuffer()
-    private(set) var keyCount: UInt64 = 0
-    /// The start of the name of a key that can't move.
-    private(set) var oversizedKey: String?
-    private var budget: MoveBudget
-    private let seed: UInt64
-
-    init(_ budget: MoveBudget, seed: UInt64) { (self.budget, self.seed) = (budget, seed) }
-
-    /// - Parameter entry: nil for a removed key.
-    func add(_ key: ByteView, _ entry: StoredKey?, in database: Int) {
-        keyCount += 1
-        let limit: Int = values.count + MoveSource.keyBytesMax
-        if ShippedValues.append(key, entry, database: database, to: values, limit: limit, seed: seed) { return }
-        oversizedKey = String(
-            decoding: key.slice(0, min(key.count, 100)).array.map { (32..<127).contains($0) ? $0 : 63 }, as: UTF8.self)
-    }
-
-    /// Returns false if the step must end.
-    func noteVisit() -> Bool {
-        budget.visits -= 1
-        return budget.visits > 0 && values.count < budget.bytes && oversizedKey == nil
     }
 }

@@ -4,10 +4,13 @@ import Base
 final class MoveTarget {
     private unowned let execution: Execution
     private let store: MoveStore
+    private let large: LargeKeyReceiver
     /// A database was flushed or swapped in the middle of a command. False between entries.
     var isVoid: Bool = false
 
-    init(_ execution: Execution, _ store: MoveStore) { (self.execution, self.store) = (execution, store) }
+    init(_ execution: Execution, _ store: MoveStore, _ large: LargeKeyReceiver) {
+        (self.execution, self.store, self.large) = (execution, store, large)
+    }
 
     private var shard: ShardState {
         guard let shard = execution.shard else { unreachable("only a shard moves slots") }
@@ -20,7 +23,9 @@ final class MoveTarget {
         guard store.expects(message, from: source, asSource: false) else { return }
         switch (message.kind, store.move.phase) {
         case (.keys, .receiving): message.payload.withView(storeKeys)
+        case (.edits, .receiving): message.payload.withView(applyEdits)
         case (.seal, .receiving):
+            large.seal()
             store.move.phase = .ready
             store.send(.ready, ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) })
             store.save()
@@ -58,9 +63,7 @@ final class MoveTarget {
     private func storeKeys(_ payload: ByteView) {
         // Each use of the unowned property would retain and release it.
         let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
-        if execution.budget.isExhausted {
-            return fail("shard \(shard.record.shard) is out of memory: \(execution.budget.refusal)")
-        }
+        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal) }
         var count: UInt64 = 0
         let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: Execution.databases + 1) {
             record in
@@ -69,15 +72,36 @@ final class MoveTarget {
                 execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
             } else if slots.contains(key: record.key) {
                 execution.replaceHidden(record.key, in: record.database, with: record.value)
+                large.setExpiry(nil, of: record.key, in: record.database)
             }
             // Not the allocated bytes, which differ between replicas.
             execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
         }
         if !isValid { return fail("shard \(shard.record.shard) can't read the keys") }
-        store.move.keyCount += count
-        store.move.byteCount += UInt64(payload.count)
+        noteReceived(keys: count, bytes: payload.count)
+    }
+
+    private func applyEdits(_ payload: ByteView) {
+        // A source sends none before it has seen version 6 here, but a restored snapshot may hold an earlier state of this shard.
+        if execution.clusterVersion < .sixth { return fail("shard \(shard.record.shard) has not reached cluster version 6") }
+        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal) }
+        do throws(LargeKeyReceiver.Failure) {
+            noteReceived(keys: try large.apply(payload, in: store.move.slots), bytes: payload.count)
+        } catch {
+            switch error {
+            case .malformed: fail("shard \(shard.record.shard) can't read the keys")
+            case .outOfMemory(let needed): fail(outOfMemory: "a value needs \(MemoryBudget.text(needed)), which it does not have")
+            }
+        }
+    }
+
+    private func noteReceived(keys: UInt64, bytes: Int) {
+        store.move.keyCount += keys
+        store.move.byteCount += UInt64(bytes)
         store.save()
     }
+
+    private func fail(outOfMemory detail: String) { fail("shard \(shard.record.shard) is out of memory: \(detail)") }
 
     private func take(_ payload: ByteView) {
         guard payload.count >= 16, let subscribers = MovedSubscribers(payload.dropFirst(16)) else { return }

@@ -19,6 +19,8 @@ struct ShardMessage {
         case take = 4
         /// The payload is the reason.
         case abort = 5
+        /// For each of some large keys, an `EditedKey` and its `ValueEdit`s. Since cluster version 6.
+        case edits = 15
 
         // From the target to the source.
 

@@ -95,7 +95,7 @@ extension StateMachine {
         guard let shard, current.owner == sender.sender, shard.record.isOther(sender), let message = ShardMessage(arguments)
         else { return }
         switch message.kind {
-        case .begin, .keys, .seal, .take, .abort: shard.moves.target.receive(message, from: sender)
+        case .begin, .keys, .edits, .seal, .take, .abort: shard.moves.target.receive(message, from: sender)
         case .ready, .failed: shard.moves.source.receive(message, from: sender)
         case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
         case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)

@@ -6,6 +6,8 @@ package final class SlotMoves {
     private unowned let execution: Execution
     let store: MoveStore
     let changed: ChangedKeys
+    let sender: LargeKeySender
+    let receiver: LargeKeyReceiver
     let source: MoveSource
     let target: MoveTarget
 
@@ -13,8 +15,10 @@ package final class SlotMoves {
         self.execution = execution
         store = MoveStore(execution)
         changed = ChangedKeys(execution)
-        source = MoveSource(execution, store, changed)
-        target = MoveTarget(execution, store)
+        sender = LargeKeySender(execution, store, changed)
+        receiver = LargeKeyReceiver(execution)
+        source = MoveSource(execution, store, changed, sender)
+        target = MoveTarget(execution, store, receiver)
     }
 
     /// The move that is under way, or else the last one.
@@ -50,6 +54,23 @@ package final class SlotMoves {
         if store.move.isSource && store.move.slots.contains(key: key) { source.noteChange(key, in: database) }
     }
 
+    /// Call just before the one change that writes `range` of a string, or that sets a key's TTL.
+    @inline(never)
+    func willEdit(_ key: ByteView, in database: Int, writing range: Range<Int>) {
+        guard let journal = sender.journal(of: key, in: database), !journal.cursor.isAttached,
+            journal.version == execution.keyspaces[database].find(key)?.version
+        else { return }
+        journal.version = execution.changes + 1
+        journal.noteChange()
+        journal.willWrite(range)
+    }
+
+    /// Call at the end of every entry.
+    func saveChanges() {
+        sender.sendEdits()
+        changed.save()
+    }
+
     /// Call when a database is flushed or swapped.
     func noteChangeOfAllKeys() { if store.move.isSource { source.isVoid = true } else { target.isVoid = true } }
 
@@ -66,8 +87,8 @@ package final class SlotMoves {
     package var wantsStep: Bool {
         switch store.move.phase {
         case .copying, .catchingUp: true
-        case .cleaning: !changed.isEmpty || hasHiddenKeys
-        case .frozen: !changed.isEmpty
+        case .cleaning: !changed.isEmpty || !sender.isEmpty || !receiver.isEmpty || hasHiddenKeys
+        case .frozen: !changed.isEmpty || sender.hasUnfinished
         default: false
         }
     }
@@ -77,10 +98,10 @@ package final class SlotMoves {
         if store.move.phase == .cleaning { clean(budget) } else { source.step(budget) }
     }
 
-    /// Removes the names of changed keys, and the keys that another shard owns.
+    /// Removes the names of changed and large keys, and the keys that another shard owns.
     private func clean(_ budget: MoveBudget) {
         var visits: Int = budget.visits
-        while visits > 0, changed.take(after: []) != nil { visits -= 1 }
+        while visits > 0, changed.take(after: []) != nil || sender.removeFirst() || receiver.removeFirst() { visits -= 1 }
         var found: [(key: [UInt8], database: Int)] = []
         if hasHiddenKeys {
             var cursor: KeyCursor = store.move.cursor

@@ -48,14 +48,16 @@ final class StreamBuilder: ValueBuilder {
         part = left > 0 ? .node : .groups
     }
 
-    private func node(_ reader: inout StateReader) throws(StateReadError) {
-        let base = try reader.id()
-        let (alive, dead, fields) = (try reader.count(), try reader.count(), try reader.count())
-        let elements = try reader.bytes()
+    /// Validates a node's elements. The caller owns the result.
+    ///
+    /// - Parameter counts: its live entries, tombstones and shared fields.
+    static func node(_ elements: ByteView, base: StreamID, counts: [Int], after lastNode: StreamID?) throws(StateReadError)
+        -> StreamNode
+    {
         let framed = ByteBuffer(capacity: elements.count + 64)
         framed.append(integer: UInt32(0))
         framed.append(integer: UInt16(65535))
-        for number in [alive, dead, fields] {
+        for number in counts {
             let element = PackedElement(integer: Int64(number))
             let body = PackedEntry.bodyBytes(element)
             let total = body + PackedEntry.backBytes(body)
@@ -74,6 +76,13 @@ final class StreamBuilder: ValueBuilder {
             throw .bad("a stream node is damaged")
         }
         guard let made else { throw .bad("a stream node is empty") }
+        return made
+    }
+
+    private func node(_ reader: inout StateReader) throws(StateReadError) {
+        let base = try reader.id()
+        let counts: [Int] = [try reader.count(), try reader.count(), try reader.count()]
+        let made: StreamNode = try StreamBuilder.node(try reader.bytes(), base: base, counts: counts, after: lastNode)
         if made.lastID > stream.position.lastID {
             made.page.release()
             throw .bad("a stream has an entry after its last ID")

@@ -28,7 +28,7 @@ extension StateMachine {
         execution.origin.setTime(time)
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
         // A move must send the keys again that have just got elements back, and no entry ends to store their names.
-        execution.shard?.moves.changed.save()
+        execution.shard?.moves.saveChanges()
         sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()
     }

@@ -301,7 +301,7 @@ import RESP
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
         execution.trimHistory()
-        if execution.isSharded { execution.shard?.moves.changed.save() }
+        if execution.isSharded { execution.shard?.moves.saveChanges() }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         feeds?.endEntry(entry.index, self)

@@ -36,6 +36,8 @@ package struct StreamConsumer: Equatable, Sendable {
 /// 96 name.
 package struct StreamGroup {
     let page: Page
+    /// The stream's journal, in a group that `StreamValue.edit` has opened.
+    var journal: Unmanaged<EditJournal>?
 
     private static let rootsOffset = 48
     private static let nameOffset = 96
@@ -195,6 +197,15 @@ package struct StreamGroup {
         tree(.consumers).forEach(from: rank) { leaf, index in body(leaf.member(index), StreamGroup.consumer(leaf, index)) }
     }
 
+    /// The consumer with this number or the next greater one.
+    func firstConsumer(from number: UInt64) -> (name: ByteView, consumer: StreamConsumer)? {
+        let names: KeyedTree = tree(.names)
+        let rank: Int = names.countBelow(number)
+        if rank == names.count { return nil }
+        let (leaf, index) = names.entry(at: rank)
+        return consumer(named: leaf.member(index)).map { (leaf.member(index), $0) }
+    }
+
     /// Whether a consumer with this number exists.
     func hasConsumer(_ number: UInt64) -> Bool {
         let names = tree(.names)
@@ -222,6 +233,7 @@ package struct StreamGroup {
 
     /// Stores a consumer's number and times under its name.
     package func put(_ consumer: StreamConsumer, named name: ByteView) {
+        journal?.takeUnretainedValue().changed(consumer, named: name)
         let value = (consumer.number.littleEndian, consumer.seenTime.littleEndian, consumer.activeTime.littleEndian)
         withUnsafeBytes(of: value) { value in
             _ = change(.consumers) { $0.put(StreamGroup.key(name), KeyedElement(name), value: ByteView(value)) }
@@ -231,6 +243,7 @@ package struct StreamGroup {
     /// Removes a consumer and its pending entries. Returns their number, or nil if the consumer does not exist.
     package func removeConsumer(named name: ByteView) -> Int? {
         guard let consumer = consumer(named: name) else { return nil }
+        journal?.takeUnretainedValue().removed(consumer: name)
         let pending = pendingCount(of: consumer)
         forEachOwned(consumer) { id in
             let removed = change(.pending) { tree in id.withSequence { tree.remove(id.milliseconds, $0) } }
@@ -309,6 +322,7 @@ package struct StreamGroup {
 
     /// Adds or updates a pending entry. `old` is its previous value, from `pending(_:)`.
     package func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
+        journal?.takeUnretainedValue().changed(id, pending)
         let value = (pending.consumer.littleEndian, pending.deliveryTime.littleEndian, pending.deliveryCount.littleEndian)
         let put = withUnsafeBytes(of: value) { value in
             id.withSequence { sequence in
@@ -331,6 +345,7 @@ package struct StreamGroup {
             }
         }
         if let consumer { removeOwnership(id, consumer) }
+        if removed { journal?.takeUnretainedValue().removed(pending: id) }
         check(removed == (consumer != nil), "a pending entry has a consumer")
         return removed
     }
@@ -339,6 +354,7 @@ package struct StreamGroup {
     package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only an existing pending entry is removed")
+        journal?.takeUnretainedValue().removed(pending: id)
         removeOwnership(id, old.consumer)
     }
 

@@ -69,6 +69,16 @@ package struct StreamGroupTree {
         return StreamGroup(page: tree.locate(rank).leaf)
     }
 
+    /// The number of groups whose names come before `name`.
+    func countBelow(_ name: ByteView) -> Int {
+        var (low, high): (Int, Int) = (0, count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if group(at: middle).name.compare(name) < 0 { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
     /// Whether both trees share the same root page.
     func isSame(as other: StreamGroupTree) -> Bool { tree?.root.start == other.tree?.root.start }
 
@@ -76,7 +86,7 @@ package struct StreamGroupTree {
 
     /// A group that is being changed, with its earlier sizes for `finish`.
     package struct Edit {
-        package let group: StreamGroup
+        package internal(set) var group: StreamGroup
         fileprivate let bytes: Int
         fileprivate let elements: Int
     }

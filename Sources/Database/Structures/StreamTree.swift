@@ -68,6 +68,20 @@ package struct StreamTree {
         return (StreamNode(page: page), before)
     }
 
+    /// The node that contains `id` or would contain it.
+    func node(near id: StreamID) -> StreamNode { seek(id).node }
+
+    /// The first node whose base is `id` or greater.
+    func firstNode(from id: StreamID) -> StreamNode? {
+        if count == 0 { return nil }
+        let (node, before): (StreamNode, Int) = seek(id)
+        if node.base >= id { return node }
+        return before + node.count == count ? nil : StreamNode(page: tree.locate(before + node.count).leaf)
+    }
+
+    /// The last ID in any node, tombstones included.
+    var lastStoredID: StreamID? { count == 0 ? nil : node(near: .last).lastID }
+
     /// The entry with this ID, if it exists; valid until the next change.
     package func find(_ id: StreamID) -> StreamEntry? { count == 0 ? nil : seek(id).node.find(id) }
 

@@ -87,7 +87,7 @@ package enum InternalCommand: UInt8, Sendable {
     case shardRequest = 200
     /// A message about slots or shards (`ShardMessage`).
     case shardMessage = 201
-    /// Continues a move. Arguments: its id, and the visits and bytes of a `MoveBudget`.
+    /// Continues a move. Arguments: its id, and the numbers of a `MoveBudget`. Its third exists since cluster version 6.
     case moveStep = 202
     /// The sender has all bounced commands of a connection back. Argument: its id.
     case clientResumed = 203
@@ -163,9 +163,10 @@ extension StateMachine {
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]))
-        case .moveStep where numbers.count == 3:
+        case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .sixth:
             var budget: MoveBudget = MoveBudget()
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
+            budget.wholeBytesMax = numbers.count == 4 ? Int(min(numbers[3], 16 << 20)) : nil
             shard?.moves.step(of: numbers[0], budget)
         case .claimDelivery where numbers.count == 2:
             execution.deliveries.claimed(by: client(numbers[1]), execution.isPendingDelivery(numbers[0], to: client(numbers[1])))

@@ -52,6 +52,10 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case changedKey = 28
     /// A connection whose commands are sent back to its node.
     case bouncedClient = 29
+    /// A key that a move sends in fragments. Since cluster version 6, like the next case.
+    case largeKey = 34
+    /// What the target of a move keeps about such a key until the seal.
+    case arrivingKey = 35
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -76,6 +76,8 @@ enum SystemTables {
         SlotMoveSystemTable.self,
         ChangedKeySystemTable.self,
         BouncedClientSystemTable.self,
+        LargeKeySystemTable.self,
+        ArrivingKeySystemTable.self,
     ]
 
     /// The table of a kind.

@@ -64,6 +64,8 @@ struct MovePacer {
         let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)
         interval = min(elapsed, Nanoseconds(interval.rawValue + interval.rawValue / 32))
         var budget: MoveBudget = limit
+        // These keys are busy. Once one has gone in fragments, only its changes follow.
+        if move.phase == .catchingUp { budget.wholeBytesMax = limit.wholeBytesMax.map { $0 / 16 } }
         // The later phases must outrun the clients' writes.
         if move.phase != .copying && move.phase != .cleaning { return budget }
         let perKey: UInt64 = move.phase == .copying ? MovePacer.copyingNanoseconds : MovePacer.cleaningNanoseconds

@@ -26,7 +26,11 @@ final class SlotMover: NodeComponent {
             proposer.propose(words: ShardRequest.abort(id: move.id, reason: reason).words)
         } else {
             let budget: MoveBudget = pacer.step(move, now: context.now.instant)
-            proposer.propose(.moveStep, move.id, UInt64(budget.visits), UInt64(budget.bytes))
+            var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
+            if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .fifth >= .sixth {
+                numbers.append(UInt64(wholeBytes))
+            }
+            proposer.propose(.moveStep, numbers)
         }
         lastProposal = proposer.lastNumber
     }
@@ -37,8 +41,15 @@ final class SlotMover: NodeComponent {
         else { return .never }
         let move: SlotMove = shard.moves.move
         if obstacle(to: move) != nil { return context.now.instant }
+        // A step that doesn't know the target's version would send a large key in one piece.
+        if move.isOutgoing && commonVersion(with: move.peer) == nil { return .never }
         let applied: UInt64 = max(shard.outboxes[move.peer].acknowledged, forwarder[move.peer]?.appliedMessages ?? 0)
         return pacer.nextStep(of: move, applied: applied, now: context.now.instant)
+    }
+
+    /// The cluster version that both shards have; nil while the other has no known leader.
+    private func commonVersion(with shard: ShardID) -> ClusterVersion? {
+        forwarder[shard]?.leaderStatus.map { min($0.role.clusterVersion, replica.machine.clusterVersion) }
     }
 
     /// A shard never refuses a message, so the source must stop when the target's disk is full.

@@ -180,6 +180,7 @@ final class ShardDirectory: NodeComponent {
         let execution: Execution = replica.machine.execution
         current.isOutOfMemory = execution.budget.maxmemoryRemaining <= 0 && execution.memory.policy == .noEviction
         current.isBusy = scripts.isOverdue
+        current.clusterVersion = execution.clusterVersion
         return current
     }
 
@@ -189,7 +190,6 @@ final class ShardDirectory: NodeComponent {
         status.shardCount = replica.machine.shard?.record.initialCount ?? 0
         (status.resources, status.stateBytes) = (links.ownResources, replica.machine.usedMemory)
         if !role.leads { return status }
-        status.clusterVersion = replica.machine.clusterVersion
         status.workBytes = replica.machine.execution.budget.workBytes
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
         let index: LogIndex = replica.raft.commitIndex

@@ -13,7 +13,7 @@ package struct ShardStatus: Equatable {
         /// `ShardRecord.identity`; 0 while it is unknown.
         var identity: UInt64 = 0
         var status: ShardRecord.Status = .member
-        /// Only a leader reports these five.
+        /// Only a leader reports these six.
         var settingsVersion: UInt64 = 0
         var refusedWrites: RefusedWrites = .nothing
         /// The data has reached `maxmemory`, and the policy is not to evict.
@@ -22,6 +22,8 @@ package struct ShardStatus: Equatable {
         var isBusy: Bool = false
         /// The size of the shard's quorum, less one: a committed entry is on at least this many replicas.
         var quorumReplicas: Int = 0
+        /// It is sent from version 6 on.
+        var clusterVersion: ClusterVersion = .fifth
     }
 
     /// The node's own memory and disk. Nodes of several shards may share a machine.
@@ -48,8 +50,6 @@ package struct ShardStatus: Equatable {
     var stateBytes: Int = 0
     /// `MemoryBudget.workBytes`.
     var workBytes: Int = MemoryBudget.unlimited
-    /// Only a leader reports it, and only from version 6.
-    var clusterVersion: ClusterVersion = .fifth
     /// The error for refused writes.
     var diskError: String = ""
     /// Only a leader reports them.
@@ -69,13 +69,13 @@ package struct ShardStatus: Equatable {
             let stateBytes = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
             let status = reader.integer(UInt8.self).flatMap(ShardRecord.Status.init)
         else { return nil }
-        clusterVersion = max(.fifth, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
         (self.stateBytes, self.seed) = (Int(clamping: stateBytes), seed)
         resources = Resources(memoryPool: pool, replyBytes: Int(clamping: replyBytes), disk: disk)
         role = Role(
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity, status: status,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
+        role.clusterVersion = max(.fifth, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
@@ -103,7 +103,7 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: stateBytes))
         output.append(integer: seed)
         output.append(byte: role.status.rawValue)
-        if clusterVersion >= .sixth { output.append(byte: clusterVersion.rawValue) }
+        if role.clusterVersion >= .sixth { output.append(byte: role.clusterVersion.rawValue) }
     }
 }
 

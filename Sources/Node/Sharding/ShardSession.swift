@@ -94,7 +94,7 @@ final class ShardSession: DeliveryHost {
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
     /// Whether the shard's log may hold the mark for CLIENT NO-TOUCH.
-    var knowsNoTouch: Bool { leaderStatus?.clusterVersion ?? .fifth >= .sixth }
+    var knowsNoTouch: Bool { leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
     var isRefusingCommands: Bool { unavailableSince.map { context.now.instant - $0 >= context.options.noLeaderGrace } ?? false }

@@ -94,6 +94,15 @@ import Testing
         cluster.run(milliseconds: 100)
     }
 
+    @Test func leaderSendsALargeKeyInFragments() throws {
+        let cluster = try MiniCluster.serving(shards: 3)
+        let source = try #require(cluster.machines[2].node?.machine.shard)
+        #expect(cluster.call("SETRANGE a 2000000 x", on: 2) == ":2000001")
+        move(cluster, from: 2, to: 1)
+        #expect(cluster.call("GETRANGE a -1 -1", "STRLEN a", on: 1) == "x :2000001" && source.moves.move.failure == "")
+        #expect(source.outboxes[ShardID(1)].last > 8)
+    }
+
     @Test func namedSubscriberResumesAtTheNewOwner() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let first = cluster.client(on: 2, to: .cluster)

@@ -33,11 +33,13 @@ extension HashValue {
         expiryTimes.setReaderTime(at: now)
         expiryTimes.set(field, to: expiryTime)
         self.expiryTimes = expiryTimes
+        journal?.changed(member: field, seed: seed)
     }
 
     /// Removes a field's TTL; false if it had none.
     package func removeExpiry(ofField field: ByteView) -> Bool {
         guard let expiryTimes, expiryTimes.remove(field) else { return false }
+        journal?.changed(member: field, seed: expiryTimes.seed)
         if expiryTimes.count == 0 { self.expiryTimes = nil }
         return true
     }

@@ -247,6 +247,7 @@ import Base
     }
 
     private func setInTable(_ field: ByteView, _ value: ByteView, _ seed: UInt64) -> Bool {
+        journal?.changed(member: field, seed: seed)
         var table = ByteStringTable(root: page, seed: seed)
         let put = table.put(field, value: value)
         page = table.root
@@ -281,6 +282,7 @@ import Base
         }
         var table = ByteStringTable(root: page, seed: seed)
         guard let valueBytes = table.removeValue(field) else { return false }
+        journal?.changed(member: field, seed: seed)
         tableBytes -= HashValue.entryBytes(field.count, valueBytes)
         page = table.root
         return true

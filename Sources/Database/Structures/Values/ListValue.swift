@@ -171,6 +171,7 @@ import Base
         if isPacked || page.level > 1 || count == 0 { return }
         let limit = ListChunkLimit(limits)
         if limit.isExceeded(bytes: (chunkedBytes + PackedList.frameBytes) * 2, count: count * 2) { return }
+        exchange(&journal, with: nil)?.giveUp()
         var list = PackedList(capacity: chunkedBytes)
         let node = CountedNode(page: page)
         for index in 0..<node.count { list.append(contentsOf: PackedList(page: node.child(index))) }
@@ -190,6 +191,7 @@ import Base
         } else {
             var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
             list.insert(element, at: index)
+            journal?.inserted(element, at: index)
             chunkedBytes += PackedEntry.totalBytes(element)
             page = list.root
         }
@@ -209,6 +211,7 @@ import Base
         let list = ChunkedList(root: page, limit: ListChunkLimit(limits))
         if list.pushInPlace(element, bodyBytes: body, atHead: end == .head) {
             chunkedBytes += body + PackedEntry.backBytes(body)
+            journal?.inserted(element, at: end == .head ? 0 : count - 1)
         } else {
             insert(element, at: end == .head ? 0 : count, limits: limits)
         }
@@ -225,6 +228,7 @@ import Base
             chunkedBytes += PackedEntry.totalBytes(element) - PackedEntry.totalBytes(self.element(at: index))
             var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
             list.set(index, to: element)
+            journal?.replaced(index, by: element)
             page = list.root
         }
     }
@@ -247,6 +251,7 @@ import Base
             return true
         }
         chunkedBytes -= bytes
+        journal?.removed(from: index, count: elements)
         var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
         list.remove(from: index, count: elements)
         page = list.root

@@ -199,6 +199,7 @@ import Base
         let put = table.put(member, replacing: false)
         page = table.root
         if put != .inserted { return false }
+        journal?.changed(member: member, seed: seed)
         tableBytes += SetValue.entryBytes(member.count)
         return true
     }
@@ -267,6 +268,7 @@ import Base
             let removed = member.withBytes { table.remove($0) }
             page = table.root
             if removed { tableBytes -= SetValue.entryBytes(member.byteCount) }
+            if removed, let journal { member.withBytes { journal.changed(member: $0, seed: seed) } }
             return removed
         }
     }
@@ -291,6 +293,7 @@ import Base
             var tree = KeyedTree(root: page)
             let (leaf, index) = tree.entry(at: rank)
             tableBytes -= SetValue.entryBytes(leaf.member(index).count)
+            journal?.changed(member: leaf.member(index), at: leaf.key(index))
             tree.remove(fromRank: rank)
             page = tree.root
         }
@@ -298,6 +301,7 @@ import Base
 
     /// Converts to an integer set if all members are integers and their count is within the limit.
     package func convertToIntegersIfPossible(limits: CollectionLimits) {
+        check(journal == nil, "only a new set becomes an integer set")
         if encoding == .intset || count > min(limits.setIntegers, 1 << 30) { return }
         var set = IntegerSet()
         var isPossible = true

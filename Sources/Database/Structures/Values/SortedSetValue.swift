@@ -332,6 +332,7 @@ import Base
     }
 
     private func putInTable(_ member: ByteView, _ score: Double, _ old: Double?, _ seed: UInt64) {
+        journal?.changed(member: member, seed: seed)
         var table = self.table(seed: seed)
         if let old {
             table.update(member, from: old, to: score)
@@ -387,6 +388,7 @@ import Base
     /// Removes a member. Returns false if it does not exist or, in a table with `hasFirstScore`, if its score is not the lowest.
     package func remove(_ member: ByteView, seed: UInt64, hasFirstScore: Bool = false) -> Bool {
         if !isPacked {
+            journal?.changed(member: member, seed: seed)
             var table = self.table(seed: seed)
             let removed = table.remove(member, hasFirstScore: hasFirstScore)
             if removed { indexBytes -= SortedSetValue.entryBytes(member.count) }
@@ -412,6 +414,7 @@ import Base
             var table = self.table(seed: seed)
             forEach(from: rank, limit: members) { member, _ in
                 indexBytes -= SortedSetValue.entryBytes(member.bytes.count)
+                journal?.changed(member: member.bytes, seed: seed)
                 return true
             }
             table.remove(fromRank: rank, count: members)

@@ -111,6 +111,7 @@ import RESP
     package func append(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, limits: CollectionLimits) {
         check(id > position.lastID, "IDs grow")
         entries.append(id, arguments, from: first, limits: limits)
+        journal?.appended(id, arguments, from: first, to: entries)
         position.entriesAdded &+= 1
         position.lastID = id
         if count == 1 { position.firstID = id }
@@ -118,9 +119,15 @@ import RESP
 
     /// Removes an entry; false if it does not exist.
     package func remove(_ id: StreamID) -> Bool {
-        if !entries.remove(id) { return false }
+        if !removeEntry(id) { return false }
         position.maxDeletedID = max(position.maxDeletedID, id)
         if id == position.firstID || count == 0 { position.firstID = entries.firstID ?? .zero }
+        return true
+    }
+
+    private func removeEntry(_ id: StreamID) -> Bool {
+        if !entries.remove(id) { return false }
+        journal?.removed(id, from: entries)
         return true
     }
 
@@ -128,6 +135,7 @@ import RESP
     package func trim(_ goal: StreamTree.TrimGoal, isApproximate: Bool, limit: Int) -> Int {
         let removed = entries.trim(goal, isApproximate: isApproximate, limit: limit)
         if removed > 0 { position.firstID = entries.firstID ?? .zero }
+        if removed > 0 { journal?.trimmed(removed, from: entries) }
         return removed
     }
 
@@ -150,7 +158,7 @@ import RESP
                 case .count(let kept): if count <= kept { break nodes }
                 case .from(let first): if id >= first { break nodes }
                 }
-                if allows(id) && entries.remove(id) { removed += 1 } else { skipped += 1 }
+                if allows(id) && removeEntry(id) { removed += 1 } else { skipped += 1 }
             }
         }
         if removed > 0 { findFirst() }
@@ -171,11 +179,18 @@ import RESP
 
     /// Opens the group `name` for changing, until `finish`; nil if it does not exist.
     @inline(__always)
-    package func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
+    package func edit(_ name: ByteView) -> StreamGroupTree.Edit? {
+        guard var edit = groups.edit(name) else { return nil }
+        if let journal, journal.select(edit.group) { edit.group.journal = .passUnretained(journal) }
+        return edit
+    }
 
     /// Completes the change that `edit` began.
     @inline(__always)
-    package func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
+    package func finish(_ edit: StreamGroupTree.Edit) {
+        groups.finish(edit)
+        journal?.select(edit.group)
+    }
 
     /// Removes an entry from a group's pending entries; false if it is not pending there.
     package func acknowledge(_ id: StreamID, inGroup name: ByteView) -> Bool {
@@ -189,12 +204,18 @@ import RESP
     @discardableResult
     package func addGroup(_ name: ByteView, lastID: StreamID, entriesRead: Int64) -> Bool {
         if groups.find(name) != nil { return false }
-        groups.insert(StreamGroup(name: name, lastID: lastID, entriesRead: entriesRead))
+        let group: StreamGroup = StreamGroup(name: name, lastID: lastID, entriesRead: entriesRead)
+        groups.insert(group)
+        journal?.select(group)
         return true
     }
 
     /// Removes a group; returns a value to be freed, nil if there was no such group.
-    package func removeGroup(_ name: ByteView) -> StreamValue? { groups.remove(name).map { StreamValue(remains: $0) } }
+    package func removeGroup(_ name: ByteView) -> StreamValue? {
+        guard let group = groups.remove(name) else { return nil }
+        journal?.removed(group: name)
+        return StreamValue(remains: group)
+    }
 
     /// Whether XDEL removed `id` or a later entry, which makes counting from there unreliable.
     func hasTombstone(from id: StreamID) -> Bool {

@@ -1,0 +1,179 @@
+import Base
+import RESP
+
+/// Follows one large key in the source of a move. The value reports each change, and the journal keeps those that concern the part
+/// that has been sent. It holds no edits between log entries, so only its cursor is replicated state.
+final class EditJournal {
+    /// The journals whose keys have changed since edits were last sent.
+    final class Batch {
+        /// Beyond this, a key is sent again from its start.
+        static let bytesMax: Int = 4 << 20
+
+        var journals: [EditJournal] = []
+        var byteCount: Int = 0
+    }
+
+    let name: KeyName
+    var cursor: ValueCursor
+    /// Unless `cursor.isAttached`: the version that the key has if all its changes were reported.
+    var version: UInt64
+    /// It has missed a change, or its move is over.
+    private(set) var isBroken: Bool = false
+    private let batch: Batch
+    private var isInBatch: Bool = false
+    private var edits: ByteBuffer?
+    /// Whether the consumer group that is being changed is the cursor's.
+    private var isInCursorGroup: Bool = false
+
+    init(_ name: KeyName, _ cursor: ValueCursor, version: UInt64, _ batch: Batch) {
+        self.name = name
+        self.cursor = cursor
+        self.version = version
+        self.batch = batch
+    }
+
+    func noteChange() { if !isBroken && !exchange(&isInBatch, with: true) { batch.journals.append(self) } }
+
+    /// Has the key sent again from its start.
+    func giveUp() {
+        noteChange()
+        close()
+    }
+
+    func close() {
+        isBroken = true
+        edits = nil
+    }
+
+    /// Call for each journal of the batch. `drop` and `bytes` only name what has changed; the caller looks up its content.
+    func takeEdits() -> ByteBuffer? {
+        isInBatch = false
+        return exchange(&edits, with: nil)
+    }
+
+    private func admits(bytes: Int) -> Bool {
+        noteChange()
+        if isBroken || cursor.stage == .start { return false }
+        if batch.byteCount + bytes > Batch.bytesMax { giveUp() }
+        return !isBroken
+    }
+
+    private func record(_ edit: ValueEdit) {
+        if !admits(bytes: edit.payloadBytes) { return }
+        let edits: ByteBuffer = self.edits ?? ByteBuffer(capacity: 256)
+        self.edits = edits
+        batch.byteCount -= edits.count
+        edit.append(to: edits)
+        batch.byteCount += edits.count
+    }
+
+    private var isDone: Bool { cursor.stage == .done }
+
+    // MARK: strings, hashes, sets and sorted sets
+
+    func willWrite(_ range: Range<Int>) {
+        let end: Int = isDone ? range.upperBound : min(range.upperBound, Int(clamping: cursor.position))
+        if end > range.lowerBound { record(ValueEdit(.bytes, at: range.lowerBound, count: end - range.lowerBound)) }
+    }
+
+    /// A member or field is added, removed, or gets another value, score or TTL.
+    @inline(never)
+    func changed(member: ByteView, seed: UInt64) { changed(member: member, at: hash(member, seed: seed)) }
+
+    @inline(never)
+    func changed(member: ByteView, at position: UInt64) {
+        if !isDone && position > cursor.position { return }
+        if !isDone && position == cursor.position { (cursor.rank, cursor.offset) = (0, 0) }
+        record(ValueEdit(.drop, member))
+    }
+
+    // MARK: lists
+
+    /// Whether the target has the element at this index. If that is the next one, its slices begin again.
+    private func hasSent(_ index: Int) -> Bool {
+        noteChange()
+        if index == cursor.position { cursor.offset = 0 }
+        return isDone || index < cursor.position
+    }
+
+    @inline(never)
+    func inserted(_ element: PackedElement, at index: Int) {
+        if !hasSent(index) { return }
+        if !isDone { cursor.position &+= 1 }
+        element.withBytes { record(ValueEdit(.insert, at: index, $0)) }
+    }
+
+    @inline(never)
+    func replaced(_ index: Int, by element: PackedElement) {
+        if hasSent(index) { element.withBytes { record(ValueEdit(.replace, at: index, $0)) } }
+    }
+
+    @inline(never)
+    func removed(from index: Int, count: Int) {
+        if !hasSent(index) { return }
+        let sent: Int = isDone ? count : min(count, Int(clamping: cursor.position) - index)
+        if sent < count { cursor.offset = 0 }
+        if !isDone { cursor.position -= UInt64(sent) }
+        record(ValueEdit(.cut, at: index, count: sent))
+    }
+
+    // MARK: streams
+
+    /// Whether the target has this node. If it is the next one, its slices begin again.
+    @discardableResult
+    private func hasSent(_ node: StreamNode) -> Bool {
+        noteChange()
+        if node.base == cursor.id { cursor.offset = 0 }
+        return cursor.stage != .elements || node.base < cursor.id
+    }
+
+    @inline(never)
+    func appended(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, to entries: StreamTree) {
+        let (node, words): (StreamNode, Range<Int>) = (entries.node(near: id), first..<arguments.count)
+        guard hasSent(node), admits(bytes: words.reduce(0) { $0 + arguments[$1].count }) else { return }
+        let stored: [UInt8] = ByteBuffer.bytes { stored in
+            StoredArguments.append(count: words.count, to: stored)
+            for index in words { StoredArguments.append(arguments[index], to: stored) }
+        }
+        stored.withView { record(ValueEdit(.entry, id: id, node.base == id ? 1 : 0, bytes: $0)) }
+    }
+
+    // The target ignores the removal of what it does not have yet.
+
+    @inline(never)
+    func removed(_ id: StreamID, from entries: StreamTree) {
+        hasSent(entries.node(near: id))
+        record(ValueEdit(.dropEntry, id: id))
+    }
+
+    @inline(never)
+    func trimmed(_ count: Int, from entries: StreamTree) {
+        hasSent(entries.node(near: .zero))
+        record(ValueEdit(.cut, at: 0, count: count))
+    }
+
+    func removed(group name: ByteView) { record(ValueEdit(.dropGroup, name)) }
+    func removed(consumer name: ByteView) { record(ValueEdit(.dropConsumer, name)) }
+    func removed(pending id: StreamID) { record(ValueEdit(.dropPending, id: id)) }
+
+    /// Call before and after changing a group. Returns false if the target does not have it yet.
+    @inline(never) @discardableResult
+    func select(_ group: StreamGroup) -> Bool {
+        if cursor.stage == .start || cursor.stage == .elements { return false }
+        let order: Int = isDone ? -1 : cursor.group.withView { group.name.compare($0) }
+        if order > 0 { return false }
+        isInCursorGroup = order == 0
+        record(ValueEdit(group))
+        return true
+    }
+
+    func changed(_ consumer: StreamConsumer, named name: ByteView) {
+        if isInCursorGroup && cursor.stage == .consumers && consumer.number >= cursor.position { return }
+        record(ValueEdit(consumer, named: name))
+    }
+
+    func changed(_ id: StreamID, _ pending: StreamPending) {
+        if isInCursorGroup && (cursor.stage == .consumers || id >= cursor.id) { return }
+        record(ValueEdit(id, pending))
+    }
+}
