@@ -29,16 +29,24 @@ extension ByteBuffer {
 
     /// Frees the capacity that the readable bytes don't need.
     package func shrink() {
-        let (kept, needed) = (count, max(count, 1 << 12))
-        if capacity <= 2 * needed { return }
-        let fresh = UnsafeMutableRawPointer.allocate(byteCount: needed, alignment: state.pointee.alignment)
-        fresh.copyMemory(from: storage + head, byteCount: kept)
-        storage.deallocate()
-        (storage, capacity, head, tail) = (fresh, needed, 0, kept)
+        let needed: Int = max(count, 1 << 12, state.pointee.unchargedBytes)
+        if capacity > 2 * needed { state.pointee.reallocate(capacity: needed) }
     }
+
+    /// From now on, the capacity beyond the initial one is charged to this account.
+    package func charge(to account: MemoryAccount) {
+        state.pointee.charge?.release()
+        state.pointee.charge = .passRetained(MemoryCharge(to: account, bytes: max(0, capacity - state.pointee.unchargedBytes)))
+    }
+
+    package var chargedBytes: Int { state.pointee.charge?.takeUnretainedValue().bytes ?? 0 }
 }
 
 extension ByteBuffer.End {
+    /// Allows `bytes` more than the limit, if one is set.
+    @inlinable @inline(__always)
+    package func raiseLimit(by bytes: Int) { if state.pointee.limit != .max { state.pointee.limit += bytes } }
+
     /// Whether appending `bytes` more stays within the limit. If not, the limit counts as exceeded and the caller must append
     /// nothing. Call it before an append of unbounded size, and before relying on an earlier offset.
     @inlinable @inline(__always)

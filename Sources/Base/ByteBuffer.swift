@@ -26,6 +26,9 @@ package final class ByteBuffer {
         @usableFromInline var hasOverflowed: Bool = false
         /// Alignment of the allocation in bytes (4096 for direct disk I/O).
         @usableFromInline let alignment: Int
+        /// Holds the capacity beyond `unchargedBytes`; nil without an account. The buffer keeps it alive.
+        var charge: Unmanaged<MemoryCharge>?
+        var unchargedBytes: Int = 0
 
         init(storage: UnsafeMutableRawPointer, capacity: Int, alignment: Int) {
             self.storage = storage
@@ -49,15 +52,28 @@ package final class ByteBuffer {
             } else {
                 var larger = capacity * 2
                 while larger - used < count { larger *= 2 }
-                if limit < larger { larger = min(larger, max(used + count, limitStart + limit + ByteBuffer.limitSlack)) }
-                let fresh = UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: alignment)
-                fresh.copyMemory(from: storage + head, byteCount: used)
-                storage.deallocate()
-                storage = fresh
-                capacity = larger
+                // Less than doubling if memory is short, but still by a factor, so that appends take linear time.
+                let share: Int = charge?._withUnsafeGuaranteedRef { $0.account.shareBytes } ?? .max
+                if min(limit, share) < larger {
+                    let allowed: Int = limit <= share ? limitStart + limit + ByteBuffer.limitSlack : used + share
+                    larger = min(larger, max(used + max(count, used / 4), allowed))
+                }
+                return reallocate(capacity: larger)
             }
             head = 0
             tail = used
+        }
+
+        /// Moves the readable bytes to the front of a new allocation.
+        mutating func reallocate(capacity: Int) {
+            let fresh: UnsafeMutableRawPointer = .allocate(byteCount: capacity, alignment: alignment)
+            fresh.copyMemory(from: storage + head, byteCount: tail - head)
+            storage.deallocate()
+            storage = fresh
+            self.capacity = capacity
+            tail -= head
+            head = 0
+            charge?.takeUnretainedValue().bytes = max(0, capacity - unchargedBytes)
         }
     }
 
@@ -95,9 +111,11 @@ package final class ByteBuffer {
         state = .allocate(capacity: 1)
         let storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: alignment)
         state.initialize(to: State(storage: storage, capacity: capacity, alignment: alignment))
+        state.pointee.unchargedBytes = capacity
     }
 
     deinit {
+        state.pointee.charge?.release()
         storage.deallocate()
         state.deallocate()
     }
@@ -137,11 +155,7 @@ package final class ByteBuffer {
     package func removeAll(keeping: Int = 1 << 16) {
         head = 0
         tail = 0
-        if capacity > keeping {
-            storage.deallocate()
-            capacity = max(keeping, 16)
-            storage = .allocate(byteCount: capacity, alignment: state.pointee.alignment)
-        }
+        if capacity > keeping { state.pointee.reallocate(capacity: max(keeping, 16)) }
     }
 
     /// Returns space for at least `count` more bytes. Call `commit` with the number of bytes written.

@@ -140,7 +140,7 @@ final class NodeComponents {
             subscribers, blocked, bounced, channels, deliveries, misses, writes, scripts, raft, snapshots, tracker)
         transactions = Transactions(
             context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes, sharding.router)
-        memory = MemoryManager(context, transport, replica, proposer, clients, transactions, sharding)
+        memory = MemoryManager(context, transport, replica, proposer, clients, sharding)
         rdbDownloads = RDBDownloads(context, replica, clients, recorder, memory)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(
@@ -173,7 +173,7 @@ final class NodeComponents {
             authenticator, admission, busyScript, httpFilter, transactions, writes, readServer, local,
             ShortPath(context, replica, readIndex, scripts, space, monitors, pause, writes, readServer), sharding.router)
         connections = ConnectionEvents(
-            context, clients, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
+            context, clients, gate, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
         keepalives = Keepalives(
             context, transport, replica, time, rejoin, space, placement, upgrader, digestRounds, absentNodes, recorder, view)
         handshake = Handshake(context, disk, transport, replica, proposer, rejoin, membership, keepalives, snapshots)

@@ -14,6 +14,8 @@ final class NodeContext {
     let topology: Topology
     let driverStatistics: DriverStatistics = DriverStatistics()
     let payloads: PayloadPool
+    /// `MemoryManager` sets its limit.
+    let account: MemoryAccount = MemoryAccount()
 
     /// The time of the current event. Its wall time is the cluster's (`ClusterTime`).
     var now: Now

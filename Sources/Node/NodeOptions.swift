@@ -130,7 +130,10 @@ package struct NodeLimits: Sendable {
     package var entryBytesMax = 4 << 20
     /// From this size on, the log and the links use an entry's payload in place. They copy smaller ones.
     package var sharedPayloadBytesMin: Int = 8 << 10
-    /// Replies and messages that nodes of other shards have not confirmed (`GuestFeeds`). Above this, the oldest are dropped.
+    /// The `MemoryAccount` of a state that replays the log, at start-up or in a check.
+    package var replayBufferBytesMax: Int = MemoryAccount.unlimited
+    /// Replies and messages that nodes of other shards have not confirmed (`GuestFeeds`). Above this, the oldest are dropped unless
+    /// the node's `MemoryAccount` has room for them.
     package var feedBytesMax: Int = GuestFeeds.defaultBytesMax
     /// The keys tracked for client-side caching (CLIENT TRACKING). Above this, the oldest are invalidated.
     package var trackedKeyBytesMax = 256 << 20

@@ -20,7 +20,8 @@ package struct MemoryLimits: Sendable {
     /// The names of a cgroup's files.
     private struct Controller: Sendable {
         var directory: String
-        var limit: String
+        /// The lowest of these applies. Above `memory.high` the kernel throttles a process until it misses its heartbeats.
+        var limits: [String]
         var usage: String
         /// The lines of memory.stat that count the page cache, which the kernel reclaims before it kills a process.
         var cache: [String]
@@ -49,12 +50,12 @@ package struct MemoryLimits: Sendable {
                 let controller: Controller =
                     fields[1].isEmpty
                     ? Controller(
-                        directory: root + "/sys/fs/cgroup" + tail, limit: "memory.max", usage: "memory.current",
+                        directory: root + "/sys/fs/cgroup" + tail, limits: ["memory.max", "memory.high"], usage: "memory.current",
                         cache: ["inactive_file", "active_file"])
                     : Controller(
-                        directory: root + "/sys/fs/cgroup/memory" + tail, limit: "memory.limit_in_bytes",
+                        directory: root + "/sys/fs/cgroup/memory" + tail, limits: ["memory.limit_in_bytes"],
                         usage: "memory.usage_in_bytes", cache: ["total_inactive_file", "total_active_file"])
-                if access("\(controller.directory)/\(controller.limit)", R_OK) == 0 { controllers.append(controller) }
+                if access("\(controller.directory)/\(controller.limits[0])", R_OK) == 0 { controllers.append(controller) }
             }
         }
     }
@@ -90,7 +91,9 @@ package struct MemoryLimits: Sendable {
             readSystemFile("\(controller.directory)/\(name)").flatMap { Int($0.prefix { $0 != "\n" }) }
         }
         // For "no limit", cgroup v2 reports "max" and cgroup v1 reports a number near 2^63.
-        guard let limit = number(controller.limit), limit < 1 << 60, let usage = number(controller.usage) else { return nil }
+        guard let limit = controller.limits.compactMap(number).min(), limit < 1 << 60, let usage = number(controller.usage) else {
+            return nil
+        }
         let statistics: String? = readSystemFile("\(controller.directory)/memory.stat")
         let cache: Int = controller.cache.reduce(0) { $0 + (MemoryLimits.field($1, statistics) ?? 0) }
         return limit - max(0, usage - cache)

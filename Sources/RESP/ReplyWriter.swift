@@ -44,6 +44,12 @@ package struct ReplyWriter {
         discards = false
     }
 
+    /// Allows `bytes` more than the buffer's growth limit (`ByteBuffer.limitGrowth`).
+    package func raiseLimit(by bytes: Int) { if !discards { buffer.raiseLimit(by: bytes) } }
+
+    /// Whether everything written since the buffer's growth limit was set is still there.
+    package var isWithinLimit: Bool { buffer.admits(0) }
+
     // MARK: strings and errors
 
     /// `+OK`.

@@ -268,6 +268,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         var sample = MemorySample()
         (sample.residentBytes, sample.pool) = (measured.residentBytes, measured.pool)
         (sample.privateFreeBytes, sample.sharedFreeBytes) = (measured.privateFreeBytes, measured.sharedFreeBytes)
+        if let limit = measured.limitBytes, measured.residentBytes > limit / 4 {
+            sample.reusableBytes = FreeHeap.reusableBytes(memoryLimit: limit)
+        }
         deliver(.memory(sample))
     }
 

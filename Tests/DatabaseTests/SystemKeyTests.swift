@@ -109,6 +109,8 @@ import Testing
         execution.storeLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
         execution.setImportState(execution.importState)
+        clients.tell(.clusterVersion, 6)
+        clients.tell(.replyAllowance, 1 << 20)
         // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
         var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
         // These exist only while several shards work together. The tests of transactions and moves corrupt them.

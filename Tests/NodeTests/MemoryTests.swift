@@ -401,9 +401,26 @@ import Testing
         var gauge = MemoryGauge()
         #expect(available(&gauge, resident: 800, data: 700) == 0)
         #expect(available(&gauge, resident: 800, data: 200) == 250)
-        #expect(available(&gauge, resident: 900, data: 300) == 150)
+        #expect(available(&gauge, resident: 800, data: 300) == 200)
         #expect(available(&gauge, resident: 350, data: 300) == 450)
         #expect(available(&gauge, resident: 1200, data: 0) > 0, "an empty node accepts writes, however large it has grown")
+    }
+
+    /// Small values were deleted, and the larger ones that replace them don't fit into their gaps.
+    @Test(arguments: [600, 800]) func gapsThatAreNotReusedStopWritesWithinTheLimit(filled: Int) {
+        var gauge = MemoryGauge()
+        var (resident, data) = (filled, filled)
+        _ = available(&gauge, resident: resident, data: data)
+        data /= 10
+        for _ in 0..<100 {
+            _ = available(&gauge, resident: resident, data: data)
+            let growth = max(0, gauge.report.growthBytes(data: data))
+            (resident, data) = (resident + growth, data + growth)
+        }
+        #expect(resident > filled && resident <= 900)
+        data /= 2
+        _ = available(&gauge, resident: resident, data: data)
+        #expect(gauge.report.growthBytes(data: data) > 0, "writes resume after a delete")
     }
 
     @Test func nodesOnOneMachineSplitItsMemory() {

@@ -30,6 +30,15 @@ import Testing
         #expect(try measured.pool != measure([:]).pool)
     }
 
+    @Test(arguments: [("max", "3000", 2000), ("5000", "3000", 2000), ("2500", "3000", 1500), ("5000", "max", 4000)])
+    func theLowerOfACgroupsTwoLimitsApplies(max: String, high: String, free: Int) throws {
+        let measured = try measure([
+            "proc/self/cgroup": "0::/unit\n", "sys/fs/cgroup/unit/memory.max": max + "\n",
+            "sys/fs/cgroup/unit/memory.high": high + "\n", "sys/fs/cgroup/unit/memory.current": "1000\n",
+        ])
+        #expect(measured.sharedFreeBytes == free)
+    }
+
     @Test func cgroupVersion1IsFoundAtTheTopOfAContainersMount() throws {
         let measured = try measure([
             "proc/self/cgroup": "5:cpu,cpuacct:/docker/x\n4:memory:/docker/x\n",

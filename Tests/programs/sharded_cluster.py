@@ -31,13 +31,15 @@ class Shards(Servers):
     def __init__(self, work: str, binaries: str, port: int) -> None:
         super().__init__(None, work, [node for shard in SHARDS for node in self.members(shard)])
         self.binaries, self.port = binaries, port
+        # A command that runs kvctl, and so the nodes that it starts.
+        self.wrapper: list[str] = []
 
     @staticmethod
     def members(shard: int) -> list[int]:
         return [10_000 * shard + number for number in (1, 2, 3)]
 
     def kvctl(self, *words: object, codes: tuple[int, ...] = (0,)) -> str:
-        done = subprocess.run([os.path.join(self.binaries, "kvctl"), "--data", self.work, *map(str, words)],
+        done = subprocess.run([*self.wrapper, os.path.join(self.binaries, "kvctl"), "--data", self.work, *map(str, words)],
                               capture_output=True, text=True, timeout=2 * SECONDS_MAX, check=False)
         if done.returncode not in codes:
             raise RuntimeError(f"kvctl {' '.join(map(str, words))}: {done.stderr or done.stdout}")

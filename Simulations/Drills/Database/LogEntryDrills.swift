@@ -85,11 +85,6 @@ final class LogEntryDrills: StoredDataDrill, DrillSuite {
         ])
         replay.state.resetSessions()
         try require(replay.apply(batch(3, 1, 1...1)), equals: ":11", "an earlier incarnation after a restore")
-        var isPlain: [Bool] = []
-        replay.run(["SET k v", "GET k", "NOSUCH", "XAUTOCLAIM s g c 0 0"]) {
-            isPlain.append(replay.state.isPlainWrite)
-        }
-        try require(isPlain, equals: [true, false, false, false], "the writes whose reply needs no limit")
     }
 
     /// A large command executes with its last fragment, also across a state file, and never if a fragment does not fit.

@@ -30,7 +30,7 @@ extension HashCommands {
         if case .wrongType = found { return }
         guard let fields = fields(execution, at: 2, fieldCountError) else { return }
         var isChanged: Bool = false
-        replyValues(of: fields, in: found, execution) { hash, field in
+        replyValues(of: fields, in: found, removes: true, execution) { hash, field in
             if hash.remove(field, seed: execution.seed) { isChanged = true }
         }
         guard isChanged, case .value(let hash) = found else { return }
@@ -44,7 +44,8 @@ extension HashCommands {
         if case .wrongType = found { return }
         guard let options = HashFieldOptions(execution, isSet: false) else { return }
         var event: StaticString?
-        replyValues(of: options.fields, in: found, execution) { hash, field in
+        let removes: Bool = if case .at(let time)? = options.expiry { time <= execution.expiryCutoff } else { false }
+        replyValues(of: options.fields, in: found, removes: removes, execution) { hash, field in
             switch options.expiry ?? .keep {
             case .keep: break
             case .remove: if hash.removeExpiry(ofField: field) { event = "hpersist" }
@@ -63,8 +64,15 @@ extension HashCommands {
 
     /// Replies with the values of the fields, and calls `change` for each existing field after its value was written.
     private static func replyValues(
-        of fields: Range<Int>, in found: Execution.Found<HashValue>, _ execution: Execution, change: (HashValue, ByteView) -> Void
+        of fields: Range<Int>, in found: Execution.Found<HashValue>, removes: Bool, _ execution: Execution,
+        change: (HashValue, ByteView) -> Void
     ) {
+        if case .value(let hash) = found {
+            let bytes: Int = fields.reduce(0) {
+                $0 + (hash.value(of: execution.arguments[$1], seed: execution.seed)?.replyBytes ?? Execution.replyOverheadBytes)
+            }
+            guard execution.admitsReply(bytes: bytes, isOnlyCopy: removes) else { return }
+        }
         execution.reply.array(fields.count)
         for index in fields {
             let field: ByteView = execution.arguments[index]

@@ -58,11 +58,13 @@ extension ListCommands {
             case .wrongType: return
             case .absent: continue
             case .value(let list):
-                execution.registerDelivery(list, 1, end, of: key)
                 let position = end == .head ? 0 : list.count - 1
+                let element: PackedElement = list.element(at: position)
+                guard execution.admitsReply(bytes: key.count + element.replyBytes, isOnlyCopy: true) else { return }
+                execution.registerDelivery(list, 1, end, of: key)
                 execution.reply.array(2)
                 execution.reply.bulk(key)
-                execution.reply.bulk(list.element(at: position))
+                execution.reply.bulk(element)
                 list.remove(from: position, limits: execution.limits)
                 notifyPop(end, key, execution)
                 return removed(list, at: key, execution)

@@ -201,6 +201,7 @@ extension ListCommands {
         }
         let index = from == .head ? 0 : list.count - 1
         let element = list.element(at: index)
+        guard execution.admitsReply(bytes: element.replyBytes, isOnlyCopy: false) else { return }
         // Copy the element, because its bytes are inside the list that is about to change.
         let copy = execution.scratch
         copy.removeAll()

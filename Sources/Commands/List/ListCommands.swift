@@ -151,7 +151,9 @@ enum ListCommands {
         let found = execution.write(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.null() }) else { return }
         let index = end == .head ? 0 : list.count - 1
-        execution.reply.bulk(list.element(at: index))
+        let element: PackedElement = list.element(at: index)
+        guard execution.admitsReply(bytes: element.replyBytes, isOnlyCopy: true) else { return }
+        execution.reply.bulk(element)
         list.remove(from: index, limits: execution.limits)
         notifyPop(end, arguments[1], execution)
         removed(list, at: arguments[1], execution)
@@ -163,7 +165,20 @@ enum ListCommands {
         let found = execution.write(ListValue.self, at: key)
         guard case .value(let list) = execution.found(found, { $0.nullArray() }) else { return }
         if wanted == 0 { return execution.reply.array(0) }
-        popAndReply(list, min(wanted, list.count), end, at: key, execution)
+        let count: Int = min(wanted, list.count)
+        if admitsPop(list, count, end, at: key, execution) { popAndReply(list, count, end, at: key, execution) }
+    }
+
+    /// Returns false after replying with `OOM`.
+    private static func admitsPop(
+        _ list: ListValue, _ count: Int, _ end: ListValue.End, at key: ByteView, _ execution: Execution
+    ) -> Bool {
+        var bytes: Int = key.count
+        list.forEach(from: end == .head ? 0 : list.count - count, limit: count) { element in
+            bytes += element.replyBytes
+            return true
+        }
+        return execution.admitsReply(bytes: bytes, isOnlyCopy: true)
     }
 
     /// Removes `count` elements from one end and replies with them in the order of removal.
@@ -230,6 +245,7 @@ enum ListCommands {
             case .absent: continue
             case .value(let list):
                 let count = min(request.count, list.count)
+                guard admitsPop(list, count, request.end, at: key, execution) else { return true }
                 if execution.command.flags.contains(.blocking) { execution.registerDelivery(list, count, request.end, of: key) }
                 execution.reply.array(2)
                 execution.reply.bulk(key)

@@ -228,7 +228,9 @@ enum SetCommands {
         let found = execution.write(SetValue.self, at: arguments[1])
         guard case .value(let set) = execution.found(found, { $0.null() }) else { return }
         let rank = execution.random.index(below: set.count)
-        execution.reply.bulk(set.member(at: rank))
+        let member: PackedElement = set.member(at: rank)
+        guard execution.admitsReply(bytes: member.replyBytes, isOnlyCopy: true) else { return }
+        execution.reply.bulk(member)
         set.remove(at: rank)
         execution.notify(.set, "spop", arguments[1])
         execution.changed(set, at: arguments[1])
@@ -241,6 +243,16 @@ enum SetCommands {
         guard case .value(let set) = execution.found(found, { $0.set(0) }) else { return }
         let reply = execution.reply
         if wanted == 0 { return reply.set(0) }
+        // Remove from the highest rank down, so that the remaining ranks stay valid.
+        let ranks: [Int] = wanted >= set.count ? [] : execution.distinctRanks(wanted, below: set.count).sorted(by: >)
+        var bytes: Int = ranks.reduce(0) { $0 + set.member(at: $1).replyBytes }
+        if wanted >= set.count {
+            set.forEach { member in
+                bytes += member.replyBytes
+                return true
+            }
+        }
+        guard execution.admitsReply(bytes: bytes, isOnlyCopy: true) else { return }
         execution.notify(.set, "spop", key)
         if wanted >= set.count {
             replyAll(set, reply)
@@ -248,8 +260,6 @@ enum SetCommands {
             return
         }
         reply.set(wanted)
-        // Remove from the highest rank down, so that the remaining ranks stay valid.
-        let ranks = execution.distinctRanks(wanted, below: set.count).sorted(by: >)
         for rank in ranks {
             reply.bulk(set.member(at: rank))
             set.remove(at: rank)

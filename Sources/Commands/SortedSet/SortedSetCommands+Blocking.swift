@@ -43,6 +43,7 @@ extension SortedSetCommands {
             case .wrongType: return
             case .absent: continue
             case .value(let value):
+                guard admitsPop(value, 1, highest: highest, at: key, execution) else { return }
                 execution.registerDelivery(value, 1, highest: highest, of: key)
                 execution.reply.array(3)
                 execution.reply.bulk(key)

@@ -219,6 +219,7 @@ extension SortedSetCommands {
         guard case .value(let value) = execution.found(found, { $0.array(0) }) else { return }
         if wanted == 0 { return execution.reply.array(0) }
         let count = min(wanted ?? 1, value.count)
+        guard admitsPop(value, count, highest: highest, at: arguments[1], execution) else { return }
         // In RESP3, pairs are nested arrays if a count was given.
         if wanted == nil { execution.reply.array(2) } else { execution.reply.pairs(count) }
         popAndReply(value, count, highest: highest, wanted == nil ? .flat : .pairs, at: arguments[1], execution)
@@ -232,6 +233,17 @@ extension SortedSetCommands {
         case pairs
         /// As nested arrays, in both protocols.
         case arrays
+    }
+
+    /// Returns false after replying with `OOM`.
+    static func admitsPop(_ value: SortedSetValue, _ count: Int, highest: Bool, at key: ByteView, _ execution: Execution) -> Bool
+    {
+        var bytes: Int = key.count
+        value.forEach(from: highest ? value.count - count : 0, limit: count) { member, _ in
+            bytes += member.replyBytes
+            return true
+        }
+        return execution.admitsReply(bytes: bytes, isOnlyCopy: true)
     }
 
     static func popAndReply(
@@ -294,6 +306,7 @@ extension SortedSetCommands {
             case .absent: continue
             case .value(let value):
                 let count = min(request.count, value.count)
+                guard admitsPop(value, count, highest: request.highest, at: key, execution) else { return true }
                 if execution.command.flags.contains(.blocking) {
                     execution.registerDelivery(value, count, highest: request.highest, of: key)
                 }

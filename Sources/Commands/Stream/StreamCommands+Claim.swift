@@ -12,7 +12,6 @@ extension StreamCommands {
             complexity: "O(M log N) for M pending entries examined",
             summary: "Finds pending entries that have been idle for a minimum time and transfers them to a consumer.",
             tips: ["nondeterministic_output"],
-            traits: [.claimsEntries],
             body: .write(xautoclaim, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "xclaim",
@@ -22,7 +21,6 @@ extension StreamCommands {
             since: "5.0.0",
             complexity: "O(log N) for each ID",
             summary: "Transfers the given pending entries to a consumer.", tips: ["nondeterministic_output"],
-            traits: [.claimsEntries],
             body: .write(xclaim, reply: .storedData, work: .argumentsAndReply)),
     ]
 

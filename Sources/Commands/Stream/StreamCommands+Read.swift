@@ -54,6 +54,7 @@ extension StreamCommands {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
         // A retry that finds no data must not update the consumer: only the first attempt does.
         if execution.isRetry && !canReply(execution, request, group: names) { return wait(execution, request) }
+        if !admitsFirstEntries(execution, request, group: names) { return }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
         var streams = 0
@@ -96,6 +97,47 @@ extension StreamCommands {
             if let newest = value.entries.lastID, newest > group.lastID { return true }
         }
         return false
+    }
+
+    /// XREADGROUP returns fewer entries when memory is short, but at least one of each stream. Those are checked only if other
+    /// replies have taken memory, so that an entry of any size can be consumed. Returns false after replying with `OOM`.
+    private static func admitsFirstEntries(_ execution: Execution, _ request: StreamReadRequest, group names: Int) -> Bool {
+        if !execution.isReplyAllowanceLow { return true }
+        var bytes: Int = 0
+        for index in 0..<request.streams {
+            guard case .value(let value) = execution.write(StreamValue.self, at: execution.arguments[request.keys + index]),
+                let group = value.group(execution.arguments[names])
+            else { continue }
+            var first: StreamID? = group.lastID.next
+            if case .after(let last) = request.start(index) {
+                first = nil
+                guard let consumer = group.consumer(named: execution.arguments[names + 1]), let next = last.next else { continue }
+                group.forEachOwned(consumer, from: next) { id in
+                    first = id
+                    return false
+                }
+            }
+            guard let first else { continue }
+            value.entries.forEach(from: first) { entry in
+                bytes += estimatedBytes(of: entry)
+                return false
+            }
+        }
+        return bytes == 0 || execution.allowsReply(bytes: bytes)
+    }
+
+    /// Adds an entry to XREADGROUP's reply, and returns its estimated size.
+    private static func append(_ entry: StreamEntry, _ execution: Execution) -> Int {
+        let bytes: Int = estimatedBytes(of: entry)
+        execution.countReply(bytes: bytes)
+        execution.reply.streamEntry(entry)
+        return bytes
+    }
+
+    private static func estimatedBytes(of entry: StreamEntry) -> Int {
+        var bytes: Int = 2 * MemoryBudget.overheadBytes
+        entry.forEachField { bytes += $0.estimatedBytes + $1.estimatedBytes }
+        return bytes
     }
 
     /// Blocks for new entries. `$` is resolved to an ID now.
@@ -156,14 +198,15 @@ extension StreamCommands {
         let begun = reply.beginArray()
         var written = 0
         guard let first = group.lastID.next else { return reply.end(begun, count: 0) }
-        var bytesLeft: Int = execution.deliveryBytesMax
+        var bytes: Int = 0
+        let bytesMax: Int = min(execution.deliveryBytesMax, execution.replyBytesRemaining)
         value.entries.forEach(from: first) { entry in
             if execution.isFirstReleaseEntry {
                 FirstReleaseRules.advance(group, to: entry.id, in: value)
             } else {
                 value.advance(group, to: entry.id)
             }
-            reply.streamEntry(entry)
+            bytes += append(entry, execution)
             if !request.needsNoAcknowledgement {
                 let pending = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: 1)
                 group.put(entry.id, pending, old: group.pending(entry.id))
@@ -171,10 +214,7 @@ extension StreamCommands {
                 execution.charge(bytes: 2 * MemoryBudget.overheadBytes)
             }
             written += 1
-            if written >= request.count { return false }
-            bytesLeft -= 2 * MemoryBudget.overheadBytes
-            entry.forEachField { bytesLeft -= $0.estimatedBytes + $1.estimatedBytes }
-            return bytesLeft > 0
+            return written < request.count && bytes < bytesMax
         }
         reply.end(begun, count: written)
     }
@@ -190,24 +230,24 @@ extension StreamCommands {
         var written = 0
         guard let first = last.next else { return reply.end(begun, count: 0) }
         // The reply may be cut short to fit the memory budget. As with COUNT, the client continues after the last ID that it got.
-        var bytesLeft: Int = execution.budget.workBytes
+        var bytes: Int = 0
+        let bytesMax: Int = min(execution.budget.workBytes, execution.replyBytesRemaining)
         group.forEachOwned(consumer, from: first) { id in
-            bytesLeft -= 2 * MemoryBudget.overheadBytes
             if let entry = value.entries.find(id) {
-                reply.streamEntry(entry)
-                entry.forEachField { bytesLeft -= $0.estimatedBytes + $1.estimatedBytes }
+                bytes += append(entry, execution)
                 if let old = group.pending(id) {
                     let new = StreamPending(
                         consumer: old.consumer, deliveryTime: now, deliveryCount: old.deliveryCount &+ 1)
                     group.put(id, new, old: old)
                 }
             } else {
+                bytes += 2 * MemoryBudget.overheadBytes
                 reply.array(2)
                 reply.streamID(id)
                 reply.nullArray()
             }
             written += 1
-            return written < request.count && bytesLeft > 0
+            return written < request.count && bytes < bytesMax
         }
         reply.end(begun, count: written)
     }

@@ -121,7 +121,8 @@ extension StringCommands {
             guard let result = evaluate(condition, arguments[options.operandIndex], execution) else { return }
             isMet = result
         }
-        if returnsOld, !replyValue(execution) { return }
+        // With NX, a value that is returned stays.
+        if returnsOld, !replyValue(execution, isMet && !options.words.contains(.onlyIfAbsent) ? .removed : .kept) { return }
         if !isMet {
             if !returnsOld { execution.reply.null() }
             return
@@ -218,6 +219,7 @@ extension StringCommands {
             expiryTime = absoluteExpiryTime(execution, arguments[options.expiryIndex], unit)
             if expiryTime == nil { return }
         }
+        guard admitsReply(entry, isOnlyCopy: expiryTime ?? .max <= execution.expiryCutoff, execution) else { return }
         execution.replyString(entry)
         if let expiryTime {
             if expiryTime <= execution.expiryCutoff {

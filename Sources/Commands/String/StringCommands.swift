@@ -49,12 +49,20 @@ enum StringCommands {
             body: .read(strlen, reply: .replicated, work: .argumentsAndReply)),
     ]
 
-    private static func get(_ execution: Execution) { replyValue(execution) }
+    private static func get(_ execution: Execution) { replyValue(execution, .read) }
+
+    /// What happens to a value that a command returns.
+    enum ValueUse {
+        case read
+        /// A write leaves it in place.
+        case kept
+        case removed
+    }
 
     /// Replies with the string at the key in argument 1, or null if it is absent. Returns false after replying with an error.
     @inline(__always)
     @discardableResult
-    static func replyValue(_ execution: Execution) -> Bool {
+    static func replyValue(_ execution: Execution, _ use: ValueUse) -> Bool {
         guard let entry = execution.lookupRead(execution.arguments[1]) else {
             execution.reply.null()
             return true
@@ -63,18 +71,24 @@ enum StringCommands {
             execution.wrongType()
             return false
         }
+        if use != .read && !admitsReply(entry, isOnlyCopy: use == .removed, execution) { return false }
         execution.replyString(entry)
         return true
     }
 
+    /// Returns false after replying with `OOM`.
+    static func admitsReply(_ entry: StoredKey, isOnlyCopy: Bool, _ execution: Execution) -> Bool {
+        execution.admitsReply(bytes: entry.stringCount + Execution.replyOverheadBytes, isOnlyCopy: isOnlyCopy)
+    }
+
     private static func getset(_ execution: Execution) {
-        if !replyValue(execution) { return }
+        if !replyValue(execution, .removed) { return }
         execution.setString(execution.arguments[1], execution.arguments[2])
         execution.notify(.string, "set", execution.arguments[1])
     }
 
     private static func getdel(_ execution: Execution) {
-        if !replyValue(execution) { return }
+        if !replyValue(execution, .removed) { return }
         execution.delete(execution.arguments[1])
     }
 

@@ -214,13 +214,13 @@ extension Execution {
             }
         }
         // Limit the reply size: each blocked XREAD gets its own copy of a new entry, which is copied again to its connection.
-        var bytesMax: Int = .max
+        var bytesMax: Int?
         if waiter.once == nil, case .command(let command) = table.resolve(indexes.storedArguments),
             !command.flags.contains(.write)
         {
             bytesMax = budget.workBytes / 2
         }
-        deliveries.reply(to: waiter.client, version: waiter.version, bytesMax: bytesMax) { writer in
+        deliveries.reply(to: waiter.client, version: waiter.version, readBytesMax: bytesMax) { writer in
             blocking.pendingDelivery = 0
             if let id = waiter.once { once(id, writer, runCommands) } else { runCommands(writer) }
             return blocking.pendingDelivery

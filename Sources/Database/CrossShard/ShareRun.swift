@@ -69,6 +69,14 @@ final class ShareRun {
             writer.error(Execution.nodeSpecificError)
         } else if command.body != nil {
             execution.call(command, arguments.views, reply: writer)
+            // Every replica keeps these replies, so reads share the entry's allowance with writes.
+            if command.scope(of: arguments) == .read && !command.runsScript && writer.isWithinLimit
+                && !execution.takeReplyAllowance(bytes: reply.count)
+            {
+                let error: String = execution.replyRefusal(bytes: reply.count)
+                reply.truncate(to: 0)
+                writer.error(text: error)
+            }
         } else if command.kind == .select {
             _ = StateMachine.database(selectedBy: arguments[1], writer)
         } else {

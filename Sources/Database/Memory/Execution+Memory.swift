@@ -102,7 +102,8 @@ extension Execution {
     /// Why a transaction is refused as a whole. Once it has started, only `reserve` can fail one of its commands.
     func memoryRefusal(of transaction: TransactionItem.Reader, _ all: Arguments, _ arguments: Arguments) -> String? {
         let bound: Int = Command.growthFactorMax * (all.byteCountBound + all.count * MemoryBudget.overheadBytes)
-        if !budget.isExhausted && bound <= budget.nodeRemaining { return nil }
+        let mayReply: Bool = replyBytesRemaining > 0
+        if !budget.isExhausted && bound <= budget.nodeRemaining && mayReply { return nil }
         var (transaction, first, total) = (transaction, 0, 0)
         for _ in 0..<transaction.commands {
             let count: Int = transaction.next()
@@ -110,6 +111,9 @@ extension Execution {
             first += count
             guard case .command(let command) = table.resolve(arguments) else { continue }
             if let error = memoryRefusal(of: command, arguments.views, addingTo: &total) { return error }
+            if !mayReply && command.flags.contains(.write) && command.repliesWithStoredData(arguments) {
+                return replyRefusal(bytes: nil)
+            }
         }
         return nil
     }

@@ -10,8 +10,9 @@ package final class GuestFeed {
     /// The guest's commands up to this number were applied by complete entries.
     package fileprivate(set) var appliedNumber: UInt64 = 0
     let bytes: ByteBuffer = ByteBuffer(capacity: 256)
-    /// For each complete entry with records: its index, and the stream position (`ByteBuffer.passed`) at which they end.
-    fileprivate var entries: RingBuffer<(index: LogIndex, end: Int)> = RingBuffer()
+    /// For each complete entry with records: its index, the stream position (`ByteBuffer.passed`) at which they end, and
+    /// `appliedNumber` after it.
+    fileprivate var entries: RingBuffer<(index: LogIndex, end: Int, appliedNumber: UInt64)> = RingBuffer()
     fileprivate var isInOpenEntry: Bool = false
     fileprivate var isListedAsChanged: Bool = false
 
@@ -30,12 +31,23 @@ package final class GuestFeed {
         return bytes.view.slice(start, completeBytes - start)
     }
 
+    /// The first entry after `index` with which the records reach `bytes`; nil if no later entry has records.
+    package func entry(after index: LogIndex, reaching bytes: Int) -> (index: LogIndex, appliedNumber: UInt64, bytes: Int)? {
+        let total: Int = records(after: index).count
+        if total <= bytes { return nil }
+        let start: Int = self.bytes.passed + completeBytes - total
+        var position: Int = entries.count - 1
+        while position > 0 && entries[position - 1].end - start >= bytes { position -= 1 }
+        if position == entries.count - 1 { return nil }
+        return (entries[position].index, entries[position].appliedNumber, entries[position].end - start)
+    }
+
     /// Drops the oldest entry's records, and returns their size.
     fileprivate func dropFirst() -> Int {
         guard let first = entries.popFirst() else { return 0 }
         let count: Int = first.end - bytes.passed
         bytes.consume(count)
-        if bytes.isEmpty { bytes.removeAll() }
+        if bytes.isEmpty { bytes.removeAll() } else if bytes.capacity > max(1 << 20, 4 * bytes.count) { bytes.shrink() }
         droppedThrough = first.index
         return count
     }
@@ -52,8 +64,9 @@ package final class GuestFeeds {
     private let shard: ShardID
     /// No feed has records of the entries up to this index.
     package let startIndex: LogIndex
-    /// The limit for all feeds together. An absent guest's feed may have a thirty-second of it.
+    /// What all feeds together may always keep. An absent guest's feed may have a thirty-second of it.
     var bytesMax: Int = GuestFeeds.defaultBytesMax
+    var account: MemoryAccount = MemoryAccount() { didSet { for feed in feeds.values { feed.bytes.charge(to: account) } } }
     /// The size of the complete entries' records in all feeds.
     package private(set) var byteCount: Int = 0
     /// The size of the records that `append` has made in the open entry.
@@ -99,6 +112,7 @@ package final class GuestFeeds {
     private func add(_ node: NodeID, _ incarnation: Incarnation) -> GuestFeed {
         remove(node)
         let feed: GuestFeed = GuestFeed(node, incarnation, after: startIndex)
+        feed.bytes.charge(to: account)
         feeds[UInt64(node.rawValue)] = feed
         return feed
     }
@@ -160,7 +174,7 @@ package final class GuestFeeds {
                 feed.appliedNumber = session.lastApplied
             }
             let added: Int = feed.bytes.count - feed.completeBytes
-            if added > 0 { feed.entries.append((index, feed.bytes.passed + feed.bytes.count)) }
+            if added > 0 { feed.entries.append((index, feed.bytes.passed + feed.bytes.count, feed.appliedNumber)) }
             byteCount += added
             if !feed.isListedAsChanged { changed.append(feed) }
             feed.isListedAsChanged = true
@@ -169,7 +183,11 @@ package final class GuestFeeds {
             }
         }
         inOpenEntry.removeAll(keepingCapacity: true)
-        while byteCount > bytesMax, let largest = largestFeed(withRecordsBefore: index) { byteCount -= largest.dropFirst() }
+        // Large replies take several turns to send. They stay for as long as there is memory for them.
+        let spare: Int = account.isLimited ? min(account.limitBytes, 2 * StateMachine.guestReplyBytesMax) : 0
+        while byteCount > max(bytesMax, spare), let largest = largestFeed(withRecordsBefore: index) {
+            byteCount -= largest.dropFirst()
+        }
     }
 
     private func largestFeed(withRecordsBefore index: LogIndex) -> GuestFeed? {

@@ -44,30 +44,34 @@ extension StateMachine {
         }
         let subscriptions: SubscriptionCounts = subscriptionCountsIfAny(of: item.client)
         let start: Int = FeedRecord.begin(.reply, item.number, in: feed.bytes)
-        // As for a local client, a plain write's reply is not limited: it may hold the only copy of removed data.
-        if !isPlainWrite { feed.bytes.limitGrowth(to: guestReplyLimit) }
+        let limit: Int = replyLimit(ofGuest: item.owner, feeds)
+        feed.bytes.limitGrowth(to: limit)
         feeds.beginReply(in: feed)
         databaseSelectedByTransaction = nil
         execute(
             reply: ReplyWriter(feed.bytes, version: item.version), host: item.kind == .transaction ? GuestTransactionHost() : nil)
-        if !isSuspended { return endReply(to: item, at: start, in: feed, subscriptions) }
-        execution.afterScriptEnds { [unowned self] in endReply(to: item, at: start, in: feed, subscriptions) }
+        if !isSuspended { return endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }
+        execution.afterScriptEnds { [unowned self] in endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }
     }
 
-    /// Every replica holds all replies of an entry at once, so they share the working memory. Small replies always fit.
-    private var guestReplyLimit: Int {
-        min(max(64 << 10, execution.budget.workBytes - (feeds?.openReplyBytes ?? 0)), StateMachine.guestReplyBytesMax)
+    /// Every replica and the guest hold all replies of an entry at once, so those share the working memory.
+    private func replyLimit(ofGuest guest: NodeID, _ feeds: GuestFeeds) -> Int {
+        // A guest announces what it can spare without its overdraft.
+        let announced: Int = execution.indexes.replyAllowances.limitBytes(of: guest).map { max(1 << 20, 2 * $0) } ?? .max
+        let remaining: Int = max(64 << 10, min(execution.budget.workBytes, announced) - feeds.openReplyBytes)
+        return min(remaining, feeds.account.overdraftShareBytes, StateMachine.guestReplyBytesMax)
     }
 
     private func subscriptionCountsIfAny(of client: ClientReference) -> SubscriptionCounts {
         execution.pubSub.subscriptions.count == 0 ? SubscriptionCounts() : subscriptionCounts(of: client)
     }
 
-    private func endReply(to item: Item, at start: Int, in feed: GuestFeed, _ subscriptionsBefore: SubscriptionCounts) {
+    private func endReply(to item: Item, at start: Int, in feed: GuestFeed, limit: Int, _ subscriptionsBefore: SubscriptionCounts)
+    {
         let output: ByteBuffer = feed.bytes
         if output.endLimit() || output.count - start > UInt32.max {
             output.truncate(to: start + FeedRecord.headerBytes)
-            ReplyWriter(output).error(text: Execution.replyTooLarge(limit: guestReplyLimit, wasExecuted: true))
+            ReplyWriter(output).error(text: Execution.replyTooLarge(limit: limit, wasExecuted: true))
         }
         if isWaiting || pendingDelivery != 0 {
             FeedRecord.rewrite(start, kind: isWaiting ? .blocked : .reply, detail: pendingDelivery, in: output)
@@ -94,5 +98,6 @@ extension StateMachine {
         guard let shard else { return }
         execution.deliveries.feeds = GuestFeeds(shard: shard.record.shard, after: appliedIndex)
         feeds?.bytesMax = feedBytesMax
+        feeds?.account = execution.deliveries.account
     }
 }

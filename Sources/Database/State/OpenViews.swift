@@ -24,11 +24,19 @@ final class OpenViews {
     /// The size of flushed tables that views still have to scan.
     fileprivate(set) var droppedBytes = 0
 
+    /// Is charged for the old values that views opened from now on copy.
+    var account: MemoryAccount = MemoryAccount()
+
     /// The number of open views.
     var count: Int { list.count }
 
     /// Memory that is held only because views are open.
     var heldBytes: Int { list.reduce(droppedBytes) { $0 + $1._withUnsafeGuaranteedRef { $0.pendingBytes } } }
+
+    /// The part of `heldBytes` that is charged to an account.
+    var chargedBytes: Int { list.reduce(0) { $0 + $1._withUnsafeGuaranteedRef { $0.charge.bytes } } }
+
+    func abandonAll() { for view in list { view._withUnsafeGuaranteedRef { $0.isAbandoned = true } } }
 
     func add(_ view: StateView) {
         check(

@@ -51,6 +51,11 @@ package final class StateView {
     private let numberOf: [Int]
     /// Whether the view still receives old values.
     private var isOpen = true
+    /// The old values needed more memory than the node has. The view takes no more, and its owner must `cancel` it.
+    package internal(set) var isAbandoned: Bool = false
+    package static let abandonedReason: String =
+        "keys changed faster than they were written out, and their old values did not fit into memory"
+    let charge: MemoryCharge
     /// The `StateMachine.digest` at the time the view opened; nil until encoding is complete.
     package private(set) var digest: Digest?
     /// The number of keys in the view.
@@ -78,6 +83,7 @@ package final class StateView {
     var queue = RingBuffer<ViewValue>()
     /// The memory held for the values in `queue`.
     private var valueBytes = 0
+    private var chargedValueBytes: Int = 0
     /// The addresses of keys that were preserved without a version change. A later key at the same address has a newer version.
     var taken = Set<UInt>()
     /// The partly applied large commands, and how many bytes of the first one are encoded.
@@ -94,6 +100,7 @@ package final class StateView {
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         (version, seed) = (execution.changes, machine.seed)
         (openViews, lazyFreeQueue) = (execution.services.openViews, execution.lazyFreeQueue)
+        charge = MemoryCharge(to: openViews.account)
         head = machine.headDigest
         partials = RingBuffer()
         for partial in machine.fragments.partials { partials.append(partial) }
@@ -121,6 +128,15 @@ package final class StateView {
     /// Memory that is held only for this view, excluding flushed tables.
     package var pendingBytes: Int { pending.count + filledBytes + draining.count + valueBytes + taken.capacity * 8 }
 
+    private var copiedBytes: Int { pending.count + filledBytes + draining.count + chargedValueBytes }
+
+    /// Call after taking an old value. One entry can change every key, so this can't wait for the entry's end.
+    private func didTake() {
+        charge.bytes = copiedBytes
+        let account: MemoryAccount = charge.account
+        if account.usedBytes > account.limitBytes && charge.bytes > account.limitBytes / 2 { isAbandoned = true }
+    }
+
     var keyspaces: [Keyspace] { sources.map { $0.keyspace } }
 
     // MARK: encoding
@@ -132,7 +148,8 @@ package final class StateView {
     /// - Parameter budgetBytes: roughly how many bytes to append; fewer are appended if many newer keys are skipped.
     /// - Returns: whether encoding is complete.
     package func encode(into output: ByteBuffer, budgetBytes: Int) -> Bool {
-        check(isOpen || isComplete, "a cancelled view is not encoded")
+        check(isOpen && !isAbandoned || isComplete, "a cancelled or abandoned view is not encoded")
+        defer { charge.bytes = copiedBytes }
         check(budgetBytes > 0, "an encoding step has a positive budget")
         if let rdb, !isComplete {
             let start: Int = output.count
@@ -208,6 +225,7 @@ package final class StateView {
         value.digest.append(value.encoder.digest)
         sources[value.database].digest.add(value.digest)
         valueBytes -= value.bytes
+        chargedValueBytes -= value.chargedBytes
         value.enqueueForFreeing(in: lazyFreeQueue)
         _ = queue.popFirst()
     }
@@ -260,12 +278,15 @@ package final class StateView {
         draining.removeAll(keeping: 16)
         taken = []
         valueBytes = 0
+        chargedValueBytes = 0
+        charge.bytes = 0
     }
 
     // MARK: preserving old values
 
     /// Whether a key belongs to the view and has not been encoded yet.
     func needs(_ entry: StoredKey, hash: UInt64, of keyspace: Keyspace) -> Bool {
+        if isAbandoned { return false }
         if entry.version > version { return false }
         let number = numberOf[keyspace.identity]
         if number < database || number == database && (isAtEnd || hash < bound) { return false }
@@ -288,7 +309,7 @@ package final class StateView {
     }
 
     /// Whether this is a long string that the scan has queued and that is still in its keyspace.
-    func isReading(_ entry: StoredKey) -> Bool { reading(entry) != nil }
+    func isReading(_ entry: StoredKey) -> Bool { !isAbandoned && reading(entry) != nil }
 
     private func reading(_ entry: StoredKey) -> ViewValue? {
         for index in 0..<queue.count {
@@ -302,14 +323,17 @@ package final class StateView {
         let database = numberOf[keyspace.identity]
         selectPending(database)
         appendString(entry, database, pending)
+        didTake()
     }
 
     /// Takes a long string, whose allocation is kept.
     func take(_ string: PinnedString, in keyspace: Keyspace) {
+        defer { didTake() }
         valueBytes += string.entry.byteCount
         if let value = reading(string.entry) {
             value.content = .pinned(string)
             value.bytes = string.entry.byteCount
+            chargedValueBytes += value.chargedBytes
             return
         }
         add(.pinned(string), of: string.entry, numberOf[keyspace.identity], bytes: string.entry.byteCount)
@@ -319,6 +343,7 @@ package final class StateView {
     func take(_ before: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         let database = numberOf[keyspace.identity]
         let bytes = before.memoryBytes
+        defer { didTake() }
         if bytes > StateView.smallCollectionBytes {
             valueBytes += bytes
             return add(.collection(before.copy()), of: entry, database, bytes: bytes)
@@ -381,6 +406,7 @@ package final class StateView {
                 return
             }
         }
+        chargedValueBytes += value.chargedBytes
         queue.append(value)
     }
 
@@ -399,7 +425,7 @@ package final class StateView {
         if pending.count > StateView.pendingBytesMax {
             filledBytes += pending.count
             filled.append(pending)
-            pending = ByteBuffer(capacity: 2 * StateView.pendingBytesMax)
+            pending = ByteBuffer(capacity: StateView.pendingBytesMax + 2 * StateView.longStringBytes)
             pendingDatabase = -1
         }
         select(database, &pendingDatabase, pending)

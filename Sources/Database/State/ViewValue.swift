@@ -20,6 +20,10 @@ final class ViewValue {
     var content: Content
     /// Memory that is held only for this value.
     var bytes: Int
+    /// The part of `bytes` that is charged. A collection shares its unchanged pages with the data.
+    var chargedBytes: Int {
+        if case .collection = content { min(bytes, StateView.longStringBytes) } else { bytes }
+    }
     var isBegun = false
     var encoder: ValueEncoder
     /// Replaces `encoder` in a view that encodes an RDB file.

@@ -1,6 +1,6 @@
 import Base
 
-/// A node's settings for what its state machine reports to it. They are not replicated, and no reply or state depends on them.
+/// A node's settings for what its state machine reports to it. They are not replicated, and no state depends on them.
 package struct LocalSettings {
     /// The node incarnation whose connections get `Deliveries`.
     let localIncarnation: (owner: NodeID, incarnation: Incarnation)
@@ -12,6 +12,9 @@ package struct LocalSettings {
     package var isMonitored: Bool = false
     /// The limit for the feeds of all guests (`GuestFeeds`).
     package var feedBytesMax: Int = GuestFeeds.defaultBytesMax
+
+    /// Is charged for feeds, deliveries and the copies that views hold.
+    package var account: MemoryAccount = MemoryAccount()
 
     package init(owner: NodeID, incarnation: Incarnation) { localIncarnation = (owner, incarnation) }
 }
@@ -25,6 +28,16 @@ extension StateMachine {
         execution.changeTracker.set(.groups, isActive: settings.reportsGroupChanges)
         feedBytesMax = settings.feedBytesMax
         feeds?.bytesMax = feedBytesMax
+        charge(to: settings.account)
+    }
+
+    /// Limits the memory that applying entries takes beyond the data.
+    package func charge(to account: MemoryAccount) {
+        if account === execution.deliveries.account { return }
+        execution.deliveries.account = account
+        execution.deliveries.bytes.charge(to: account)
+        execution.services.openViews.account = account
+        feeds?.account = account
     }
 
     /// Sets the callbacks of `ScriptMeter`.

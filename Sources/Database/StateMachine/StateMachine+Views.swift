@@ -11,6 +11,12 @@ extension StateMachine {
     /// The memory that is held only because views are open.
     package var bytesHeldForViews: Int { execution.services.openViews.heldBytes }
 
+    /// The part of that which is charged to the node's `MemoryAccount`.
+    package var bytesChargedForViews: Int { execution.services.openViews.chargedBytes }
+
+    /// Gives up all open views, because the node is running out of memory (`StateView.isAbandoned`).
+    package func abandonViews() { execution.services.openViews.abandonAll() }
+
     /// Opens a view of the current state in constant time. Call it between log entries. Returns nil if `viewsMax` views are
     /// open.
     package func openView() -> StateView? {

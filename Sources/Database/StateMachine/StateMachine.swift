@@ -264,13 +264,6 @@ import RESP
         if execution.isObserved { execution.settle() }
     }
 
-    /// Whether the current item is a single write command. False for a script, a transaction, a logged read, and a command with
-    /// the trait `claimsEntries`.
-    package var isPlainWrite: Bool {
-        resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && !$0.claimsEntries && $0.scope(of: arguments) == .write }
-            ?? false
-    }
-
     /// Whether the last command blocked. Its reply comes later through `Deliveries`.
     package var isWaiting: Bool { execution.blocking.isBlocked }
 

@@ -55,6 +55,7 @@ package final class Deliveries {
     private var describesCalls: Bool = false
     /// The node incarnation whose connections get deliveries; nil for none.
     var localIncarnation: (owner: NodeID, incarnation: Incarnation)?
+    var account: MemoryAccount = MemoryAccount()
     /// Nil in an unsharded cluster.
     var feeds: GuestFeeds?
     /// The deliveries in order of creation.
@@ -105,20 +106,24 @@ package final class Deliveries {
     /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local or a guest's. `body`
     /// returns the id of its pending delivery, or 0.
     ///
-    /// - Parameter bytesMax: if the queued deliveries already exceed this size, the reply is replaced with an error. Only for
-    ///   read commands.
-    func reply(to client: ClientReference, version: RESPVersion, bytesMax: Int = .max, _ body: (ReplyWriter) -> UInt64) {
+    /// - Parameter readBytesMax: for a read: if the queued deliveries already exceed this size, the reply is replaced with an error.
+    func reply(to client: ClientReference, version: RESPVersion, readBytesMax: Int? = nil, _ body: (ReplyWriter) -> UInt64) {
         let isHere = isLocal(client)
         note(nodeToNotify: client.owner)
         // Use a separate buffer, because the command may append other deliveries to `bytes` meanwhile.
         let output = ByteBuffer(capacity: 64)
+        // The queued replies are copied once more, to their connections.
+        let limit: Int = max(MemoryAccount.smallBytes, account.overdraftShareBytes - (isHere ? bytes.count / 2 : 0))
+        output.limitGrowth(to: limit)
         changingConnection = isHere ? client.connection : 0
         let pendingDelivery = body(ReplyWriter(output, version: version, discards: !isHere && !isGuest(client.owner)))
         changingConnection = nil
-        if output.isEmpty { return }
-        if isHere ? bytes.count > bytesMax : feeds?.openBytes ?? 0 > bytesMax {
+        let hasOverflowed: Bool = output.endLimit()
+        if output.isEmpty && !hasOverflowed { return }
+        if hasOverflowed || (isHere ? bytes.count : feeds?.openBytes ?? 0) > readBytesMax ?? .max {
+            let error: String = Execution.replyTooLarge(limit: min(limit, readBytesMax ?? .max), wasExecuted: readBytesMax == nil)
             output.removeAll()
-            ReplyWriter(output, version: version).error(text: Execution.replyTooLarge(limit: bytesMax, wasExecuted: false))
+            ReplyWriter(output, version: version).error(text: error)
         }
         feeds?.append(.unblocked, client.connection, pendingDelivery, to: client) { $0.append(output.view) }
         if isHere {

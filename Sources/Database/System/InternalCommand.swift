@@ -58,6 +58,9 @@ package enum InternalCommand: UInt8, Sendable {
     case memoryBudget = 128
     /// Evicts keys. Arguments: the leader's term (UInt64) and the keys (`EvictedKey` each).
     case evict = 129
+    /// Limits the stored data that one entry may return to the sender's clients (`ReplyAllowances`). Argument: a number of bytes
+    /// (UInt64), or 0 for no limit of its own. Since version 6.
+    case replyAllowance = 150
     /// Keeps TIME monotonic between reads and writes. Argument: a time (UInt64, microseconds) later than any that TIME has
     /// returned in the sender's reads. Since version 4.
     case readTime = 184
@@ -191,6 +194,7 @@ extension StateMachine {
             raiseVersion(to: numbers[0])
             execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
         case .memoryBudget: applyMemoryBudget(numbers)
+        case .replyAllowance: if numbers.count == 1 { execution.setReplyAllowance(numbers[0]) }
         case .incarnationEnds: clientsClosing(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).

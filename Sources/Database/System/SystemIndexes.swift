@@ -9,6 +9,7 @@ struct SystemIndexes {
     let onceReplies: OnceReplyStore = OnceReplyStore()
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
     let sizes: SystemMemory = SystemMemory()
+    let replyAllowances: ReplyAllowances = ReplyAllowances()
     let encoder: SystemKeyEncoder = SystemKeyEncoder()
     /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
     let storedArguments: Arguments = Arguments()

@@ -56,6 +56,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case largeKey = 34
     /// What the target of a move keeps about such a key until the seal.
     case arrivingKey = 35
+    /// The stored data that one entry may return to the clients of a node. Since cluster version 6.
+    case replyAllowance = 42
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

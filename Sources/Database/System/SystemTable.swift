@@ -78,6 +78,7 @@ enum SystemTables {
         BouncedClientSystemTable.self,
         LargeKeySystemTable.self,
         ArrivingKeySystemTable.self,
+        ReplyAllowanceSystemTable.self,
     ]
 
     /// The table of a kind.

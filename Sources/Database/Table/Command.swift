@@ -34,8 +34,6 @@ package final class Command: Sendable {
     package let drains: Bool
     /// Whether it may bring new data into the shard of one of its keys.
     let addsData: Bool
-    /// See `CommandTraits.claimsEntries`.
-    let claimsEntries: Bool
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
     package let runsScript: Bool
     /// Whether it is one of the (un)subscribe commands. Their replies are messages, which CLIENT REPLY does not turn off.
@@ -78,7 +76,6 @@ package final class Command: Sendable {
         movesElement = definition.traits.contains(.movesElement)
         drains = movesElement || definition.traits.contains(.setsExpiry)
         addsData = definition.flags.contains(.denyOOM) && !drains || definition.traits.contains(.movesValue)
-        claimsEntries = definition.traits.contains(.claimsEntries)
         runsScript = categories.contains(.scripting) && container == nil
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)
         isConditional = !definition.readsWithout.isEmpty

@@ -47,7 +47,8 @@ package struct CommandBody: Sendable {
 package enum ReplySize: UInt8, Sendable {
     /// A status, a number, or otherwise bounded by the size of the arguments.
     case short
-    /// Stored values of any length (LPOP).
+    /// Stored values of any length (LPOP). A write calls `Execution.admitsReply` first. Otherwise a node that is short of memory
+    /// replaces its reply with an error.
     case storedData
     /// Stored values if GET is among the options after the key and the value (SET).
     case storedDataWithGet

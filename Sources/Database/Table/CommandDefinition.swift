@@ -102,9 +102,6 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let noScriptInVersion1: CommandTraits = CommandTraits(rawValue: 1 << 2)
     /// Meant for tests or for other servers: `syscmd` in COMMAND DOCS.
     package static let system: CommandTraits = CommandTraits(rawValue: 1 << 3)
-    /// A write whose reply holds entries that stay in the stream. Unlike the reply of a pop, it may be dropped when memory is
-    /// short.
-    package static let claimsEntries: CommandTraits = CommandTraits(rawValue: 1 << 4)
     /// Only sets TTLs. It is flagged `denyoom` because a TTL takes memory, but it is a way to free memory, and so is accepted at the
     /// limit.
     package static let setsExpiry: CommandTraits = CommandTraits(rawValue: 1 << 5)

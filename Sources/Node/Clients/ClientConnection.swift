@@ -171,6 +171,9 @@ final class ClientConnection {
     /// Whether every command dispatched so far is answered.
     var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !hasDeferredReply }
 
+    /// The bytes that stay in memory until the client reads or sends more.
+    var heldBytes: Int { input.count + output.count + (transaction?.bytes.count ?? 0) + (postponed?.bytes.count ?? 0) }
+
     /// The position of the next command that is proposed or read. A proposal that only offers a script's source has no reply.
     var nextPosition: UInt64 {
         answeredCount + UInt64(readsInFlight + (hasOfferedScript ? 0 : proposalsInFlight))
@@ -236,7 +239,10 @@ final class ClientConnection {
 
     /// Updates `recentReplyBytesMax`, which decays with each smaller reply.
     @inline(__always)
-    func noteReply(bytes: Int) {
+    func noteReply(bytes: Int) { ClientConnection.noteReply(bytes: bytes, in: &recentReplyBytesMax) }
+
+    @inline(__always)
+    static func noteReply(bytes: Int, in recentReplyBytesMax: inout Int) {
         if bytes < ClientConnection.largeReplyBytes && recentReplyBytesMax == 0 { return }
         recentReplyBytesMax = max(bytes, recentReplyBytesMax - recentReplyBytesMax / 8)
         if recentReplyBytesMax < ClientConnection.largeReplyBytes { recentReplyBytesMax = 0 }

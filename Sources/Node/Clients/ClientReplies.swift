@@ -82,8 +82,7 @@ final class ClientReplies: ReplySink {
         if connection.tracking != nil, case .command(let command) = machine.resolution {
             tracker.noteRead(command, machine.arguments, by: connection)
         }
-        // The reply of a plain write is not limited: it returns at most the data that it removed, which must not be lost.
-        if !machine.isPlainWrite { clients.limitReply(connection) }
+        clients.limitReply(connection, wasExecuted: true)
         if case .transaction = item.kind {
             transaction.begin(
                 connection, database: item.database, taken: takenAt(item, connection, machine), discards: writer.discards)
@@ -172,7 +171,7 @@ final class ClientReplies: ReplySink {
         machine.resumeScript(payload: payload) {
             let place: Int = own.connection.output.count
             own.connection.output.append(own.reply)
-            clients.limitReply(own.connection)
+            clients.limitReply(own.connection, wasExecuted: true)
             transaction.moveReply(by: place - own.start)
             start = place
         }

@@ -16,6 +16,7 @@ final class ClientTable: NodeComponent {
     }
 
     private let context: NodeContext
+    private let account: MemoryAccount
     private var connections: NumberMap<ClientConnection> = NumberMap()
     /// Stalled connections that can continue, in order.
     private var resumable: [ConnectionID] = []
@@ -23,23 +24,12 @@ final class ClientTable: NodeComponent {
     private var waitingForCapacity: [ConnectionID] = []
     /// Connections for which the driver must report when their output has been sent.
     private var awaitedOutput: [ConnectionID] = []
-    /// The largest reply that this node builds, and the most input that it buffers for one client.
-    private(set) var memoryLimit: Int = MemoryBudget.unlimited
-    /// The limit at the last memory measurement, and the output that slow readers have accumulated since. That output lowers
-    /// `memoryLimit`, because many clients may request a large reply at once.
-    private var measuredLimit: Int = MemoryBudget.unlimited
-    private var unsent: [ConnectionID: Int] = [:]
-    private var unsentBytes: Int = 0
-    /// The sizes of large commands that are still arriving, counted since the last memory measurement.
-    private var largeInputs: [ConnectionID: Int] = [:]
-    private var largeInputBytes: Int = 0
-    /// The bytes of pub/sub messages written in this turn. Every subscriber gets its own copy.
-    private var pushedBytes: Int = 0
     /// The sequence number up to which `Subscribers` has written all messages to the open connections.
     var messagesWrittenThrough: UInt64 = 0
 
     init(_ context: NodeContext) {
         self.context = context
+        account = context.account
     }
 
     @inline(__always) subscript(number: UInt64) -> ClientConnection? { connections[number] }
@@ -67,14 +57,11 @@ final class ClientTable: NodeComponent {
     func add(_ connection: ClientConnection) {
         check(connections[connection.id.rawValue] == nil, "a connection's number is used once")
         connections[connection.id.rawValue] = connection
+        connection.input.charge(to: account)
+        connection.output.charge(to: account)
     }
 
-    func remove(_ id: ConnectionID) -> ClientConnection? {
-        guard let removed = connections.removeValue(forKey: id.rawValue) else { return nil }
-        noteUnsent(nil, of: id)
-        noteLargeInput(nil, of: id)
-        return removed
-    }
+    func remove(_ id: ConnectionID) -> ClientConnection? { connections.removeValue(forKey: id.rawValue) }
 
     func close(_ connection: ClientConnection, _ closing: Closing) {
         if !connection.isClosing { connection.openThrough = messagesWrittenThrough }
@@ -115,10 +102,11 @@ final class ClientTable: NodeComponent {
             connection.isListedForOutput = true
             context.effects.clientOutput.append(connection.id)
         }
-        if connection.output.count > context.options.limits.clientAheadBytesMax && !connection.isSlowReader {
-            markSlow(connection)
-        }
+        if connection.output.count > aheadBytesMax && !connection.isSlowReader { markSlow(connection) }
     }
+
+    /// How far the node may work ahead of a client.
+    @inline(__always) var aheadBytesMax: Int { min(context.options.limits.clientAheadBytesMax, account.shareBytes) }
 
     /// Writes an error and counts it.
     func replyError(_ connection: ClientConnection, _ text: String) {
@@ -164,7 +152,7 @@ final class ClientTable: NodeComponent {
 
     /// Takes the reply that begins at `start` out of the output, until the commands in flight are answered.
     func queueReply(_ connection: ClientConnection, from start: Int) {
-        let queue: QueuedReplies = connection.queuedReplies ?? QueuedReplies()
+        let queue: QueuedReplies = connection.queuedReplies ?? QueuedReplies(account)
         connection.queuedReplies = queue
         queue.append(connection.output.view.dropFirst(start), at: connection.nextPosition)
         connection.hasQueuedReplies = queue.byteCount > 0
@@ -189,42 +177,26 @@ final class ClientTable: NodeComponent {
 
     // MARK: memory
 
-    func setMemoryLimit(_ bytes: Int) {
-        (measuredLimit, memoryLimit, unsentBytes) = (bytes, bytes, 0)
-        unsent.removeAll()
-        largeInputs.removeAll()
-        largeInputBytes = 0
-    }
-
-    /// Counts a message for a subscriber. False if there is no memory for it.
-    func admitsPush(bytes: Int) -> Bool {
-        if pushedBytes + bytes > memoryLimit { return false }
-        pushedBytes += bytes
-        return true
-    }
-
-    /// Whether there is memory for a reply from another shard. Such replies keep arriving for a slow reader, so its output counts.
+    /// Whether there is memory to add a message, or a reply from another shard, to the client's unsent output.
+    ///
+    /// - Parameter wasExecuted: it answers an executed write, and so may use the account's overdraft.
     @inline(__always)
-    func admitsForwardedReply(bytes: Int, for connection: ClientConnection) -> Bool {
-        if bytes < ClientConnection.largeReplyBytes { return true }
-        if connection.isSlowReader { noteUnsent(connection.output.count, of: connection.id) }
-        return connection.output.count + bytes <= memoryLimit
+    func hasMemory(for bytes: Int, in connection: ClientConnection, wasExecuted: Bool) -> Bool {
+        let total: Int = connection.output.count + bytes
+        return total <= connection.output.capacity || total <= outputBytesMax(of: connection, wasExecuted: wasExecuted)
     }
 
-    private func noteLargeInput(_ bytes: Int?, of client: ConnectionID) {
-        largeInputBytes += (bytes ?? 0) - (largeInputs[client] ?? 0)
-        largeInputs[client] = bytes
-    }
-
-    private func noteUnsent(_ bytes: Int?, of client: ConnectionID) {
-        unsentBytes += (bytes ?? 0) - (unsent[client] ?? 0)
-        unsent[client] = bytes
-        memoryLimit = max(MemoryReport.workBytesMin, measuredLimit - unsentBytes / 2)
+    /// The most unsent output that the account has room for.
+    func outputBytesMax(of connection: ClientConnection, wasExecuted: Bool) -> Int {
+        let held: Int = connection.output.chargedBytes
+        return wasExecuted ? account.overdraftShareBytes(holding: held) : account.shareBytes(holding: held)
     }
 
     /// Limits the reply that is written next. `endReplyLimit` must follow.
     @inline(__always)
-    func limitReply(_ connection: ClientConnection) { connection.output.limitGrowth(to: memoryLimit) }
+    func limitReply(_ connection: ClientConnection, wasExecuted: Bool) {
+        connection.output.limitGrowth(to: wasExecuted ? account.overdraftShareBytes : account.shareBytes)
+    }
 
     /// Call when a suspended script has written its reply. Its writer does not know if the client has missed output since.
     func dropReplyAfterGap(_ connection: ClientConnection, from start: Int) {
@@ -241,22 +213,19 @@ final class ClientTable: NodeComponent {
     private func replaceLargeReply(_ connection: ClientConnection, from start: Int, wasExecuted: Bool) {
         connection.output.truncate(to: start)
         connection.output.shrink()
-        connection.writer.error(text: Execution.replyTooLarge(limit: memoryLimit, wasExecuted: wasExecuted))
+        let limit: Int = wasExecuted ? account.overdraftShareBytes : account.shareBytes
+        connection.writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: wasExecuted))
     }
 
     // MARK: flow control
 
     private func markSlow(_ connection: ClientConnection) {
         connection.isSlowReader = true
-        noteUnsent(connection.output.count, of: connection.id)
         awaitOutput(of: connection.id)
         regulateReading(connection)
     }
 
-    func markCaughtUp(_ connection: ClientConnection) {
-        connection.isSlowReader = false
-        noteUnsent(nil, of: connection.id)
-    }
+    func markCaughtUp(_ connection: ClientConnection) { connection.isSlowReader = false }
 
     /// Asks the driver for `NodeEvent.clientOutputSent`.
     func awaitOutput(of id: ConnectionID) { awaitedOutput.append(id) }
@@ -271,7 +240,7 @@ final class ClientTable: NodeComponent {
     /// before they read a reply, so a slow reader must be allowed to finish. A blocked command may wait forever, and the client's close would go
     /// unnoticed. In those cases the input limit applies.
     func regulateReading(_ connection: ClientConnection) {
-        let limit: Int = context.options.limits.clientWaitingBytesMax
+        let limit: Int = min(context.options.limits.clientWaitingBytesMax, account.shareBytes)
         if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
         let mayNeverEnd: Bool = connection.isInBlockingCommand
         let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !mayNeverEnd || isDispatchSuspended
@@ -285,11 +254,8 @@ final class ClientTable: NodeComponent {
 
     private func enforceInputLimit(_ connection: ClientConnection) {
         let configured: Int = context.options.limits.clientInputBytesMax
-        noteLargeInput(nil, of: connection.id)
-        let available: Int = max(MemoryReport.workBytesMin, memoryLimit - largeInputBytes)
-        // The input itself has lowered `memoryLimit` by a quarter of its size.
-        let bytesMax: Int = min(configured, available + connection.input.count / 3)
-        if connection.input.count <= bytesMax { return noteLargeInput(connection.input.count, of: connection.id) }
+        let bytesMax: Int = min(configured, account.shareBytes(holding: connection.input.chargedBytes))
+        if connection.input.count <= bytesMax { return }
         if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
             replyError(
                 connection,
@@ -364,7 +330,6 @@ final class ClientTable: NodeComponent {
     }
 
     func finishTurn() {
-        pushedBytes = 0
         for (id, afterOutput) in context.effects.closeClients where afterOutput { self[id]?.isLeaving = true }
         for id in context.effects.clientOutput { self[id]?.isListedForOutput = false }
     }

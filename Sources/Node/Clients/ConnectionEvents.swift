@@ -1,14 +1,18 @@
 import Base
+import Database
 import RESP
 
 /// Handles the events of a client connection: open, the driver's output reports, half-close, idle timeout and close.
 final class ConnectionEvents: NodeComponent {
     /// Output capacity that is kept for a client's next replies.
     private static let outputBytesKept: Int = 16 << 20
+    /// While memory is short, a client that holds much of it is closed after this long without reading or sending.
+    private static let stallSeconds: UInt64 = 10
     private static let idleCheckInterval: Nanoseconds = .milliseconds(1000)
 
     private let context: NodeContext
     private let clients: ClientTable
+    private let gate: ReplyGate
     private let monitors: MonitorFeed
     private let subscribers: Subscribers
     private let blocked: BlockedClients
@@ -22,12 +26,13 @@ final class ConnectionEvents: NodeComponent {
     private var idleCheckedAt: Instant = Instant(nanoseconds: 0)
 
     init(
-        _ context: NodeContext, _ clients: ClientTable, _ monitors: MonitorFeed, _ subscribers: Subscribers,
+        _ context: NodeContext, _ clients: ClientTable, _ gate: ReplyGate, _ monitors: MonitorFeed, _ subscribers: Subscribers,
         _ blocked: BlockedClients, _ tracker: KeyTracker, _ authenticator: Authenticator, _ transactions: Transactions,
         _ writes: WriteSubmitter, _ reads: ReadServer
     ) {
         self.context = context
         self.clients = clients
+        self.gate = gate
         self.monitors = monitors
         self.subscribers = subscribers
         self.blocked = blocked
@@ -103,7 +108,7 @@ final class ConnectionEvents: NodeComponent {
     }
 
     func afterProposing() {
-        if context.configuration.timeoutSeconds > 0 { closeIdleClients() }
+        if watchesIdleClients { closeIdleClients() }
         if halfClosed.isEmpty { return }
         // An incomplete last command is dropped.
         halfClosed.removeAll { id in
@@ -115,11 +120,12 @@ final class ConnectionEvents: NodeComponent {
     }
 
     var activeDeadline: Instant {
-        context.configuration.timeoutSeconds > 0 && clients.count > 0
-            ? idleCheckedAt + ConnectionEvents.idleCheckInterval : .never
+        watchesIdleClients && clients.count > 0 ? idleCheckedAt + ConnectionEvents.idleCheckInterval : .never
     }
 
-    /// Applies the `timeout` parameter.
+    private var watchesIdleClients: Bool { context.configuration.timeoutSeconds > 0 || context.account.isTight }
+
+    /// Applies the `timeout` parameter, and takes memory back from clients that have stalled.
     private func closeIdleClients() {
         let (now, seconds) = (context.now.instant, context.configuration.timeoutSeconds)
         guard now - idleCheckedAt >= ConnectionEvents.idleCheckInterval else { return }
@@ -129,7 +135,10 @@ final class ConnectionEvents: NodeComponent {
             let isWaiting: Bool =
                 connection.isSlowReader
                 ? connection.proposalsInFlight > 0 || connection.hasDeferredReply : !connection.isIdle || connection.isStalled
-            if isWaiting || connection.isMonitor || subscribers.isSubscribed(connection) {
+            let holdsMemory: Bool =
+                context.account.isTight && !gate.isHolding && connection.heldBytes > 4 * MemoryAccount.smallBytes
+            let mayTimeOut: Bool = seconds > 0 && !connection.isMonitor && !subscribers.isSubscribed(connection)
+            if isWaiting || !mayTimeOut && !holdsMemory {
                 connection.idleMark = nil
                 continue
             }
@@ -140,9 +149,24 @@ final class ConnectionEvents: NodeComponent {
                 connection.idleMark = (now, connection.bytesIn, connection.output.passed)
                 continue
             }
-            if now - mark.since < .milliseconds(UInt64(seconds) * 1000) { continue }
+            if holdsMemory && now - mark.since >= .milliseconds(ConnectionEvents.stallSeconds * 1000) {
+                closeStalled(connection)
+                continue
+            }
+            if !mayTimeOut || now - mark.since < .milliseconds(UInt64(seconds) * 1000) { continue }
             context.log(.debug, "closed client \(connection.address): idle for longer than \(seconds) s")
             clients.closeAfterReply(connection)
         }
+    }
+
+    private func closeStalled(_ connection: ClientConnection) {
+        context.log(
+            .warning,
+            "closed client \(connection.address): it holds \(MemoryBudget.text(connection.heldBytes)) of requests and replies while "
+                + "memory is short, and has neither read nor sent anything for \(ConnectionEvents.stallSeconds) s")
+        connection.hasLostOutput = true
+        connection.input.removeAll(keeping: 16)
+        transactions.drop(connection)
+        clients.closeForOutputLimit(connection)
     }
 }

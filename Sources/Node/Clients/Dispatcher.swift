@@ -259,13 +259,15 @@ final class Dispatcher {
 
     /// Whether a slow reader's command waits until it has read its replies.
     private func mustWaitForReader(_ connection: ClientConnection, _ resolution: CommandResolution) -> Bool {
-        if connection.output.count > context.options.limits.clientOutputBytesMax { return true }
+        let bytesMax: Int = min(
+            context.options.limits.clientOutputBytesMax, clients.outputBytesMax(of: connection, wasExecuted: false))
+        if connection.output.count > bytesMax { return true }
         guard case .command(let command) = resolution, command.scope(of: arguments) == .write else { return true }
         return command.repliesWithStoredData(arguments)
     }
 
     private func isReplyQueueFull(_ connection: ClientConnection) -> Bool {
-        connection.queuedReplies?.byteCount ?? 0 > context.options.limits.clientAheadBytesMax
+        connection.queuedReplies?.byteCount ?? 0 > clients.aheadBytesMax
     }
 
     private func runLocal(_ command: Command, _ connection: ClientConnection) -> Dispatch {

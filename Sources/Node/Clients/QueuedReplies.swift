@@ -7,6 +7,8 @@ final class QueuedReplies {
     /// Consecutive replies that are due when `ClientConnection.answeredCount` reaches `position`.
     private var groups: RingBuffer<(position: UInt64, count: Int)> = RingBuffer()
 
+    init(_ account: MemoryAccount) { bytes.charge(to: account) }
+
     var byteCount: Int { bytes.count }
 
     func append(_ reply: ByteView, at position: UInt64) {
@@ -26,5 +28,6 @@ final class QueuedReplies {
             bytes.consume(first.count)
             _ = groups.popFirst()
         }
+        if bytes.isEmpty { bytes.removeAll(keeping: 1 << 12) }
     }
 }

@@ -101,6 +101,7 @@ final class ReadServer: NodeComponent {
     @inline(__always)
     func hasTooManyReads(_ connection: ClientConnection) -> Bool {
         connection.readsInFlight >= context.options.limits.clientProposalsMax
+            || connection.readsInFlight * ReadQueue.Batch.readBytes > context.account.shareBytes
     }
 
     @inline(__always)
@@ -229,7 +230,7 @@ final class ReadServer: NodeComponent {
     /// Returns the offset in the output at which the reply begins.
     @inline(__always)
     private func beginReply(_ connection: ClientConnection) -> Int {
-        clients.limitReply(connection)
+        clients.limitReply(connection, wasExecuted: false)
         return connection.output.count
     }
 
@@ -339,9 +340,10 @@ final class ReadServer: NodeComponent {
     // MARK: postponed reads
 
     private func postpone(_ read: ReadQueue.Read, _ connection: ClientConnection, of batch: ReadQueue.Batch) {
-        let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch()
+        let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch(context.account)
         waiting.append(read.command, arguments, connection: connection.id, database: read.database, since: read.since)
         waiting.wall = batch.wall
+        waiting.updateCharge()
         connection.postponed = waiting
     }
 
@@ -387,7 +389,7 @@ final class ReadServer: NodeComponent {
     @discardableResult private func holdReads(of connection: ClientConnection) -> ReadQueue.Batch {
         awaitScript(connection)
         if let waiting = connection.postponed { return waiting }
-        let waiting = ReadQueue.Batch()
+        let waiting = ReadQueue.Batch(context.account)
         connection.postponed = waiting
         return waiting
     }
@@ -461,7 +463,7 @@ final class ReadServer: NodeComponent {
         var start: Int = 0
         machine.resumeRead {
             start = read.connection.output.count
-            clients.limitReply(read.connection)
+            clients.limitReply(read.connection, wasExecuted: false)
         }
         if !machine.isSuspended { finishScript(read, from: start) }
     }

@@ -131,7 +131,9 @@ final class Subscribers: NodeComponent {
     func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
         let start: Int = connection.output.count
         if start == 0 || connection.sentThrough == nil { connection.sentThrough = sequenceBeforeTurn }
-        if !clients.admitsPush(bytes: message.count) { return closeForMemory(connection, messageBytes: message.count) }
+        if !clients.hasMemory(for: message.count, in: connection, wasExecuted: false) {
+            return closeForMemory(connection, messageBytes: message.count)
+        }
         connection.output.append(message)
         if !connection.registeredName.isEmpty {
             pushedThrough = replica.machine.changes
@@ -154,7 +156,8 @@ final class Subscribers: NodeComponent {
         context.log(
             .warning,
             "closed subscriber \(connection.address): its copy of a message of \(messageBytes) bytes does not fit into the "
-                + "\(MemoryBudget.text(clients.memoryLimit)) of memory that this node can spare for messages")
+                + "\(MemoryBudget.text(clients.outputBytesMax(of: connection, wasExecuted: false))) of memory that this node can spare "
+                + "for its unsent messages")
         connection.hasLostOutput = true
         clients.closeForOutputLimit(connection)
     }

@@ -170,7 +170,7 @@ final class WriteSubmitter: NodeComponent {
     /// Counts an expected reply, and returns whether it still fits. The connection's recent replies reveal commands that return many elements.
     private func expect(_ bytes: Int, from connection: ClientConnection) -> Bool {
         connection.expectedBytes += max(bytes, connection.recentReplyBytesMax)
-        return connection.expectedBytes <= context.options.limits.clientAheadBytesMax
+        return connection.expectedBytes <= clients.aheadBytesMax
     }
 
     /// The length of the string, or of an average element, at a command's first key.

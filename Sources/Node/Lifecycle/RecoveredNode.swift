@@ -24,8 +24,10 @@ struct RecoveredNode {
         try states.run()
         // The seed of the keyspace's hash is the same on every node. It is random per cluster, so that outsiders can't choose colliding keys.
         let seed: UInt64 = options.clusterID.high ^ options.clusterID.low
+        let loaded: StateMachine = states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first)
+        loaded.charge(to: MemoryAccount(limitBytes: options.limits.replayBufferBytesMax))
         var recovery = ReplicaRecovery(
-            machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
+            machine: loaded,
             scriptQuota: options.scriptQuota, cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax),
             progress: progress)
         recovery.applyMarker = marker

@@ -8,6 +8,8 @@ package struct MemorySample: Equatable, Sendable {
     package var privateFreeBytes: Int?
     /// The free part of the memory that the process shares with others: the machine's RAM or a cgroup.
     package var sharedFreeBytes: Int?
+    /// Freed memory that the allocator has kept, as far as it lies in large blocks.
+    package var reusableBytes: Int = 0
     /// Identifies that shared memory. Nodes that report the same pool split its free memory evenly.
     package var pool: UInt64 = 0
 
@@ -21,6 +23,13 @@ struct MemoryReport: Equatable {
     /// The size of the data at which only the reserve is left. Unlike free memory, it does not change with replication lag.
     var dataLimitBytes: Int = 0
     var pool: UInt64 = 0
+    /// The memory that could certainly be allocated, and the size of the data at that time. Nil from a release that doesn't report it.
+    var measured: Measured?
+
+    struct Measured: Equatable {
+        var freeBytes: Int
+        var dataBytes: Int
+    }
 
     /// Kept free for replies, scripts, state files and errors of estimation.
     var reserveBytes: Int { limitBytes / 5 }
@@ -29,8 +38,20 @@ struct MemoryReport: Equatable {
     func availableBytes(data: Int) -> Int { dataLimitBytes - data }
     func usedBytes(data: Int) -> Int { max(0, limitBytes - reserveBytes - availableBytes(data: data)) }
 
+    /// How much the data may grow until the next measurement. `availableBytes` expects that gaps in the heap are reused. This
+    /// keeps half of the reserve free even if they are not, and after that only tries them with a part of what is left.
+    ///
+    /// - Parameter reserved: the part of the data that may lie in the reserve.
+    func growthBytes(data: Int, reserved: Int = 0) -> Int {
+        guard let measured else { return availableBytes(data: data - reserved) }
+        let step: Int = max(measured.freeBytes - reserveBytes / 2, measured.freeBytes / 8)
+        return min(dataLimitBytes + reserved, measured.dataBytes + step) - data
+    }
+
     /// How much temporary memory one command may use. Buffers grow by doubling, so the command may briefly need twice as much.
-    func workBytes(data: Int) -> Int { max(MemoryReport.workBytesMin, (availableBytes(data: data) + reserveBytes) / 4) }
+    func workBytes(data: Int) -> Int {
+        max(MemoryReport.workBytesMin, min(availableBytes(data: data) + reserveBytes, measured?.freeBytes ?? .max) / 4)
+    }
     static let workBytesMin: Int = 1 << 20
 
     /// How many bytes of state to encode in this turn, regardless of `--state-rate`; 0 while memory is not short.
@@ -52,11 +73,14 @@ struct MemoryReport: Equatable {
 ///
 /// The resident size alone is not enough, because the allocator keeps freed memory: writes would never resume after a delete. So the gauge
 /// measures the overhead (resident less accounted bytes) when the accounted bytes peak, and treats the rest of the resident size as freed. Only half
-/// of that counts as available, because small gaps can't hold large values.
+/// of that counts as available, because small gaps can't hold large values. If the process grows into its reserve all the same, the
+/// gaps have proved useless, and writes stop until more is deleted.
 struct MemoryGauge {
     private(set) var report: MemoryReport = MemoryReport()
     /// The accounted and resident bytes when the accounted bytes were highest.
     private var peak: (accounted: Int, resident: Int) = (0, 0)
+    /// The highest resident size without buffers, and the size of the data when the process grew to it.
+    private var growth: (resident: Int, data: Int) = (0, 0)
 
     /// - Parameters:
     ///   - data: bytes of the state machine.
@@ -77,5 +101,13 @@ struct MemoryGauge {
         let used: Int = max(accounted, min(sample.residentBytes, report.limitBytes) - freed / 2)
         report.dataLimitBytes = max(0, report.limitBytes - report.reserveBytes - (used - data))
         report.pool = sample.pool
+        let certain: Int = max(0, free + sample.reusableBytes)
+        report.measured = MemoryReport.Measured(freeBytes: certain, dataBytes: data)
+        if sample.residentBytes - buffers > growth.resident + report.limitBytes / 256 {
+            growth = (sample.residentBytes - buffers, data)
+        }
+        if certain + buffers < report.reserveBytes / 4 * 3 {
+            report.dataLimitBytes = min(report.dataLimitBytes, max(growth.data - growth.data / 16, report.limitBytes / 16))
+        }
     }
 }

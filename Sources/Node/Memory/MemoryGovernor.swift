@@ -17,7 +17,7 @@ struct MemoryGovernor {
     static func limitingNode(_ reports: [(node: NodeID, report: MemoryReport)], isQuorum: ((NodeID) -> Bool) -> Bool) -> (
         node: NodeID, report: MemoryReport
     )? {
-        func size(_ report: MemoryReport) -> Int { report.limitBytes == 0 ? .max : report.dataLimitBytes }
+        func size(_ report: MemoryReport) -> Int { report.limitBytes == 0 ? .max : report.growthBytes(data: 0) }
         let ordered = reports.ordered {
             size($0.report) != size($1.report) ? size($0.report) > size($1.report) : $0.node < $1.node
         }
@@ -43,7 +43,7 @@ struct MemoryGovernor {
         if let (node, report) = limitingNode {
             // System keys live in the reserve, so that they take nothing from the keys.
             let reserved: Int = min(machine.systemBytes, report.limitBytes / MemoryGovernor.systemDivisor)
-            let available: Int = report.availableBytes(data: data - reserved)
+            let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
             wanted.workBytes = report.workBytes(data: data)

@@ -12,10 +12,18 @@ final class MemoryManager: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let clients: ClientTable
-    private let transactions: Transactions
     private let shardComponents: ShardComponents
     private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
     private var gauge: MemoryGauge = MemoryGauge()
+    /// The state machine's memory other than the data, at the last measurement.
+    private var heldBytes: Int = 0
+    /// The account's limit and the size of the state at the last measurement, and the applied index up to which the limit has followed.
+    private var atMeasurement: (limitBytes: Int, stateBytes: Int) = (MemoryAccount.unlimited, 0)
+    private var followedIndex: LogIndex = .zero
+    private var allowance: AnnouncedAllowance = AnnouncedAllowance()
+    /// `MemoryAccount.shareBytes` when the allowances were last checked; 0 after a measurement.
+    private var followedShare: Int = 0
+    private var releasedAt: Instant = Instant(nanoseconds: 0)
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
     private var limitingNode: (node: NodeID, report: MemoryReport)?
@@ -30,18 +38,18 @@ final class MemoryManager: NodeComponent {
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ transactions: Transactions, _ sharding: ShardComponents
+        _ sharding: ShardComponents
     ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.proposer = proposer
         self.clients = clients
-        self.transactions = transactions
         shardComponents = sharding
     }
 
     var report: MemoryReport { gauge.report }
+    var account: MemoryAccount { context.account }
 
     /// How many bytes of state the background jobs must encode in this turn, because the old values that they hold are filling
     /// memory.
@@ -54,15 +62,13 @@ final class MemoryManager: NodeComponent {
     func measured(_ sample: MemorySample) {
         let machine: StateMachine = replica.machine
         let linked: [Peer] = transport.connectedPeers
-        var buffers: Int = proposer.queue.bytes + transactions.queuedBytes + replica.raft.log.cachedBytes
-        buffers += machine.execution.scripting.runner?.bytesUsed ?? 0
-        for client in clients.all {
-            if isLow && client.output.isEmpty && client.isIdle { client.output.removeAll() }
-            buffers += client.input.count + client.output.count
-        }
-        for link in transport.links.values { buffers += link.output.count }
+        if isLow || account.usedBytes > account.limitBytes / 8 { releaseSpareCapacity() }
         if report.limitBytes > 0 { context.payloads.unusedBytesMax = min(PayloadPool.unusedBytesCeiling, report.limitBytes / 64) }
-        buffers += context.payloads.overheadBytes + (sharding?.bufferedBytes ?? 0)
+        // The others have limits of their own, which follow from the node's size.
+        var buffers: Int = account.usedBytes - machine.bytesChargedForViews
+        buffers += proposer.queue.bytes + (sharding?.queuedBytes ?? 0) + replica.raft.log.cachedBytes
+        buffers += context.payloads.overheadBytes + (machine.execution.scripting.runner?.bytesUsed ?? 0)
+        for link in transport.links.values { buffers += link.output.referencedBytes }
         let data: Int = machine.dataBytes
         var nodesInPool: Int = 1
         if sample.pool != 0 {
@@ -71,14 +77,66 @@ final class MemoryManager: NodeComponent {
         }
         gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data, nodesInPool: nodesInPool)
         let own: MemoryReport = gauge.report
-        clients.setMemoryLimit(own.limitBytes == 0 ? MemoryBudget.unlimited : own.workBytes(data: data))
+        // Half of the memory that is free, or would be without what the account holds.
+        account.limitBytes = own.limitBytes == 0 ? MemoryAccount.unlimited : 2 * own.workBytes(data: data) + account.usedBytes / 2
+        heldBytes = machine.usedMemory - data
+        atMeasurement = (account.limitBytes, machine.usedMemory - machine.bytesHeldForViews)
+        // The pages that changes to large collections copy for a view are not charged.
+        if let free = own.measured?.freeBytes, free < min(own.reserveBytes / 4, machine.bytesHeldForViews) {
+            machine.abandonViews()
+        }
         sharding?.links.ownResources.memoryPool = sample.pool
-        sharding?.links.ownResources.replyBytes = clients.memoryLimit
+        sharding?.links.ownResources.replyBytes = account.limitBytes / 2
         // A peer that has not reported yet is assumed to be like this node.
         let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.health?.memory ?? own) }
         limitingNode = MemoryGovernor.limitingNode(reports) { replica.raft.configuration.isQuorum($0) }
         governedAt = nil
+        followedShare = 0
         logChanges(own, data: data)
+    }
+
+    /// Buffers keep their capacity for the next use, which is charged too.
+    private func releaseSpareCapacity() {
+        releasedAt = context.now.instant
+        for client in clients.all {
+            client.input.shrink()
+            client.output.shrink()
+        }
+        for link in transport.links.values + (sharding?.links.transport.links.values ?? []) {
+            link.input.shrink()
+            link.output.buffer.shrink()
+        }
+    }
+
+    /// Tells the shards how much this node can spare for replies, while that is less than they assume.
+    private func announceAllowances() {
+        let machine: StateMachine = replica.machine
+        guard machine.clusterVersion >= .sixth, context.lifecycle.isActive, !context.lifecycle.isStopping else { return }
+        if let bytes = allowance.update(account, workBytes: machine.execution.budget.workBytes) {
+            proposer.propose(.replyAllowance, bytes)
+        }
+        for session in sharding?.forwarder.sessions ?? [] { session.announceAllowance() }
+    }
+
+    /// Acts within the turn if the account has changed much, because a measurement may be 250 ms away.
+    func prepareTurn() {
+        if followedIndex != replica.machine.appliedIndex && report.limitBytes != 0 { followState() }
+        if account.shareBytes >= followedShare / 4 * 3 && account.shareBytes <= followedShare + followedShare / 2
+            && !account.isTight
+        {
+            return
+        }
+        if account.isTight && context.now.instant - releasedAt >= .milliseconds(1) { releaseSpareCapacity() }
+        followedShare = account.shareBytes
+        announceAllowances()
+    }
+
+    /// The state and the account draw on the same free memory.
+    private func followState() {
+        let machine: StateMachine = replica.machine
+        followedIndex = machine.appliedIndex
+        let growth: Int = max(0, machine.usedMemory - machine.bytesHeldForViews - atMeasurement.stateBytes)
+        account.limitBytes = max(2 * MemoryReport.workBytesMin, atMeasurement.limitBytes - growth / 2)
     }
 
     private func logChanges(_ own: MemoryReport, data: Int) {
@@ -123,6 +181,9 @@ final class MemoryManager: NodeComponent {
         else { return }
         governedAt = machine.appliedIndex
         let (data, term, parameters) = (machine.dataBytes, replica.raft.term.rawValue, machine.execution.memory)
+        // Deleted values free nothing while a view or the lazy-free queue holds them.
+        var limitingNode: (node: NodeID, report: MemoryReport)? = limitingNode
+        limitingNode?.report.measured?.dataBytes -= max(0, machine.usedMemory - data - heldBytes)
         if let budget = governor.budget(for: machine, data: data, limitingNode: limitingNode) {
             proposer.propose(.memoryBudget, [term, UInt64(parameters.limit), UInt64(parameters.policy.rawValue)] + budget.grant)
             governor.proposedThrough = proposer.lastNumber

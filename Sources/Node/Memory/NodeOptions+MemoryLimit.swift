@@ -8,6 +8,8 @@ extension NodeOptions {
         raft.cacheBytesMax = min(raft.cacheBytesMax, share)
         limits.proposalBytesMax = min(limits.proposalBytesMax, share)
         limits.trackedKeyBytesMax = min(limits.trackedKeyBytesMax, 2 * share)
+        limits.proposalWindowBytes = min(limits.proposalWindowBytes, share / 2)
+        limits.replayBufferBytesMax = 4 * share
         limits.feedBytesMax = min(limits.feedBytesMax, 2 * share)
     }
 }

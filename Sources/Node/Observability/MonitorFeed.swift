@@ -70,11 +70,12 @@ final class MonitorFeed {
     }
 
     private func send(_ line: ByteBuffer) {
-        let limit: Int = context.options.limits.clientOutputBytesMax
         for id in monitors {
             guard let monitor = clients.open(id.rawValue) else { continue }
             monitor.writer.simple(line.view)
             clients.didReply(monitor)
+            let limit: Int = min(
+                context.options.limits.clientOutputBytesMax, clients.outputBytesMax(of: monitor, wasExecuted: false))
             // Other clients never wait for a monitor. But while the node holds back replies, a backlog is not the monitor's
             // fault.
             if monitor.output.count <= limit || gate.isHolding { continue }

@@ -19,23 +19,34 @@ struct NodeHealth: Equatable {
     private var memoryLimitBytes: UInt64 = 0
     private var dataLimitBytes: UInt64 = 0
     private var memoryPool: UInt64 = 0
+    /// One more than `MemoryReport.Measured.freeBytes`; 0 if there is none.
+    private var measuredFreeBytes: UInt64 = 0
+    private var measuredDataBytes: UInt64 = 0
 
     var memory: MemoryReport {
         get {
             let most: UInt64 = 1 << 56
-            return MemoryReport(
+            var report: MemoryReport = MemoryReport(
                 limitBytes: Int(min(memoryLimitBytes, most)), dataLimitBytes: Int(min(dataLimitBytes, most)), pool: memoryPool)
+            if measuredFreeBytes > 0 {
+                report.measured = MemoryReport.Measured(
+                    freeBytes: Int(min(measuredFreeBytes - 1, most)), dataBytes: Int(min(measuredDataBytes, most)))
+            }
+            return report
         }
         set {
             (memoryLimitBytes, dataLimitBytes, memoryPool) = (
                 UInt64(newValue.limitBytes), UInt64(newValue.dataLimitBytes), newValue.pool
             )
+            measuredFreeBytes = newValue.measured.map { UInt64($0.freeBytes) + 1 } ?? 0
+            measuredDataBytes = UInt64(newValue.measured?.dataBytes ?? 0)
         }
     }
 
     private static let fields: [WritableKeyPath<NodeHealth, UInt64> & Sendable] = [
         \.commandsPerSecond, \.medianMicroseconds, \.p99Microseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
-        \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool,
+        \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool, \.measuredFreeBytes,
+        \.measuredDataBytes,
     ]
 
     init() {}

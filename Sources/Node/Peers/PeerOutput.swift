@@ -15,7 +15,7 @@ package final class PeerOutput {
     /// The bytes that are queued by value. Only append to it.
     package let buffer: ByteBuffer = ByteBuffer(capacity: 1 << 16)
     private var references: RingBuffer<Reference> = RingBuffer()
-    private var referencedBytes: Int = 0
+    private(set) var referencedBytes: Int = 0
     /// The references of the frame that is being written: their offsets in `buffer`, sizes and checksums.
     private var frameReferences: [(offset: Int, count: Int, checksum: PartChecksum)] = []
 

@@ -131,6 +131,8 @@ final class PeerTransport: NodeComponent {
     func open(_ link: PeerLink, to peer: Peer) {
         link.peer = peer.id
         link.isOpen = true
+        link.input.charge(to: context.account)
+        link.output.buffer.charge(to: context.account)
         peer.link = link.id
         peer.unlinkedSince = nil
         peer.retryDelay = context.options.dialRetryMin

@@ -80,6 +80,8 @@ final class DigestCheck {
     /// Digests about `budgetBytes` of the state. When the digest is complete, returns the arguments of
     /// `InternalCommand.digestComputed`.
     func advance(budgetBytes: Int) -> [UInt64]? {
+        // The next round checks this node again.
+        if record?.isAbandoned == true { record.take()?.cancel() }
         // The digest is a by-product of encoding; the bytes are not needed.
         guard let record, record.encode(into: ByteBuffer(capacity: budgetBytes), budgetBytes: budgetBytes),
             let digest = record.digest

@@ -11,7 +11,7 @@ final class ReadLane {
     private let expiry: ExpiryBarrier
     /// Added to the ids of this lane's requests, so that they differ from those of other lanes.
     private let firstID: UInt64
-    private var queue: ReadQueue = ReadQueue()
+    private var queue: ReadQueue
 
     init(_ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ expiry: ExpiryBarrier, firstID: UInt64) {
         self.context = context
@@ -19,6 +19,7 @@ final class ReadLane {
         self.scripts = scripts
         self.expiry = expiry
         self.firstID = firstID
+        queue = ReadQueue(account: context.account)
     }
 
     /// The batch of this turn's reads, if there is one.
@@ -46,7 +47,7 @@ final class ReadLane {
 
     /// Requests an index for this turn's batch.
     func requestIndex(_ consistency: ReadConsistency) {
-        guard let batch = queue.openBatch.take() else { return }
+        guard let batch = queue.close() else { return }
         batch.consistency = consistency
         if replica.leader == nil { return queue.fail(batch) }
         request(batch)
@@ -54,14 +55,14 @@ final class ReadLane {
 
     /// Closes this turn's batch, and leaves its request to `retryFailed`.
     func deferRequest(_ consistency: ReadConsistency) {
-        guard let batch = queue.openBatch.take() else { return }
+        guard let batch = queue.close() else { return }
         batch.consistency = consistency
         queue.fail(batch)
     }
 
     /// Grants this turn's batch an index without asking the leader.
     func grantLocally(index: LogIndex, wall: WallTime) {
-        guard let batch = queue.openBatch.take() else { return }
+        guard let batch = queue.close() else { return }
         (batch.consistency, batch.index, batch.wall) = (.local, index, wall)
         queue.grant(batch)
     }

@@ -60,6 +60,22 @@ struct ReadQueue {
         /// The error reply for rejected reads.
         var refusal = ""
 
+        /// For `reads` and `arguments`.
+        private let charge: MemoryCharge
+        /// About what a read takes beyond the bytes of its arguments.
+        static var readBytes: Int { 128 }
+
+        init(_ account: MemoryAccount) {
+            charge = MemoryCharge(to: account)
+            bytes.charge(to: account)
+        }
+
+        /// Small batches are not worth the time.
+        @inline(__always)
+        func updateCharge() {
+            if arguments.count > 256 || charge.bytes > 0 { charge.bytes = reads.count * Batch.readBytes + arguments.count * 16 }
+        }
+
         /// Adds a read. `command` is nil for a transaction.
         @inline(__always)
         func append(
@@ -96,11 +112,14 @@ struct ReadQueue {
     private var pool: [Batch] = []
     private var lastNumber: UInt64 = 0
     private var lastID: UInt64 = 0
+    private let account: MemoryAccount
+
+    init(account: MemoryAccount = MemoryAccount()) { self.account = account }
 
     /// The batch that this turn's reads go into.
     mutating func open(now: Instant) -> Batch {
         if let openBatch { return openBatch }
-        let batch = pool.popLast() ?? Batch()
+        let batch = pool.popLast() ?? Batch(account)
         batch.since = now
         lastNumber += 1
         batch.number = lastNumber
@@ -108,9 +127,15 @@ struct ReadQueue {
         return batch
     }
 
+    /// Ends this turn's batch.
+    mutating func close() -> Batch? {
+        openBatch?.updateCharge()
+        return openBatch.take()
+    }
+
     /// Makes a batch without reads, which calls `confirmed` when a read would be served.
     mutating func probing(_ confirmed: @escaping () -> Void, now: Instant) -> Batch {
-        let batch = pool.popLast() ?? Batch()
+        let batch = pool.popLast() ?? Batch(account)
         batch.since = now
         lastNumber += 1
         batch.number = lastNumber
@@ -168,6 +193,7 @@ struct ReadQueue {
         batch.reads.removeAll(keepingCapacity: true)
         batch.bytes.removeAll()
         batch.arguments.removeAll(keeping: 1 << 12)
+        batch.updateCharge()
         batch.index = nil
         batch.probe = nil
         if !batch.logins.isEmpty { batch.logins = [] }

@@ -45,6 +45,7 @@ final class Replica: NodeComponent {
         self.machine = machine
         localSettings = LocalSettings(owner: context.id, incarnation: context.incarnation)
         localSettings.feedBytesMax = context.options.limits.feedBytesMax
+        localSettings.account = context.account
         table = context.options.commands
     }
 

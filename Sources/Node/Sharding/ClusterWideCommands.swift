@@ -92,8 +92,8 @@ final class ClusterWideCommands: NodeComponent {
         let (id, database, words, owners): (ConnectionID, Int, [[UInt8]], [ShardID]) = (
             connection.id, connection.database, arguments.copies, links.slots.owners
         )
-        var replies: [[UInt8]] = Array(repeating: [], count: owners.count)
-        var (missing, bytes, coverage, hasFailed): (Int, Int, UInt64, Bool) = (replies.count, 0, 0, false)
+        let partial: PartialReplies = PartialReplies(count: owners.count, context.account)
+        var (missing, coverage, hasFailed): (Int, UInt64, Bool) = (owners.count, 0, false)
         for (position, shard) in owners.enumerated() {
             requests.read(command, arguments, in: shard, for: connection, options: .covered) { [unowned self] stamped in
                 guard var reply = stamped else { return requests.giveUp(on: id) }
@@ -103,14 +103,14 @@ final class ClusterWideCommands: NodeComponent {
                 } else if links.slots.owners.contains(shard) {
                     hasFailed = true
                 }
-                bytes += reply.count
-                replies[position] = bytes <= clients.memoryLimit ? reply.array : requests.replyTooLarge
+                partial.set(reply, at: position)
                 missing -= 1
                 if missing > 0 { return }
                 if !hasFailed && coverage != SlotSet.all.coverage {
                     return bounced.retry(.command, words, database: database, watched: [], of: id)
                 }
-                requests.finish(id) {
+                let replies: [[UInt8]] = partial.take()
+                requests.finish(id, isRead: true) {
                     ReplyMerge(command).write(replies, replica.machine.execution, random: context.random.next(), to: $0)
                 }
             }

@@ -17,16 +17,17 @@ final class CrossShardReads {
         var round: Int = 0
         var previous: [[UInt8]] = []
         var stamps: [[UInt8]] = []
-        var replies: [[UInt8]] = []
+        var replies: PartialReplies
         var missing: Int = 0
-        var byteCount: Int = 0
         var metLock: Bool = false
 
         init(
             _ command: Command, _ words: ArraySlice<[UInt8]>, _ split: CommandSplit, _ connection: ConnectionID,
+            _ account: MemoryAccount,
             _ fallback: @escaping (ClientConnection) -> Void
         ) {
             (self.command, self.split, self.connection, self.fallback) = (command, split, connection, fallback)
+            replies = PartialReplies(count: 0, account)
             parts = split.parts.map { $0.indexes.map { words[words.startIndex + $0] } }
         }
     }
@@ -49,14 +50,15 @@ final class CrossShardReads {
         otherwise fallback: @escaping (ClientConnection) -> Void
     ) {
         context.statistics.crossShardReads += 1
-        ask(Read(command, words, split, connection.id, fallback), connection)
+        ask(Read(command, words, split, connection.id, context.account, fallback), connection)
     }
 
     private func ask(_ read: Read, _ connection: ClientConnection) {
         read.round += 1
         read.previous = read.stamps
         read.stamps = Array(repeating: [], count: read.parts.count)
-        (read.replies, read.missing, read.byteCount) = (read.stamps, read.parts.count, 0)
+        read.replies = PartialReplies(count: read.parts.count, context.account)
+        read.missing = read.parts.count
         let (arguments, options): (Arguments, GuestReadOptions) = (Arguments(), read.round == 1 ? .stampOnly : .stamped)
         for (position, part) in read.split.parts.enumerated() {
             arguments.replace(with: read.parts[position])
@@ -67,22 +69,21 @@ final class CrossShardReads {
     }
 
     private func take(_ reply: ByteView, at position: Int, of read: Read) {
-        read.byteCount += reply.count
         if reply.count >= GuestReads.stampBytes && reply[0] == GuestReads.stampMark {
             read.stamps[position] = reply.slice(0, GuestReads.stampBytes).array
-            read.replies[position] =
-                read.byteCount <= clients.memoryLimit ? reply.dropFirst(GuestReads.stampBytes).array : requests.replyTooLarge
+            read.replies.set(reply.dropFirst(GuestReads.stampBytes), at: position)
         } else if reply.isEmpty {
             read.metLock = true
         } else {
-            read.replies[position] = reply.array
+            read.replies.set(reply, at: position)
         }
         read.missing -= 1
         guard read.missing == 0, let connection = clients.open(read.connection.rawValue) else { return }
-        let hasFailed: Bool = read.replies.contains { $0.first == UInt8(ascii: "-") }
+        let replies: [[UInt8]] = read.replies.take()
+        let hasFailed: Bool = replies.contains { $0.first == UInt8(ascii: "-") }
         if hasFailed || !read.metLock && read.stamps == read.previous {
-            return requests.finish(read.connection) {
-                read.split.merge(read.replies, replica.machine.execution, random: 0, to: $0)
+            return requests.finish(read.connection, isRead: true) {
+                read.split.merge(replies, replica.machine.execution, random: 0, to: $0)
             }
         }
         let needsLocks: Bool = read.metLock || read.round == CrossShardReads.roundsMax

@@ -110,7 +110,9 @@ final class ForwardedReplies {
     @inline(__always)
     private func take(_ record: FeedRecord, for request: ShardSession.Request, of session: ShardSession) {
         switch record.kind {
-        case .reply: answer(request, record.bytes, delivery: record.detail)
+        case .reply:
+            session.noteReply(bytes: record.bytes.count)
+            answer(request, record.bytes, delivery: record.detail)
         case .blocked: block(request)
         case .bounced:
             guard request.completion == nil, let bounce = Bounce(record.bytes) else { return close([request], of: session) }
@@ -151,6 +153,7 @@ final class ForwardedReplies {
         defer { if !item.isEmpty { item.removeAll() } }
         guard let request = session.takeRead() else { return }
         if request.completion == nil { clients[request.connection]?.routing?.readsInFlight -= 1 }
+        session.noteReply(bytes: reply.count)
         answer(request, reply, isRead: true)
     }
 
@@ -163,13 +166,16 @@ final class ForwardedReplies {
         let start: Int = connection.output.count
         // The replies of SUBSCRIBE and its like are messages, which CLIENT REPLY does not turn off.
         if !request.discards && !connection.repliesAreOff || command.changesSubscriptions && !connection.isClosing {
-            // As in this shard, a write's reply is never refused: it may hold the only copy of removed data.
-            if clients.admitsForwardedReply(bytes: reply.count, for: connection) || delivery != 0
+            // A write's reply may hold the only copy of removed data. The shard has admitted it by this node's allowance.
+            if reply.count <= MemoryAccount.shareBytesMin
+                || clients.hasMemory(for: reply.count, in: connection, wasExecuted: !isRead)
+                || delivery != 0
                 || !isRead && command.flags.contains(.write)
             {
                 connection.output.append(reply)
             } else {
-                connection.writer.error(text: Execution.replyTooLarge(limit: clients.memoryLimit, wasExecuted: !isRead))
+                let limit: Int = clients.outputBytesMax(of: connection, wasExecuted: !isRead)
+                connection.writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: !isRead))
             }
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)

@@ -108,13 +108,18 @@ final class Forwarder: NodeComponent {
             else { return .mustWait }
             let ahead: Int = connection.proposalsInFlight
             if mayReplyLarge,
-                ahead * connection.recentReplyBytesMax > context.options.limits.clientAheadBytesMax
+                ahead * connection.recentReplyBytesMax > clients.aheadBytesMax
                     || !routing.window.admits(ahead)
             {
                 return .mustWait
             }
         }
-        return isFull(session) && session.unavailableSince == nil ? .noCapacity : nil
+        if session.unavailableSince != nil { return nil }
+        if mayReplyLarge && session.expectsTooMuch {
+            session.holdsCommands = true
+            return .noCapacity
+        }
+        return isFull(session) ? .noCapacity : nil
     }
 
     /// Whether the node has just started, and a shard may still answer in time. `ClientTable.capacityIsFree` follows a change.
@@ -144,9 +149,11 @@ final class Forwarder: NodeComponent {
         if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
             return status.diskError
         }
-        if bytes <= max(context.options.limits.unfragmentedBytesMax, min(status.workBytes, clients.memoryLimit)) { return nil }
+        if bytes <= max(context.options.limits.unfragmentedBytesMax, min(status.workBytes, context.account.shareBytes)) {
+            return nil
+        }
         return "OOM the command has \(MemoryBudget.text(bytes)), and this node and shard \(session.shard) can spare "
-            + "\(MemoryBudget.text(min(status.workBytes, clients.memoryLimit))) of memory for it; it was not executed"
+            + "\(MemoryBudget.text(min(status.workBytes, context.account.shareBytes))) of memory for it; it was not executed"
     }
 
     func noteSubscriber(_ connection: ClientConnection, in session: ShardSession) {
@@ -218,6 +225,10 @@ final class Forwarder: NodeComponent {
 
     private func noteProgress(of session: ShardSession, wasFull: Bool) {
         timersDue = min(timersDue, session.confirmationDue)
+        if session.holdsCommands && !session.expectsTooMuch {
+            session.holdsCommands = false
+            clients.capacityIsFree()
+        }
         if wasFull && session.bytes <= context.options.limits.proposalBytesMax / 2 { clients.capacityIsFree() }
     }
 

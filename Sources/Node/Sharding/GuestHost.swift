@@ -15,6 +15,8 @@ final class GuestHost: NodeComponent {
     private var unanswered: [RemoteNode] = []
     /// Guests that have sent their shard's messages, and the number of the last one.
     private var senders: [(node: RemoteNode, last: UInt64)] = []
+    /// Guests whose links had no room for all of their feed.
+    private var backlogged: [RemoteNode] = []
     private var keepalives: UInt64 = 0
 
     init(
@@ -81,7 +83,11 @@ final class GuestHost: NodeComponent {
     // MARK: feeds
 
     func afterProposing() {
-        guard directory.role.leads, let feeds = replica.machine.feeds else { return unanswered.clear() }
+        guard directory.role.leads, let feeds = replica.machine.feeds else {
+            backlogged.clear()
+            return unanswered.clear()
+        }
+        if !backlogged.isEmpty { for node in exchange(&backlogged, with: []) { sendFeed(to: node, feeds) } }
         feeds.takeChanged { feed in if let node = links[feed.guest] { sendFeed(to: node, feeds) } }
         for node in unanswered { sendFeed(to: node, feeds) }
         unanswered.clear()
@@ -101,27 +107,53 @@ final class GuestHost: NodeComponent {
         senders.removeAll { $0.node.attachment?.appliedMessages ?? .max >= $0.last }
     }
 
+    /// Copies the feed to the link a few frames at a time. The feed keeps the rest, and its own limit applies.
     private func sendFeed(to node: RemoteNode, _ feeds: GuestFeeds) {
-        guard let attachment = node.attachment else { return }
         let feed: GuestFeed? = feeds[node.id].flatMap { $0.incarnation == node.peer.incarnation ? $0 : nil }
-        var header: FeedHeader = FeedHeader(
-            attachID: attachment.id, through: max(replica.machine.appliedIndex, attachment.position),
-            appliedNumber: feed?.appliedNumber ?? 0, appliedMessages: appliedMessages(of: node.id.shard))
-        header.followsGap = attachment.position < feed?.droppedThrough ?? feeds.startIndex
-        var records: ByteView = feed?.records(after: attachment.position) ?? .empty
-        // The feed keeps the records, and its own limit applies, while the guest does not take what it was sent.
-        if attachment.link.output.count > context.options.limits.feedBytesMax { return }
-        repeat {
-            let part: ByteView = records.slice(0, min(records.count, GuestHost.frameBytesMax))
-            records = records.dropFirst(part.count)
-            header.continues = !records.isEmpty
-            links.sendCounted(.guestFeed, on: attachment.link) { output in
-                header.encode(into: output)
-                output.append(part)
+        let droppedThrough: LogIndex = feed?.droppedThrough ?? feeds.startIndex
+        while let attachment = node.attachment {
+            if attachment.link.output.count > min(context.options.limits.feedBytesMax, GuestHost.frameBytesMax) {
+                if !backlogged.contains(where: { $0 === node }) { backlogged.append(node) }
+                return
             }
-        } while !records.isEmpty
-        node.noteFeedSent(through: header.through, appliedMessages: header.appliedMessages)
+            let records: ByteView = feed?.records(after: attachment.position) ?? .empty
+            var transmission: RemoteNode.Transmission =
+                attachment.transmission ?? begin(records, of: feed, droppedThrough: droppedThrough, for: node, attachment)
+            if droppedThrough > max(transmission.droppedThrough, attachment.position) || records.count < transmission.byteCount {
+                return links.transport.close(attachment.link, because: "its replies were dropped before it had received them")
+            }
+            let count: Int = min(transmission.byteCount - transmission.sentBytes, GuestHost.frameBytesMax)
+            transmission.header.continues = transmission.sentBytes + count < transmission.byteCount
+            links.sendCounted(.guestFeed, on: attachment.link) { output in
+                transmission.header.encode(into: output)
+                output.append(records.slice(transmission.sentBytes, count))
+            }
+            transmission.sentBytes += count
+            node.setTransmission(transmission.header.continues ? transmission : nil)
+            if transmission.header.continues { continue }
+            node.noteFeedSent(through: transmission.header.through, appliedMessages: transmission.header.appliedMessages)
+            if transmission.header.through >= replica.machine.appliedIndex { return }
+        }
     }
+
+    /// The guest holds the records of a transmission until it has them all, so one ends with the entry that fills a frame.
+    private func begin(
+        _ records: ByteView, of feed: GuestFeed?, droppedThrough: LogIndex, for node: RemoteNode,
+        _ attachment: RemoteNode.Attachment
+    ) -> RemoteNode.Transmission {
+        let end: (index: LogIndex, appliedNumber: UInt64, bytes: Int) =
+            (records.count > GuestHost.frameBytesMax
+                ? feed?.entry(after: attachment.position, reaching: GuestHost.frameBytesMax) : nil)
+            ?? (max(replica.machine.appliedIndex, attachment.position), feed?.appliedNumber ?? 0, records.count)
+        var header: FeedHeader = FeedHeader(
+            attachID: attachment.id, through: end.index, appliedNumber: end.appliedNumber,
+            appliedMessages: appliedMessages(of: node.id.shard))
+        header.followsGap = attachment.position < droppedThrough
+        return RemoteNode.Transmission(header: header, byteCount: end.bytes, droppedThrough: droppedThrough)
+    }
+
+    /// No event reports that a link has drained.
+    var activeDeadline: Instant { backlogged.isEmpty ? .never : context.now.instant + .milliseconds(1) }
 
     /// A guest without a link can't confirm. Its feed stays until it returns or leaves its shard (`AbsentNodeTracker`).
     var leak: String? {

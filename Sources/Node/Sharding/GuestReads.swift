@@ -23,10 +23,15 @@ final class GuestReads: NodeComponent {
         /// The first request's next item.
         var offset: Int = 0
         var finished: Int = 0
+        /// For the requests' items.
+        let charge: MemoryCharge
         /// It waits until the guest has taken its replies.
         var isPaused: Bool = false
 
-        init(_ guest: NodeID) { self.guest = guest }
+        init(_ guest: NodeID, _ account: MemoryAccount) {
+            self.guest = guest
+            charge = MemoryCharge(to: account)
+        }
     }
 
     /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
@@ -38,7 +43,6 @@ final class GuestReads: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let queue: ReadIndexQueue
-    private let clients: ClientTable
     private let misses: MissedKeys
     private let deliveries: DeliveryRouter
     private let arguments: Arguments = Arguments()
@@ -46,11 +50,11 @@ final class GuestReads: NodeComponent {
     private var backlogs: [Backlog] = []
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ clients: ClientTable, _ misses: MissedKeys,
+        _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys,
         _ deliveries: DeliveryRouter
     ) {
         (self.context, self.replica, self.queue) = (context, replica, queue)
-        (self.clients, self.misses, self.deliveries) = (clients, misses, deliveries)
+        (self.misses, self.deliveries) = (misses, deliveries)
     }
 
     static func appendItem(
@@ -74,9 +78,10 @@ final class GuestReads: NodeComponent {
 
     /// Executes well-formed reads once the read index is applied, after the guest's earlier reads.
     func submit(_ request: Request, of guest: NodeID) {
-        let backlog: Backlog = backlogs.first { $0.guest == guest } ?? Backlog(guest)
+        let backlog: Backlog = backlogs.first { $0.guest == guest } ?? Backlog(guest, context.account)
         if backlog.requests.isEmpty { backlogs.append(backlog) }
         backlog.requests.append(request)
+        backlog.charge.bytes += request.items.count
         if backlog.requests.count == 1 && !replica.holdsBackReads && wantsOnlyStamps(request) {
             serveFirstRequest(of: backlog, .confirmed(context.now.wall))
         } else if !backlog.isPaused {
@@ -112,7 +117,7 @@ final class GuestReads: NodeComponent {
             while let unsent, reader.remaining > 0 {
                 backlog.isPaused = unsent + replies.count >= GuestReads.windowBytes
                 guard !backlog.isPaused, let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { break }
-                let limit: Int = min(request.replyBytesMax, clients.memoryLimit, StateMachine.guestReplyBytesMax)
+                let limit: Int = min(request.replyBytesMax, context.account.shareBytes, StateMachine.guestReplyBytesMax)
                 replies.appendWithLength { execute(item, of: backlog.guest, outcome, limit: limit) }
                 count += 1
             }
@@ -122,6 +127,7 @@ final class GuestReads: NodeComponent {
         }
         if backlog.isPaused { return }
         _ = backlog.requests.popFirst()
+        backlog.charge.bytes -= request.items.count
         (backlog.offset, backlog.finished) = (0, backlog.finished + 1)
         if backlog.requests.isEmpty { backlogs.removeAll { $0 === backlog } }
     }

@@ -35,7 +35,7 @@ final class ShardComponents {
         directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
         let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked, bounced, events)
         forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
-        reads = GuestReads(context, replica, readIndex, clients, misses, deliveries)
+        reads = GuestReads(context, replica, readIndex, misses, deliveries)
         host = GuestHost(context, replica, entries, links, directory, reads)
         outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
         requests = ShardRequests(context, replica, proposer, space, clients, recorder, writes, forwarder, reads)
@@ -100,11 +100,8 @@ final class ShardComponents {
         visitor.visit(clusterWide)
     }
 
-    /// The bytes of the unanswered commands, and of the links' buffers.
-    var bufferedBytes: Int {
-        forwarder.sessions.reduce(0) { $0 + $1.bytes + $1.partialRecords.count }
-            + links.transport.links.values.reduce(0) { $0 + $1.input.count + $1.output.count }
-    }
+    /// The bytes of the writes that other shards have not applied yet.
+    var queuedBytes: Int { forwarder.sessions.reduce(0) { $0 + $1.queue.bytes } }
 
     /// Whether a stopping node has nothing more to wait for from other shards.
     var isDrained: Bool { forwarder.isDrained }

@@ -11,6 +11,16 @@ final class RemoteNode {
         var position: LogIndex
         /// The last `FeedHeader.appliedMessages` that it was sent.
         var appliedMessages: UInt64 = 0
+        /// The records after `position` that are being sent in several frames.
+        var transmission: Transmission?
+    }
+
+    struct Transmission {
+        var header: FeedHeader
+        let byteCount: Int
+        var sentBytes: Int = 0
+        /// The feed's `droppedThrough` at the start. If that passes `position`, the records are no longer the same.
+        let droppedThrough: LogIndex
     }
 
     let peer: Peer
@@ -31,6 +41,8 @@ final class RemoteNode {
     fileprivate init(_ peer: Peer, now: Instant, mayKnowThrough: LogIndex) {
         (self.peer, detachedAt, self.mayKnowThrough) = (peer, now, mayKnowThrough)
     }
+
+    func setTransmission(_ transmission: Transmission?) { attachment?.transmission = transmission }
 
     func noteFeedSent(through index: LogIndex, appliedMessages: UInt64) {
         attachment?.position = index

@@ -88,7 +88,7 @@ final class ShardRequests: NodeComponent {
         let item: ByteBuffer = ByteBuffer(capacity: 64)
         GuestReads.appendItem(arguments, of: connection, version: .two, options: options, to: item)
         let request: GuestReads.Request = GuestReads.Request(
-            items: withExtendedLifetime(item) { item.view.array }, replyBytesMax: clients.memoryLimit, unsentBytes: { 0 },
+            items: withExtendedLifetime(item) { item.view.array }, replyBytesMax: .max, unsentBytes: { 0 },
             answer: { reply, _ in completion(reply.dropFirst(4)) })
         reads.submit(request, of: context.id)
     }
@@ -109,7 +109,9 @@ final class ShardRequests: NodeComponent {
             version: connection.version, user: connection.login.user, tracksAccess: tracksAccess, arguments: arguments,
             to: proposer.queue.openBuffer)
         proposer.itemAdded()
-        ownWrites[proposer.lastNumber] = OwnWrite(number: proposer.lastNumber, generation: replica.generation, completion)
+        let write: OwnWrite = OwnWrite(number: proposer.lastNumber, generation: replica.generation, completion)
+        write.reply.charge(to: context.account)
+        ownWrites[write.number] = write
     }
 
     private func request(_ command: Command, _ connection: ClientConnection, _ completion: @escaping Completion)
@@ -171,10 +173,13 @@ final class ShardRequests: NodeComponent {
 
     // MARK: finishing
 
-    func finish(_ id: ConnectionID, _ reply: (ReplyWriter) -> Void) {
+    /// - Parameter isRead: the command has changed nothing, so the client can repeat it if there is no memory for the reply.
+    func finish(_ id: ConnectionID, isRead: Bool = false, _ reply: (ReplyWriter) -> Void) {
         guard let connection = clients.open(id.rawValue) else { return }
         let start: Int = connection.output.count
+        clients.limitReply(connection, wasExecuted: !isRead)
         reply(connection.writer)
+        clients.endReplyLimit(connection, from: start, wasExecuted: !isRead)
         clients.countIfError(connection, from: start)
         recorder.noteDeferredReply(connection, from: start)
         if connection.routing?.closesAfterReply == true { clients.closeAfterReply(connection) }
@@ -192,9 +197,6 @@ final class ShardRequests: NodeComponent {
         context.log(.warning, "closed client \(connection.address): it is unknown whether all shards have executed its command")
         clients.closeForUnknownOutcome(connection)
     }
-
-    /// The error for replies that together exceed what this node can hold for a client.
-    var replyTooLarge: [UInt8] { Array("-\(Execution.replyTooLarge(limit: clients.memoryLimit, wasExecuted: false))\r\n".utf8) }
 
     var leak: String? {
         if !ownWrites.isEmpty { return "commands for several shards" }

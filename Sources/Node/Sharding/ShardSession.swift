@@ -74,6 +74,11 @@ final class ShardSession: DeliveryHost {
     var identity: UInt64?
     /// The start of the outage for which clients were disconnected.
     var handledOutage: Instant?
+    private var allowance: AnnouncedAllowance = AnnouncedAllowance()
+    /// The largest of the shard's recent replies; 0 while they are small.
+    private var recentReplyBytesMax: Int = 0
+    /// A command waits because of `expectsTooMuch`.
+    var holdsCommands: Bool = false
     var messages: OutboxSender.Progress = OutboxSender.Progress()
     /// Called when there is something to send.
     var wantsFlush: () -> Void = {}
@@ -84,6 +89,8 @@ final class ShardSession: DeliveryHost {
         buffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
         queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: buffer)
         unavailableSince = context.now.instant
+        readItems.charge(to: context.account)
+        partialRecords.charge(to: context.account)
     }
 
     /// The bytes of the commands that are not answered.
@@ -102,6 +109,24 @@ final class ShardSession: DeliveryHost {
     var refusal: String {
         let reason: String = links[shard].problem ?? "a quorum of its nodes must be running and reachable from node \(context.id)"
         return "CLUSTERDOWN shard \(shard) has no known leader, the command was not executed; \(reason)"
+    }
+
+    // MARK: memory for replies
+
+    @inline(__always)
+    func noteReply(bytes: Int) { ClientConnection.noteReply(bytes: bytes, in: &recentReplyBytesMax) }
+
+    /// Whether the commands in flight may already return as much as this node and the shard can spare. Waiting for them avoids
+    /// the errors that more commands would get.
+    var expectsTooMuch: Bool {
+        recentReplyBytesMax > 0
+            && (writes.count + reads.count) * recentReplyBytesMax > min(
+                context.account.shareBytes, leaderStatus?.workBytes ?? .max) / 4
+    }
+
+    func announceAllowance() {
+        guard attachment != nil, let status = leaderStatus else { return }
+        if let bytes = allowance.update(context.account, workBytes: status.workBytes) { propose(.replyAllowance, [bytes]) }
     }
 
     // MARK: adding commands
@@ -208,6 +233,7 @@ final class ShardSession: DeliveryHost {
         unconfirmedThrough = queue.nextNumber - 1
         // This ends an absence, and removes the clients of this node's earlier incarnation.
         if !context.lifecycle.hasEndedIncarnation { propose(.nodeReturned, []) }
+        allowance.repeatSoon()
         queue.leaderChanged()
         requestFlush()
     }
@@ -219,6 +245,14 @@ final class ShardSession: DeliveryHost {
         partialRecords.removeAll()
     }
 
+    /// The leader holds what all guests have sent, so each gets a part of its working memory. Shards usually have three nodes.
+    private var windowBytes: Int {
+        let limits: NodeLimits = context.options.limits
+        if queue.bytes <= limits.fragmentWindowBytes { return limits.proposalWindowBytes }
+        let part: Int = (leaderStatus?.workBytes ?? .max) / (6 * links.slots.shardCount)
+        return min(limits.proposalWindowBytes, max(limits.fragmentWindowBytes, part))
+    }
+
     /// Closes this turn's batch, and sends what the leader has not been sent.
     func flush() {
         isFlushWanted = false
@@ -226,7 +260,7 @@ final class ShardSession: DeliveryHost {
         buffer.finishCurrent()
         guard let attachment else { return }
         let link: PeerLink = attachment.link
-        queue.takeUnsent(windowBytes: context.options.limits.proposalWindowBytes) { batch in
+        queue.takeUnsent(windowBytes: windowBytes) { batch in
             links.sendCounted(.proposals, on: link) { output in
                 output.append(integer: attachment.term.rawValue)
                 link.output.append(batch.slice)

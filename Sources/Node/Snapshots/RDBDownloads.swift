@@ -165,6 +165,7 @@ final class RDBDownloads: NodeComponent {
         if context.now.instant - download.advancedAt >= .milliseconds(RDBDownloads.stallSeconds * 1000) {
             return "it made no progress for \(RDBDownloads.stallSeconds) s"
         }
+        if download.view?.isAbandoned == true { return StateView.abandonedReason }
         // Other views speed up when memory is short, but this one can't go faster than its client.
         let limit: Int = 2 * memory.report.workBytes(data: replica.machine.dataBytes)
         if download.view == nil || memory.report.limitBytes == 0 || replica.machine.bytesHeldForViews <= limit { return nil }

@@ -106,6 +106,7 @@ final class SnapshotPartWriter {
         }
         if isIdle { return }
         verifyManifests()
+        for job in archive.jobs where job.record.isAbandoned { fail(job, StateView.abandonedReason, report) }
         for job in archive.jobs { if let file = job.readBack { disk.readMore(file) } }
         if budget.slice == 0 { return }
         for job in archive.jobs where canAdvance(job) {

@@ -178,7 +178,7 @@ import Testing
         source.wrapped.log[1].withView { payload in
             machine.begin(payload: payload, index: LogIndex(2), term: Term(1))
             machine.scriptSlice = slice
-            same([machine.nextItem(), machine.isPlainWrite], [true, false])
+            same(machine.nextItem(), true)
             machine.execute(reply: ReplyWriter(execution.scratch, discards: true), host: host)
             same(machine.isSuspended, slice == 50)
             machine.scriptSlice = .max

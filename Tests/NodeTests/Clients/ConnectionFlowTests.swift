@@ -48,7 +48,7 @@ import Testing
         let quitting: ClientConnection = client { parts.dispatcher.bytesArrived($0.id, ByteView("QU")) }
         expectEqual(send("IT;\(filler(5_000))", quitting), "+OK")
         expectEqual(quitting.input.capacity, 16)
-        clients.setMemoryLimit(1 << 20)
+        bench.context.account.limitBytes = 2 << 20
         let setups: [Setup] = [{ _ in }, { $0.readsInFlight = 1 }, { $0.isSlowReader = true }, { $0.isClosing = true }]
         for connection in setups.map({ client($0) }) {
             connection.input.append([UInt8](repeating: 0, count: 2 << 20))
@@ -76,19 +76,6 @@ import Testing
         for (bytes, recent): (Int, Int) in [(16_383, 0), (16_384, 16_384), (24_000, 24_000), (1, 21_000), (1, 18_375), (1, 0)] {
             connection.noteReply(bytes: bytes)
             expectEqual(connection.recentReplyBytesMax, recent)
-        }
-    }
-
-    @Test func forwardedRepliesFrom16KiBCountASlowReadersOutput() {
-        let connection: ClientConnection = client { $0.output.append([UInt8](repeating: 0, count: 2 << 20)) }
-        func admits(_ bytes: Int) -> Bool { clients.admitsForwardedReply(bytes: bytes, for: connection) }
-        for _ in 0..<2 {
-            clients.setMemoryLimit(3 << 20)
-            connection.isSlowReader = false
-            expectEqual([1_048_576, 1_048_577].map(admits), [true, false])
-            connection.isSlowReader = true
-            expectEqual([16_383, 16_384].map(admits), [true, false])
-            expectEqual(clients.memoryLimit, 2 << 20)
         }
     }
 

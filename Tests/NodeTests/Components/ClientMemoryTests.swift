@@ -18,33 +18,32 @@ import Testing
 
     @Test func aReplyOverTheLimitBecomesAnErrorAndEarlierRepliesStay() {
         let connection = bench.connect()
-        clients.setMemoryLimit(1 << 20)
+        bench.context.account.limitBytes = 2 << 20
         connection.writer.ok()
         let start: Int = connection.output.count
-        clients.limitReply(connection)
+        clients.limitReply(connection, wasExecuted: true)
         bytes(mebibytes: 4).withView { connection.writer.bulk($0) }
         clients.endReplyLimit(connection, from: start, wasExecuted: true)
         let output: String = connection.output.view.text
         #expect(output.hasPrefix("+OK\r\n-OOM") && output.hasSuffix("the command was executed\r\n"))
     }
 
-    @Test func slowReadersLowerTheLimitUntilTheyCatchUpOrLeave() {
-        let (first, second) = (bench.connect(1), bench.connect(2))
-        clients.setMemoryLimit(8 << 20)
-        for connection in [first, second] {
+    @Test func aClientsBuffersAreChargedUntilItLeaves() {
+        let account: MemoryAccount = bench.context.account
+        let before: Int = account.usedBytes
+        do {
+            let connection = bench.connect(1)
             connection.output.append(bytes(mebibytes: 2))
-            clients.didReply(connection)
+            connection.input.append(bytes(mebibytes: 1))
+            #expect(account.usedBytes - before > 3_000_000)
+            _ = clients.remove(connection.id)
         }
-        #expect(first.isSlowReader && clients.memoryLimit == 6 << 20)
-        clients.markCaughtUp(first)
-        #expect(clients.memoryLimit == 7 << 20)
-        _ = clients.remove(second.id)
-        #expect(clients.memoryLimit == 8 << 20)
+        #expect(account.usedBytes == before)
     }
 
     @Test func largeInputsShareTheLimit() {
         let (first, second) = (bench.connect(1), bench.connect(2))
-        clients.setMemoryLimit(4 << 20)
+        bench.context.account.limitBytes = 8 << 20
         for connection in [first, second] {
             connection.input.append(bytes(mebibytes: 4))
             clients.regulateReading(connection)

@@ -77,14 +77,12 @@ import Testing
             return memory.report.usedBytes(data: bench.replica.machine.dataBytes)
         }
         #expect(used() == bench.replica.machine.usedMemory)
-        for (buffer, count) in [(client.input, 1), (client.output, 20)] {
-            buffer.append([UInt8](repeating: 0, count: count))
-        }
+        for buffer in [client.input, client.output, link.output.buffer] { buffer.append(zeros: 1 << 20) }
         bench.follow()
         bench.submit("SET k v")
         bench.proposer.sendToLeader()
-        let others: Int = bench.replica.machine.usedMemory + bench.proposer.queue.bytes + link.output.count
-        #expect(!link.output.isEmpty && bench.proposer.queue.bytes > 0 && used() == others + 21)
+        let others: Int = bench.replica.machine.usedMemory + bench.proposer.queue.bytes
+        #expect(bench.proposer.queue.bytes > 0 && (3_000_000...(6 << 20)).contains(used() - others))
     }
 
     @Test func theBudgetIsRenewedWhenItIsOffByAQuarter() throws {

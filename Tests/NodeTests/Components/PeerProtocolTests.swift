@@ -284,7 +284,7 @@ import Testing
         expectEqual(connectivity.map { decodes($0, LeaderPlacement.decodeConnectivity)?.count }, [0, 15, nil, nil])
         expectEqual([2, 3].map { decodes([$0] + wireIntegers(1, 1, 1)) { DiskSpaceReport(&$0) }?.level }, [.exhausted, nil])
         // A newer release may send more fields, and an older one fewer.
-        let newer: NodeHealth? = decodes([14] + Array(1...14)) { NodeHealth(&$0) }
+        let newer: NodeHealth? = decodes([16] + Array(1...13) + [0, 0, 16]) { NodeHealth(&$0) }
         #expect(newer?.uptimeSeconds == 10 && newer?.memory == MemoryReport(limitBytes: 11, dataLimitBytes: 12, pool: 13))
         #expect(decodes([0]) { NodeHealth(&$0) }?.memory == MemoryReport(limitBytes: 0, dataLimitBytes: 0, pool: 0))
         #expect(decodes([2, 1]) { NodeHealth(&$0) } == nil)

@@ -44,14 +44,12 @@ import Testing
     }
 
     @Test func aSubscriberWhoseCopyDoesNotFitIntoMemoryIsClosed() {
-        let (first, second) = (bench.connect(1), bench.connect(2))
-        bench.clients.setMemoryLimit(Self.message.utf8.count)
-        for connection in [first, second] { push(to: connection) }
-        #expect(!first.isClosing && second.isClosing && second.hasLostOutput && second.output.isEmpty)
-        // The limit is for the messages of one turn.
-        bench.clients.finishTurn()
-        push(to: first)
-        #expect(first.output.view.text == Self.message + Self.message)
+        let (reading, slow) = (bench.connect(1), bench.connect(2))
+        slow.output.append(zeros: 1 << 20)
+        bench.context.account.limitBytes = 1 << 20
+        for connection in [reading, slow] { push(to: connection) }
+        #expect(!reading.isClosing && slow.isClosing && slow.hasLostOutput && slow.output.isEmpty)
+        #expect(reading.output.view.text == Self.message)
     }
 
     /// If it stayed connected without the invalidation, it would keep serving the old value from its cache.
@@ -62,7 +60,8 @@ import Testing
         connection.version = .three
         tracker.start(connection, options: [], redirection: 0, prefixes: [])
         tracker.noteRead(command, arguments, by: connection)
-        bench.clients.setMemoryLimit(invalidation.utf8.count - (fits ? 0 : 1))
+        if !fits { connection.output.append(zeros: 1 << 20) }
+        bench.context.account.limitBytes = 1 << 20
         try bench.execute("SET k new")
         #expect(connection.output.view.text == (fits ? invalidation : ""))
         #expect(bench.context.effects.closeClients.map(\.afterOutput) == (fits ? [] : [false]))

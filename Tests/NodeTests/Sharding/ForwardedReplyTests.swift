@@ -103,7 +103,7 @@ import Testing
     @Test func replyWithADeliveryIsNeverTooLarge() {
         let client: ClientConnection = bench.client("MULTI", "LPOP a", "EXEC")
         _ = bench.replies(client)
-        bench.components.clients.setMemoryLimit(100)
+        bench.context.account.limitBytes = 200
         bench.record(.reply, bench.last, detail: 1, GuestBench.filler(20_000))
         #expect(client.output.count == 20_000)
     }

@@ -141,11 +141,16 @@ import Testing
         #expect(routing.channels == nil)
     }
 
-    @Test func queuesAndLinkBuffersCountAsMemory() {
-        bench.addRead(bytes: 400)
-        session.partialRecords.append(GuestBench.filler(20))
-        bench.link.input.append(GuestBench.filler(3))
-        bench.link.output.buffer.append(GuestBench.filler(5_000))
-        #expect(bench.sharding.bufferedBytes == 5_423)
+    @Test func queuesAndLinkBuffersAreCharged() {
+        let account: MemoryAccount = bench.context.account
+        let growths: [() -> Void] = [
+            { bench.addRead(bytes: 200_000) }, { session.partialRecords.append(zeros: 200_000) },
+            { bench.link.input.append(zeros: 200_000) }, { bench.link.output.buffer.append(zeros: 200_000) },
+        ]
+        for grow in growths {
+            let before: Int = account.usedBytes
+            grow()
+            #expect(account.usedBytes - before > 130_000)
+        }
     }
 }

@@ -29,12 +29,15 @@ import Testing
         }
     }
 
-    /// Each of the two shards replies with 11 bytes. MGET also counts their stamps of 17.
-    @Test(arguments: [("KEYS *", 22), ("MGET a b", 56)]) func repliesOfAllShardsShareTheMemoryLimit(line: String, bytes: Int) {
-        #expect(bench.cluster.call("MSET a 1 b 2") == "+OK")
-        for (limit, start) in [(bytes, "*2"), (bytes - 1, "-OOM")] {
-            bench.components.clients.setMemoryLimit(limit)
-            let reply: String = bench.cluster.call(line)
+    /// Each of the two shards replies with about 30 kB.
+    @Test(arguments: [true, false]) func repliesOfAllShardsShareTheMemoryLimit(listsKeys: Bool) {
+        let long: String = String(repeating: "x", count: 30_000)
+        for key in ["{a}", "{b}"] {
+            #expect(bench.cluster.call(listsKeys ? "SET \(key)\(long) 1" : "SET \(key) \(long)") == "+OK")
+        }
+        for (share, start) in [(100_000, "*2"), (50_000, "-OOM")] {
+            bench.context.account.limitBytes = bench.context.account.usedBytes + 2 * share
+            let reply: String = bench.cluster.call(listsKeys ? "KEYS *" : "MGET {a} {b}")
             #expect(reply.hasPrefix(start))
             #expect(!reply.contains("was executed"))
         }

@@ -29,6 +29,20 @@ final class QueuedTransaction {
     /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
     private(set) var expectedBytes: Int?
     var sharding: TransactionNeeds = TransactionNeeds()
+    /// For `commandArguments`.
+    private let charge: MemoryCharge
+
+    init(_ account: MemoryAccount) {
+        charge = MemoryCharge(to: account)
+        bytes.charge(to: account)
+    }
+
+    /// The memory that it would hold with one more command, and the most that the account can spare for it.
+    func memory(adding arguments: Arguments) -> (bytes: Int, bytesMax: Int) {
+        let needed: Int = bytes.count + arguments.byteCount + QueuedTransaction.argumentBytes * commandArguments.count
+        return (needed, charge.account.shareBytes(holding: bytes.chargedBytes + charge.bytes))
+    }
+    private static let argumentBytes: Int = 16
 
     /// Adds a command.
     ///
@@ -41,6 +55,7 @@ final class QueuedTransaction {
         }
         counts.append(variable: UInt64(arguments.count))
         commands += 1
+        if commandArguments.count > 64 { charge.bytes = QueuedTransaction.argumentBytes * commandArguments.count }
         let mayWrite = command.flags.contains(.write) || command.flags.contains(.mayReplicate)
         if mayWrite && !changesNoData && !command.categories.contains(.transaction) { hasWrites = true }
         if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) { onlyReads = false }
@@ -64,6 +79,7 @@ final class QueuedTransaction {
     /// Discards the commands and makes EXEC fail.
     func fail() {
         isFailed = true
+        charge.bytes = 0
         bytes.removeAll(keeping: 256)
         commandArguments.removeAll(over: .empty)
         counts.removeAll(keeping: 256)

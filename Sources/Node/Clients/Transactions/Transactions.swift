@@ -43,7 +43,7 @@ final class Transactions: NodeComponent {
     func begin(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
         connection.beginReply()
         recorder.noteDispatched(command, arguments, from: connection)
-        connection.transaction = QueuedTransaction()
+        connection.transaction = QueuedTransaction(context.account)
         clients.replyInOrder(connection) { $0.ok() }
         return .taken
     }
@@ -216,6 +216,11 @@ final class Transactions: NodeComponent {
             return "ERR a transaction has at most \(commandBytesMax) bytes; none of it was executed"
         }
         if let error = writes.refusal(ofLargeCommand: transaction.bytes.count + bytes) { return error }
+        if context.account.isLimited, case let memory = transaction.memory(adding: arguments), memory.bytes > memory.bytesMax {
+            return
+                "OOM the transaction is larger than the \(MemoryBudget.text(memory.bytesMax)) of memory that node \(context.id) "
+                + "can spare for it; none of it was executed"
+        }
         if queuedBytes + bytes > context.options.limits.queuedBytesMax {
             return "ERR the transactions queued on this node use \(queuedBytes) bytes, and the limit is "
                 + "\(context.options.limits.queuedBytesMax); none of this transaction was executed"

@@ -106,6 +106,12 @@ extension InfoSection {
             .gauge("node_memory_used_bytes", "Memory counted towards the process's limit, in bytes.") {
                 $0.node.memory.report.usedBytes(data: $0.machine.dataBytes)
             },
+            .gauge("node_buffer_bytes", "Memory held for requests, replies and copies for state files, in bytes.") {
+                $0.node.memory.account.usedBytes
+            },
+            .gauge("node_buffer_limit_bytes", "Limit for `node_buffer_bytes`, in bytes; 0 if there is none.") {
+                $0.node.memory.account.isLimited ? $0.node.memory.account.limitBytes : 0
+            },
             .gauge("writes_refused_for_memory", "1 while writes that may grow the data are refused with OOM.") {
                 $0.machine.execution.budget.isExhausted ? 1 : 0
             },

@@ -50,6 +50,7 @@ final class StateFileSaver: NodeComponent {
             if !store.hasUnsavedEntries { store.dropRequest() }
             return
         }
+        if job.record.isAbandoned { return fail(StateView.abandonedReason, isCorrupt: false) }
         if let file = job.readBack { verify(file, of: job) } else { encode(job) }
     }
 

@@ -25,6 +25,7 @@ final class StateReplay {
     private(set) var lastRead = LogIndex.zero
     private let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
     private let scriptQuota: Int
+    private let account: MemoryAccount
 
     /// Bytes read at a time.
     static let bytesAtOnce = 1 << 20
@@ -34,6 +35,8 @@ final class StateReplay {
         self.target = target
         self.machine = file == nil ? StateMachine(seed: machine.seed, table: options.commands, version: .first) : nil
         scriptQuota = options.scriptQuota
+        account = MemoryAccount(limitBytes: options.limits.replayBufferBytesMax)
+        self.machine?.charge(to: account)
         self.machine?.requireScriptDecisions(afterEach: scriptQuota)
         if let file {
             readBack = FileReadBack(file.name, byteCount: file.byteCount, buildsState: true, options: options)
@@ -46,6 +49,7 @@ final class StateReplay {
     /// Continues with the state that was loaded from the file.
     func begin(_ machine: StateMachine) {
         machine.requireScriptDecisions(afterEach: scriptQuota)
+        machine.charge(to: account)
         self.machine = machine
         readBack = nil
     }

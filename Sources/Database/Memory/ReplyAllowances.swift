@@ -1,0 +1,174 @@
+import Base
+import RESP
+
+/// Bounds the stored data that the writes of one log entry return, since cluster version 6 (docs/internals/memory.md).
+///
+/// A node can't refuse a committed write by its own measurement, and dropping the reply of a pop would lose data. So every replica
+/// adds up the sizes of these replies, which depend only on content, and refuses the same writes before they change anything.
+final class ReplyAllowances {
+    struct Allowance {
+        /// Replies up to this size are admitted after larger ones have been refused.
+        private static let smallBytes: Int = 4 << 10
+
+        var limitBytes: Int
+        var usedBytes: Int = 0
+
+        /// The largest reply that fits. Earlier replies count twice, so one reply may take all, but many together only half.
+        var remainingBytes: Int { limitBytes - 2 * usedBytes }
+
+        func fits(_ bytes: Int) -> Bool {
+            bytes <= remainingBytes || bytes <= Allowance.smallBytes && usedBytes < limitBytes + limitBytes / 4
+        }
+    }
+
+    private var entry: LogIndex = .zero
+    /// For the clients of all nodes together.
+    private var shared: Allowance = Allowance(limitBytes: MemoryBudget.unlimited)
+    /// For the clients of nodes that have less memory than this shard (`InternalCommand.replyAllowance`).
+    private var nodes: [(node: NodeID, allowance: Allowance)] = []
+
+    func limitBytes(of node: NodeID) -> Int? { nodes.first { $0.node == node }?.allowance.limitBytes }
+
+    fileprivate func setLimit(_ bytes: Int?, of node: NodeID) {
+        let used: Int = nodes.first { $0.node == node }?.allowance.usedBytes ?? 0
+        nodes.removeAll { $0.node == node }
+        if let bytes { nodes.append((node, Allowance(limitBytes: bytes, usedBytes: used))) }
+    }
+
+    /// The allowance of the running item that has less left.
+    @inline(__always)
+    fileprivate func tightest(in execution: Execution) -> Allowance {
+        if entry != execution.origin.entryIndex {
+            entry = execution.origin.entryIndex
+            shared.usedBytes = 0
+            for index in nodes.indices { nodes[index].allowance.usedBytes = 0 }
+        }
+        shared.limitBytes = execution.budget.workBytes
+        if nodes.isEmpty { return shared }
+        let own: Allowance? = nodes.first { $0.node == execution.item.owner }?.allowance
+        return own.flatMap { $0.remainingBytes < shared.remainingBytes ? $0 : nil } ?? shared
+    }
+
+    /// A transaction starts only while something remains, and then has the whole working memory for itself. So the replies of
+    /// other clients don't split it.
+    @inline(__always)
+    fileprivate func fits(_ bytes: Int, in execution: Execution) -> Bool {
+        let allowance: Allowance = tightest(in: execution)
+        if execution.item.kind != .transaction { return allowance.fits(bytes) }
+        return shared.usedBytes + bytes <= shared.limitBytes + shared.limitBytes / 2
+    }
+
+    /// Call after `tightest` or `fits`.
+    @inline(__always)
+    fileprivate func use(_ bytes: Int, by node: NodeID) {
+        shared.usedBytes += bytes
+        if !nodes.isEmpty, let index = nodes.firstIndex(where: { $0.node == node }) { nodes[index].allowance.usedBytes += bytes }
+    }
+}
+
+extension PackedElement {
+    /// An upper bound for the element in a reply, with its header and a score.
+    @inline(__always) package var replyBytes: Int { (isInteger ? 20 : bytes.count) + Execution.replyOverheadBytes }
+}
+
+extension Execution {
+    @inlinable package static var replyOverheadBytes: Int { 64 }
+
+    /// Admits a write that is about to reply with stored data. Call it before changing anything. Returns false after replying with `OOM`.
+    ///
+    /// - Parameters:
+    ///   - bytes: must depend only on the content of the data.
+    ///   - isOnlyCopy: the write removes the data, so its reply must not be dropped later, however short of memory the node is.
+    package func admitsReply(bytes: Int, isOnlyCopy: Bool) -> Bool {
+        if !takeReplyAllowance(bytes: bytes) { return !refuse(replyRefusal(bytes: bytes), reply) }
+        if isOnlyCopy && !isReplyReplicated { reply.raiseLimit(by: bytes + Execution.replyOverheadBytes) }
+        return true
+    }
+
+    /// Counts a reply if it fits.
+    func takeReplyAllowance(bytes: Int) -> Bool {
+        if clusterVersion < .sixth { return true }
+        // The reply of a script's call is freed before the next one.
+        if isInScript { return bytes <= budget.workBytes }
+        let allowances: ReplyAllowances = indexes.replyAllowances
+        if !allowances.fits(bytes, in: self) { return false }
+        allowances.use(bytes, by: item.owner)
+        return true
+    }
+
+    // MARK: writes that can return fewer elements instead
+
+    private var replyAllowance: ReplyAllowances.Allowance? {
+        clusterVersion < .sixth || isInScript ? nil : indexes.replyAllowances.tightest(in: self)
+    }
+
+    /// How many bytes the running item should return at most.
+    package var replyBytesRemaining: Int { replyAllowance?.remainingBytes ?? .max }
+
+    /// Whether earlier replies of this entry have used much of the allowance, or the client's node is short of memory.
+    package var isReplyAllowanceLow: Bool { replyBytesRemaining < budget.workBytes / 4 * 3 }
+
+    /// `admitsReply` without counting the reply.
+    package func allowsReply(bytes: Int) -> Bool {
+        replyAllowance == nil || indexes.replyAllowances.fits(bytes, in: self) || !refuse(replyRefusal(bytes: bytes), reply)
+    }
+
+    /// Counts an element that the write is about to return, and keeps the reply from being dropped for it.
+    package func countReply(bytes: Int) {
+        if replyAllowance != nil { indexes.replyAllowances.use(bytes, by: item.owner) }
+        // Before version 6 nothing bounds the number of blocked commands that one write answers.
+        if !isReplyReplicated && (clusterVersion >= .sixth || !isRetry) { reply.raiseLimit(by: 2 * bytes) }
+    }
+
+    // MARK: errors and announcements
+
+    /// The error for a reply that does not fit; without `bytes`, for a transaction that can't start.
+    func replyRefusal(bytes: Int?) -> String {
+        let allowance: ReplyAllowances.Allowance = indexes.replyAllowances.tightest(in: self)
+        let limit: Int = isInScript ? budget.workBytes : allowance.limitBytes
+        if let bytes, bytes > limit {
+            return "OOM the reply needs about \(MemoryBudget.text(bytes)), but only \(MemoryBudget.text(limit)) of memory are "
+                + "available for it; the command was not executed. Take the data in smaller parts"
+        }
+        return "OOM other replies have taken the \(MemoryBudget.text(limit)) of memory that are available for replies; "
+            + "the command was not executed. Try again"
+    }
+
+    /// Applies `InternalCommand.replyAllowance` for the sender; 0 removes its allowance.
+    func setReplyAllowance(_ bytes: UInt64) {
+        guard clusterVersion >= .sixth, bytes < MemoryBudget.unlimited else { return }
+        if bytes == 0 { return ReplyAllowanceSystemTable.remove(of: item.owner, self) }
+        let value: [UInt8] = ByteBuffer.bytes {
+            $0.append(integer: item.incarnation.rawValue)
+            $0.append(integer: bytes)
+        }
+        value.withView { setSystemKey(.replyAllowance, sequenceKey(UInt64(item.owner.rawValue)), $0) }
+        indexes.replyAllowances.setLimit(Int(bytes), of: item.owner)
+    }
+}
+
+/// The key is a node's id. The value is its incarnation and its allowance in bytes, a UInt64 each.
+struct ReplyAllowanceSystemTable: SystemTable {
+    static let kind: SystemKeyKind = .replyAllowance
+
+    func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
+        state.isNode(key) && value.count == 16 && value.integer(at: 8, as: UInt64.self) < MemoryBudget.unlimited
+    }
+
+    static func index(_ execution: Execution) {
+        execution.forEachSystemKey(kind) { key, value, _ in
+            let node: NodeID = NodeID(UInt32(truncatingIfNeeded: key.integer(at: 0, as: UInt64.self).bigEndian))
+            execution.indexes.replyAllowances.setLimit(Int(value.integer(at: 8, as: UInt64.self)), of: node)
+        }
+    }
+
+    static func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
+        guard let value = execution.systemValue(kind, execution.sequenceKey(UInt64(owner.rawValue))) else { return }
+        if value.integer(at: 0, as: UInt64.self) < incarnation.rawValue { remove(of: owner, execution) }
+    }
+
+    fileprivate static func remove(of node: NodeID, _ execution: Execution) {
+        execution.removeSystemKey(kind, execution.sequenceKey(UInt64(node.rawValue)))
+        execution.indexes.replyAllowances.setLimit(nil, of: node)
+    }
+}

@@ -1,0 +1,23 @@
+import Glibc
+
+/// Finds out how much of the memory that the allocator has kept can hold large values. Small gaps between live values can't, and the
+/// allocator's statistics don't tell the two apart without a walk of the whole heap.
+package enum FreeHeap {
+    /// The memory limit is probed in this many blocks.
+    private static let blockCount: Int = 64
+
+    /// Allocates blocks until one lies outside the present heap, and frees them all. Their pages are not touched.
+    package static func reusableBytes(memoryLimit: Int) -> Int {
+        let (blockBytes, heapEnd): (Int, Int) = (max(1 << 20, memoryLimit / blockCount), Int(bitPattern: sbrk(0)))
+        var blocks: [UnsafeMutableRawPointer] = []
+        blocks.reserveCapacity(blockCount)
+        defer { for block in blocks { free(block) } }
+        while blocks.count < blockCount, let block = malloc(blockBytes) {
+            blocks.append(block)
+            // A block that has a mapping of its own is far from the heap.
+            let distance: Int = heapEnd - Int(bitPattern: block)
+            if distance < blockBytes || distance > memoryLimit { return (blocks.count - 1) * blockBytes }
+        }
+        return blocks.count * blockBytes
+    }
+}

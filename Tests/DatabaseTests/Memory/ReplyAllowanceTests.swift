@@ -1,0 +1,108 @@
+import Base
+import Commands
+import RESP
+import Testing
+
+@testable import Database
+
+/// The stored data that the writes of one entry may return.
+@Suite struct ReplyAllowanceTests {
+    private static let long = String(repeating: "x", count: 30_000)
+    /// Each returns 30 kB of what `filled` stores.
+    private static let writes = [
+        "getex string ex 9", "getdel string", "getset string v", "set string v get", "lpop list", "rpop list", "lpop list 1",
+        "lmpop 1 list right", "blpop list 0", "brpop list 0", "blmpop 0 1 list left", "lmove list other left left",
+        "rpoplpush list list", "blmove list other left left 0", "brpoplpush list other 0", "spop set", "spop set 1",
+        "spop set 99",
+        "zpopmin sorted", "zpopmax sorted 1", "zmpop 1 sorted min", "bzpopmin sorted 0", "bzpopmax sorted 0",
+        "bzmpop 0 1 sorted max", "hgetdel hash fields 1 f", "hgetex hash ex 9 fields 1 f", "kv.once id lpop list",
+    ]
+
+    private func filled(version: ClusterVersion = .newest, workBytes: Int) -> LogDriver {
+        let driver = LogDriver(version: version, "set string \(Self.long)", "hset hash f \(Self.long)")
+        for number in 0..<8 {
+            for command in ["rpush list", "sadd set", "zadd sorted 1", "xadd stream * f"] {
+                driver.run("\(command) \(number)\(Self.long)")
+            }
+            driver.run("xgroup create stream g\(number) 0")
+        }
+        driver.execution.budget.workBytes = workBytes
+        return driver
+    }
+
+    /// Applies the commands in one entry. Returns "data", "small" or "refused" for each.
+    private func outcomes(_ commands: [String], _ driver: LogDriver) -> [String] {
+        let (items, batch, output) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
+        for command in commands {
+            withArguments(LogDriver.words(command)) {
+                CommandBatch.appendItem(database: 0, connection: 1, arguments: $0, to: items)
+            }
+        }
+        CommandBatch.appendBatchHeader(
+            owner: NodeID(1), incarnation: Incarnation(1), first: (driver.machine.lastApplied(of: NodeID(1))?.number ?? 0) + 1,
+            count: commands.count, byteCount: items.count, to: batch)
+        batch.append(items.view)
+        driver.wrapped.apply(driver.wrapped.payload([batch.view.array]), reply: ReplyWriter(output))
+        var (outcomes, scanner) = ([String](), ReplyScanner())
+        while case .reply(let count, _) = scanner.next(in: output.view) {
+            let reply = output.view.slice(0, count).text
+            outcomes.append(
+                reply.hasPrefix("-OOM") && reply.contains("not executed") ? "refused" : count > 30_000 ? "data" : "small")
+            output.consume(count)
+        }
+        return outcomes
+    }
+
+    @Test(arguments: writes) func aWriteWhoseReplyDoesNotFitChangesNothing(command: String) {
+        let driver = filled(workBytes: 20_000)
+        let before = driver.machine.contentDigest()
+        #expect(outcomes([command], driver) == ["refused"])
+        #expect(driver.machine.contentDigest() == before)
+        driver.execution.budget.workBytes = 1 << 20
+        #expect(outcomes([command], driver) == ["data"])
+    }
+
+    /// The others return what stays in a stream, or the replies of other commands.
+    @Test func everyWriteThatReturnsStoredDataIsCovered() {
+        let covered = Set(Self.writes.map { String($0.prefix { $0 != " " }) } + ["xreadgroup", "xclaim", "xautoclaim"])
+        for command in CommandTable.standard.commands where command.flags.contains(.write) && command.replySize != .short {
+            #expect(command.scope != .write || covered.contains(command.fullName), "\(command.fullName)")
+        }
+    }
+
+    @Test(arguments: ["getex string", "lpop list", "xreadgroup group g# c count 1 streams stream >"])
+    func theRepliesOfAnEntryAddUpAndSmallOnesStillFit(command: String) {
+        let driver = filled(workBytes: 100_000)
+        driver.run("rpush short v")
+        let commands = (0..<6).map { command.replacing("#", with: "\($0)") }
+        #expect(
+            outcomes(commands + ["lpop short"], driver) == ["data", "data", "refused", "refused", "refused", "refused", "small"])
+        #expect(outcomes([commands[5]], driver) == ["data"])
+    }
+
+    @Test func entriesOfVersion5AreNotRefused() {
+        #expect(outcomes(["lpop list", "lpop list"], filled(version: .fifth, workBytes: 20_000)) == ["data", "data"])
+    }
+
+    @Test func oneEntryThatWakesManyGroupsServesOnlyThoseThatFit() {
+        let driver = filled(workBytes: 100_000)
+        for number: UInt64 in 0..<8 {
+            driver.run("xgroup setid stream g\(number) $")
+            driver.run("xreadgroup group g\(number) c block 0 streams stream >", client: 10 + number)
+        }
+        driver.takeDeliveries()
+        driver.run("xadd stream * f \(Self.long)")
+        let replies = driver.takeDeliveries()
+        #expect(replies.map { $0.contains("-OOM") } == [false, false] + Array(repeating: true, count: 6))
+        #expect(driver.run("xreadgroup group g7 c streams stream >").utf8.count > 30_000, "a refused group still has the entry")
+    }
+
+    @Test func aNodesOwnAllowanceAppliesToItsClientsUntilItRestarts() throws {
+        let driver = filled(workBytes: MemoryBudget.unlimited)
+        driver.tell(.replyAllowance, 20_000)
+        try driver.reload()
+        #expect(driver.run("lpop list").hasPrefix("-OOM") && driver.run("lpop list", client: 101).hasPrefix("$"))
+        driver.incarnations[1] = 2
+        #expect(driver.run("lpop list").hasPrefix("$"))
+    }
+}
