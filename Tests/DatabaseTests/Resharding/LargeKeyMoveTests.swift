@@ -121,7 +121,7 @@ import Testing
         "pexpire s 9000%",
         "persist s", "hset h % $ % $", "hdel h % % %", "hincrby h n# 1", "hpexpire h 1%# fields 2 % %", "hpersist h fields 2 % %",
         "hsetex h px 1% fields 1 % $", "hgetdel h fields 1 %", "pexpire h 9000%", "sadd t m% $", "srem t m% m%", "spop t",
-        "spop t 2", "zadd z % m% #.5 $", "zincrby z 1 m%", "zrem z m%", "zpopmin z", "zremrangebyrank z % 3#", "bzpopmax z 1",
+        "spop t 2", "zadd z % m% #.5 $", "zincrby z 1 m%", "zrem z m%", "zpopmin z", "zremrangebyrank z % 3#", "zpopmax z",
         "lpush l $ %", "rpush l $ %", "lpop l", "rpop l 2", "lset l % $", "lset l -1# $", "linsert l before % $", "lrem l 2 %",
         "ltrim l # -1", "lmove l l left right", "lmove l l right left", "persist l", "pexpire l 9000%", "xadd x * a $",
         "xadd x * b # c $", "xadd x maxlen ~ 15# * a #", "xdel x @ @", "xtrim x maxlen 17#", "xtrim x maxlen 16# acked",
