@@ -197,7 +197,7 @@ final class TwoPhaseCommitDrills: ReplayedShardsDrill, DrillSuite {
         let increment: String = "EVAL return(redis.call(unpack(ARGV)))"
         try play([
             "0 MSET b xx f xxx": "+OK", "2 MSET a yy d yy": "+OK", "2=0": "", "0! MSET b 1 a 1": "lock>2", "0>2": "refused>0",
-            "2#": "idle", "*": "-OOM node 2…", "0! DEL b, EVAL return 1 a": "lock>2", "*": aborted + "OOM node 2…",
+            "2#": "idle", "*": "-OOM node 2…", "0! DEL b, \(increment) 1 a INCR a": "lock>2", "*": aborted + "OOM node 2…",
             "2! COPY a j": "tryLock>0", "*": "-OOM node 2…", "2! \(increment) 2 e j INCR j": "tryLock>0", "*": "-OOM node 2…",
             "?": "aborts=4 oom=4", "0! GET b, EVAL_RO return 1 a": "lock>2", "*": ":0 [xx nil]",
         ])
