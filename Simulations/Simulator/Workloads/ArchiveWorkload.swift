@@ -29,6 +29,7 @@ final class ArchiveWorkload: Component {
     private var next: LogIndex = LogIndex(1)
     private var intact: Set<LogIndex> = []
     private var parts: [Part] = []
+    private var copied: Set<FileName> = []
     private(set) var finalRequests: Int = 0
     /// Checks an entry against the committed log. Set once, when the run is assembled.
     var checkEntry: (NodeID, Entry) throws(Violation) -> Void = { _, _ in }
@@ -49,7 +50,7 @@ final class ArchiveWorkload: Component {
         guard let index = link.machines[1] else { unreachable("a client is connected to a machine") }
         let machine: Machine = machines[index]
         if phase == .settling { finalRequests += 1 }
-        if client.random.chance(1, in: 8) { copyPart(of: machine, &client.random) }
+        copyPart(of: machine, &client.random)
         let check: Client.Expectation = .checked { [unowned self, unowned client] reply throws(Violation) in
             let hasProgressed: Bool = try take(reply, from: machine.id, &client.random)
             client.changesNode = client.random.chance(1, in: hasProgressed ? 16 : 2)
@@ -108,8 +109,9 @@ final class ArchiveWorkload: Component {
 
     private func copyPart(of machine: Machine, _ random: inout RandomGenerator) {
         let names: [FileName] = machine.disk.files.keys.filter { if case .part = SnapshotFile($0) { true } else { false } }
-        guard let name = names.max(by: { $0.text < $1.text }), let size = try? machine.disk.size(of: name)
-        else { return }
+        let wanted: [FileName] = names.filter { name in !copied.contains(name) }
+        guard let name = wanted.min(by: { $0.text < $1.text }), let size = try? machine.disk.size(of: name) else { return }
+        copied.insert(name)
         let buffer: ByteBuffer = ByteBuffer()
         try? machine.disk.read(name, offset: 0, count: size, into: buffer)
         parts.append(Part(bytes: withExtendedLifetime(buffer) { buffer.view.array }, node: machine.id))
