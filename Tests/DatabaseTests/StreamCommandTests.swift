@@ -273,4 +273,10 @@ import Testing
         machine.run("xdel s 1-1")
         #expect(version() != before)
     }
+
+    @Test func xsetidStaysAfterADeletedEntryThatIsStillStored() throws {
+        let driver = LogDriver("xadd s 1-1 f v", "xadd s 9-1 f v", "xdel s 9-1", "xsetid s 9-1 maxdeletedid 2-0")
+        #expect(driver.run("xsetid s 6-0").hasPrefix("-ERR The ID specified in XSETID is smaller"))
+        try driver.reload()
+    }
 }

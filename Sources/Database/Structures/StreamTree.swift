@@ -82,6 +82,12 @@ package struct StreamTree {
     /// The last ID in any node, tombstones included.
     var lastStoredID: StreamID? { count == 0 ? nil : node(near: .last).lastID }
 
+    /// Whether deleted entries after `id` are still stored, and no others.
+    package func endsWithDeletedEntry(after id: StreamID) -> Bool {
+        guard let lastID, lastID <= id else { return false }
+        return StreamNode(page: path(.last).leaf).lastID > id
+    }
+
     /// The entry with this ID, if it exists; valid until the next change.
     package func find(_ id: StreamID) -> StreamEntry? { count == 0 ? nil : seek(id).node.find(id) }
 
