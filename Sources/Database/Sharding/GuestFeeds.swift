@@ -7,6 +7,9 @@ package final class GuestFeed {
     package let incarnation: Incarnation
     /// The records (`FeedRecord`) of the entries up to this index are no longer here, or never were.
     package fileprivate(set) var droppedThrough: LogIndex
+    /// The last entry in which there was no memory for a message. Like dropped records, that is a gap.
+    package fileprivate(set) var lostThrough: LogIndex = .zero
+    fileprivate var hasLostMessage: Bool = false
     /// The guest's commands up to this number were applied by complete entries.
     package fileprivate(set) var appliedNumber: UInt64 = 0
     let bytes: ByteBuffer = ByteBuffer(capacity: 256)
@@ -66,7 +69,9 @@ package final class GuestFeeds {
     package let startIndex: LogIndex
     /// What all feeds together may always keep. An absent guest's feed may have a thirty-second of it.
     var bytesMax: Int = GuestFeeds.defaultBytesMax
-    var account: MemoryAccount = MemoryAccount() { didSet { for feed in feeds.values { feed.bytes.charge(to: account) } } }
+    var account: MemoryAccount = MemoryAccount() {
+        didSet { for buffer in feeds.values.map(\.bytes) + [deferred] { buffer.charge(to: account) } }
+    }
     /// The size of the complete entries' records in all feeds.
     package private(set) var byteCount: Int = 0
     /// The size of the records that `append` has made in the open entry.
@@ -131,7 +136,14 @@ package final class GuestFeeds {
         guard let feed = feed(of: client.owner, client.incarnation) else { return }
         let buffer: ByteBuffer = feed === replying ? deferred : feed.bytes
         let start: Int = FeedRecord.begin(kind, subject, detail, in: buffer)
+        // One script can publish much, and every guest with a subscriber gets a copy.
+        if kind == .message { buffer.limitGrowth(to: account.shareBytes) }
         body(buffer)
+        if kind == .message && buffer.endLimit() {
+            buffer.truncate(to: start)
+            feed.hasLostMessage = true
+            return
+        }
         FeedRecord.end(start, in: buffer)
         openBytes += buffer.count - start
     }
@@ -170,6 +182,7 @@ package final class GuestFeeds {
         if inOpenEntry.isEmpty { return }
         for feed in inOpenEntry {
             feed.isInOpenEntry = false
+            if exchange(&feed.hasLostMessage, with: false) { feed.lostThrough = index }
             if let session = machine.sessions[feed.guest], session.incarnation == feed.incarnation {
                 feed.appliedNumber = session.lastApplied
             }

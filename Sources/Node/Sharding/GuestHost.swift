@@ -149,6 +149,7 @@ final class GuestHost: NodeComponent {
             attachID: attachment.id, through: end.index, appliedNumber: end.appliedNumber,
             appliedMessages: appliedMessages(of: node.id.shard))
         header.followsGap = attachment.position < droppedThrough
+        if let feed, attachment.position < feed.lostThrough { header.followsGap = true }
         return RemoteNode.Transmission(header: header, byteCount: end.bytes, droppedThrough: droppedThrough)
     }
 

@@ -28,6 +28,15 @@ import Testing
         #expect(changed == [guest, second])
     }
 
+    @Test func aMessageThatDoesNotFitIsDroppedAsAGapAndRepliesStay() {
+        shard.run("subscribe news", from: guest, connection: 7)
+        shard.machine.charge(to: MemoryAccount(limitBytes: 100_000))
+        let position: LogIndex = shard.machine.appliedIndex
+        shard.run("publish news " + String(repeating: "x", count: 60_000), from: guest)
+        #expect(shard.records(of: guest, after: position) == ["reply 2 :1"])
+        #expect(shard.feeds[guest]?.lostThrough == shard.machine.appliedIndex)
+    }
+
     @Test func recordsThatACommandCausesFollowItsReply() {
         shard.run("subscribe news", from: guest, connection: 7)
         shard.run("blpop b 0", from: guest, connection: 8)
