@@ -9,8 +9,8 @@ package final class MemoryAccount {
     package static let unlimited: Int = 1 << 60
     /// Requests and replies up to this size may use the overdraft, so that large ones can't lock them out.
     package static let smallBytes: Int = 16 << 10
-    /// Enough for any status, number or error.
-    package static let shareBytesMin: Int = 256
+    /// Replies up to this size always fit.
+    package static let shareBytesMin: Int = 4 << 10
 
     package var limitBytes: Int { didSet { add(0) } }
     package private(set) var usedBytes: Int = 0

@@ -47,7 +47,7 @@ import Testing
             deliveries.removeAll()
         }
         for _ in 0..<3 {
-            deliveries.reply(to: LogDriver.client(1), version: .two, bytesMax: 5) {
+            deliveries.reply(to: LogDriver.client(1), version: .two, readBytesMax: 5) {
                 $0.ok()
                 return 0
             }

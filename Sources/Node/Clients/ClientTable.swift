@@ -15,6 +15,9 @@ final class ClientTable: NodeComponent {
         case afterOutput
     }
 
+    /// A client that holds no more than this is never closed for lack of memory.
+    static let harmlessBytes: Int = 64 << 10
+
     private let context: NodeContext
     private let account: MemoryAccount
     private var connections: NumberMap<ClientConnection> = NumberMap()
@@ -254,7 +257,8 @@ final class ClientTable: NodeComponent {
 
     private func enforceInputLimit(_ connection: ClientConnection) {
         let configured: Int = context.options.limits.clientInputBytesMax
-        let bytesMax: Int = min(configured, account.shareBytes(holding: connection.input.chargedBytes))
+        let share: Int = account.shareBytes(holding: connection.input.chargedBytes)
+        let bytesMax: Int = min(configured, max(share, ClientTable.harmlessBytes))
         if connection.input.count <= bytesMax { return }
         if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
             replyError(

@@ -136,7 +136,7 @@ final class ConnectionEvents: NodeComponent {
                 connection.isSlowReader
                 ? connection.proposalsInFlight > 0 || connection.hasDeferredReply : !connection.isIdle || connection.isStalled
             let holdsMemory: Bool =
-                context.account.isTight && !gate.isHolding && connection.heldBytes > 4 * MemoryAccount.smallBytes
+                context.account.isTight && !gate.isHolding && connection.heldBytes > ClientTable.harmlessBytes
             let mayTimeOut: Bool = seconds > 0 && !connection.isMonitor && !subscribers.isSubscribed(connection)
             if isWaiting || !mayTimeOut && !holdsMemory {
                 connection.idleMark = nil
