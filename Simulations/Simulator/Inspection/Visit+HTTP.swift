@@ -97,7 +97,8 @@ extension Visit {
     func checkMetrics(_ info: Fields, writes: [Int]) {
         let metrics: Fields = parseMetrics(get("/metrics")?.body ?? "")
         for (name, field) in Visit.renamedMetrics { expect(name, metrics[name], info[field]) }
-        for field in info.values.keys.sorted() where Int(info[field]) != nil {
+        // The reply to INFO has itself grown a buffer.
+        for field in info.values.keys.sorted() where Int(info[field]) != nil && field != "node_buffer_bytes" {
             if let value = metrics.values[field] ?? metrics.values[field + "_total"] { expect(field, value, info[field]) }
         }
         expect(metrics, ["storage_warning": !info["storage_warning"].isEmpty, "disk_write_seconds_count": writes.count])

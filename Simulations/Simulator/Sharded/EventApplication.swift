@@ -91,6 +91,8 @@ final class EventApplication: Application {
         } else if event != "expire" {
             let name: String = String(channel.dropFirst(Self.prefix.count))
             let earlier: [String] = subscription.events[name, default: []]
+            // Both sides of a move report an expiry during the switch (docs/internals/resharding.md).
+            if options.movesSlots && event == "expired" && earlier.contains(event) { return true }
             if earlier.contains(where: { ($0 == "set") == (event == "set") }) || !mayHappen(event) {
                 throw Violation(.channel, "client \(client.index) gets the event \(event) for \(name), after \(earlier)")
             }

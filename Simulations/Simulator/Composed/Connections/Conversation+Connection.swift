@@ -24,6 +24,8 @@ extension Conversation {
         let text: String = String(decoding: bytes.dropFirst(bytes.starts(with: prefix) ? prefix.count : 0), as: UTF8.self)
         // SCRIPT KILL gets this while a function runs, and FUNCTION KILL while a script runs.
         if text.hasPrefix("BUSY"), text.hasSuffix(" KILL.") { return nil }
+        // This answers a login, and `takeLogin` checks its cause.
+        if text.hasPrefix("CLUSTERDOWN the password does not match") { return nil }
         return ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY ", "OOM "].contains(where: text.hasPrefix) ? text : nil
     }
 
