@@ -160,10 +160,30 @@ final class MoveSource {
     /// The target takes the slots only when its log time has reached this shard's, and by then the move can't be aborted.
     private func commit(targetTime: Int64) {
         let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
-        if lag <= store.move.pauseLimit { return giveUpSlots() }
+        if lag <= store.move.pauseLimit {
+            if execution.clusterVersion >= .sixth { reportExpiries(by: targetTime / 1000) }
+            return giveUpSlots()
+        }
         abort(
             "the clock of shard \(store.move.peer) is \(lag) ms behind that of shard \(shard.record.shard), and writes may pause for "
                 + "\(store.move.pauseLimit) ms; synchronize the clocks, or allow a longer pause")
+    }
+
+    /// Until it was ready, at `time` in ms, the target removed its expired copies without an event.
+    private func reportExpiries(by time: Int64) {
+        guard execution.notified.contains(.expired), !execution.configuration.isExpirySuspended else { return }
+        for keyspace in execution.databases {
+            var keys: [[UInt8]] = []
+            _ = keyspace.heap.countDue(by: time) { entry in
+                if store.move.slots.contains(key: entry.key) { keys.append(entry.key.array) }
+                return true
+            }
+            // The layout of the heap differs between replicas.
+            for key in keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
+                key.withView { execution.notify(.expired, "expired", $0, in: keyspace) }
+            }
+        }
+        execution.publishEvents()
     }
 
     /// This is the commit point of the move.

@@ -114,6 +114,26 @@ import Testing
         #expect(target.state.moves.isIdle && target.run("get a") == "$-1")
     }
 
+    @Test(arguments: [5, 6]) func keyThatExpiresFirstInTheTargetIsReported(version: UInt64) {
+        // A reload would drop the subscriber's feed.
+        let cluster = ThreeShards(reloads: false)
+        let (source, target, subscriber) = (cluster[2], cluster[0], NodeID(10_001))
+        for shard in cluster.shards { shard.tell(.clusterVersion, version) }
+        #expect(source.run("kv.set-parameter notify-keyspace-events Ex") == "+OK")
+        target.run("subscribe __keyevent@0__:expired", from: subscriber)
+        source.run("set a 1 px 100")
+        source.run("set d 1 px 300")
+        ask(.move(slots, to: .first, rate: 0, pauseLimit: 1_000), source)
+        cluster.advance(milliseconds: 200, in: [0])
+        for _ in 0..<20 {
+            source.tell(.moveStep, source.state.moves.move.id, 1_000, 1 << 20)
+            cluster.settle()
+        }
+        #expect(target.run("mget a d") == "*2|$-1|$1|1")
+        let keys = target.records(of: subscriber).filter { $0.hasPrefix("message") }.map { $0.split(separator: "|").last }
+        #expect(keys == (version == 6 ? ["a"] : []))
+    }
+
     @Test func slowClockInTheTargetAbortsTheMove() {
         source.run("set a 1")
         cluster.advance(milliseconds: 5_000, in: [2])
