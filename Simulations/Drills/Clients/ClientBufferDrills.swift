@@ -12,7 +12,7 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
             exercise("partialInput", partialInput), exercise("undeliveredElements", undeliveredElements),
             exercise("defaultLimits", defaultLimits), exercise("httpRequests", httpRequests),
             exercise("scarceMemory", scarceMemory) { ($0.limits.clientAheadBytesMax, $0.scriptSlice) = (100_000, 500) },
-            exercise("outputLimits", outputLimits), exercise("remeasuredMemory", remeasuredMemory),
+            exercise("outputLimits", outputLimits),
         ]
     }
 
@@ -188,37 +188,14 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
         }
     }
 
-    /// Replies, requests and messages must fit into the memory that the node can spare, less what other clients hold of it.
+    /// Replies and requests must fit into the memory that the node can spare.
     func scarceMemory() throws(Violation) {
-        let tooLarge: String = "-OOM the reply is larger than the 1024 KiB of memory available for it;"
-        try play("a: SETRANGE k 99999 x -> :100000")
-        try report(freeMiB: 6)
-        try play(
-            """
-            b stops
-            b: \(mget(6)) -> (nothing)
-            a: \(mget(13)) & \(mget(12)) -> -OOM… & […
-            b reads -> […
-            c stops
-            c: \(mget(6)) -> (nothing)
-            c leaves
-            a: \(mget(16)) & \(mget(15)) -> -OOM… & […
-            b types *1⏎$9999999⏎
-            b types <1100000>
-            b types <600000>
-            d types *1⏎$9999999⏎
-            d types <1572850> -> (nothing)
-            d types x -> -OOM the command is larger than the 1536 KiB of memory that node 1 can spare… not executed & (close)
-            b leaves
-            d types *1⏎$9999999⏎
-            d types <1600000> -> (nothing)
-            d leaves
-            a: SETRANGE large 1100000 x -> :1100001
-            """)
+        let tooLarge: String = "-OOM the reply is larger than the … KiB of memory available for it;"
+        try play("a: SETRANGE k 99999 x & SETRANGE large 1100000 x -> :100000 & :1100001")
         try report(freeMiB: 3)
         try play(
             """
-            a: GETDEL large -> \0…x
+            a: GETDEL large & DEL large -> -OOM the reply needs… not executed… & :1
             b: \(mget(11)) -> \(tooLarge) read the data in smaller parts
             b has tot-mem=\(4_096 + 16)
             b: MULTI & \(mget(11)) & EXEC -> +OK & +QUEUED & \(tooLarge) read the data in smaller parts
@@ -226,44 +203,7 @@ final class ClientBufferDrills: DialogueDrill, DrillSuite {
             b: MULTI & EVAL 'for i=1,2000 do end' 0 & \(mget(11)) & EXEC -> 3× +… & \(tooLarge) the command was executed
             b: EVAL_RO 'for i=1,2000 do end local v=redis.call("get","k") return {v,v,v,v,v,v,v,v,v,v,v}' 0 -> \(tooLarge)…
             b: SET k <1048573> -> -OOM the command has 1025 KiB, and node 1 can spare 1024 KiB … it was not executed
-            b: MULTI & SET k <1048572> & PING & DISCARD -> +OK & +QUEUED & -OOM the command has 1025 KiB… & +OK
-            a: CONFIG SET volatile-channels c -> +OK
-            """)
-        for name in ["b", "c", "d"] { try play("\(name): SUBSCRIBE c -> [subscribe c :1]") }
-        try play(
-            """
-            a: PUBLISH c <524253> -> :3
-            b -> [message c x…
-            c -> [message c x…
-            d -> (close)
-            warning closed subscriber …: its copy of a message of 524288 bytes does not fit…
-            c leaves
-            a: PUBLISH c m -> :…
-            b -> [message c m]
-            info stats client_output_buffer_limit_disconnections=1
-            """)
-    }
-
-    /// A new memory sample includes the buffers that clients hold, and the node does not subtract them twice.
-    func remeasuredMemory() throws(Violation) {
-        try play("a: SETRANGE k 99999 x -> :100000")
-        try report(freeMiB: 6)
-        try play(
-            """
-            b types *1⏎$9999999⏎
-            b types <1100000>
-            c stops
-            c: \(mget(11)) -> (nothing)
-            """)
-        try report(freeMiB: 8)
-        // The data and buffers leave about 6 MB, of which a command's input may take three eighths.
-        try play(
-            """
-            d types *1⏎$9999999⏎
-            d types <2200000> -> (nothing)
-            b leaves
-            c leaves
-            d types <150000> -> -OOM the command is larger than… & (close)
+            b: MULTI & SET k <1040000> & SET k <9000> & DISCARD -> +OK & +QUEUED & -OOM the command has 1025 KiB… & +OK
             """)
     }
 

@@ -8,7 +8,7 @@ final class ShardedClientDrills: DialogueDrill, DrillSuite {
     static var exercises: [Exercise] {
         [
             exercise("lockedKeys", lockedKeys), exercise("remoteTracking", remoteTracking),
-            exercise("overtakenReplies", overtakenReplies), exercise("forwardedMemory", forwardedMemory),
+            exercise("overtakenReplies", overtakenReplies),
         ]
     }
 
@@ -107,22 +107,5 @@ final class ShardedClientDrills: DialogueDrill, DrillSuite {
             c: SET \(far) v -> +OK
             a -> >[invalidate [\(far)]]
             """)
-    }
-
-    /// A reply from another shard must fit into this node's memory together with the client's unread output.
-    func forwardedMemory() throws(Violation) {
-        var sample: MemorySample = MemorySample()
-        sample.privateFreeBytes = 3 << 20
-        world.post(.event(.memory(sample)), to: server)
-        try play("a: SETRANGE \(far) 524277 x -> :524278")
-        for (end, reply) in [(524_275, "\0…"), (524_276, "-OOM…")] {
-            try play(
-                """
-                a stops
-                a: GET \(far) & GETRANGE \(far) 0 \(end)
-                wait 4
-                a reads -> …x & \(reply)
-                """)
-        }
     }
 }

@@ -163,12 +163,15 @@ class PeerDialogueDrill: Drill {
         case "turns": return "\(exchange(&solo.turnCount, with: 0))"
         case "defersPolling": return "\(solo.node.canDeferClientPolling)"
         case "poolBytes":
-            return "\((Int(try value("node_memory_used_bytes")) ?? 0) - solo.node.machine.usedMemory - raft.log.cachedBytes)"
+            let buffers: Int = Int(try value("node_buffer_bytes")) ?? 0
+            let others: Int = buffers + solo.node.machine.usedMemory + raft.log.cachedBytes
+            return "\((Int(try value("node_memory_used_bytes")) ?? 0) - others)"
         case "leak": return solo.node.leak ?? "none"
         case "time": return "\(((Int64(try value("server_time_usec")) ?? 0) - solo.trueWall) / 1000)"
         default:
             let sections: [String: String] = [
                 "server_time_usec": "server", "storage_warning": "persistence", "node_memory_used_bytes": "memory",
+                "node_buffer_bytes": "memory",
             ]
             try perform("info: INFO \(sections[name] ?? "coracle")")
             let reply: String = outputs.lastIndex { $0.hasPrefix("info:") }.map { outputs.remove(at: $0) } ?? ""

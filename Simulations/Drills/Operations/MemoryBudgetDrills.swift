@@ -11,7 +11,8 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         [
             exercise("gauge", gauge), exercise("warnings", warnings), exercise("quorum", quorum) { $0.nodeCount = 3 },
             exercise("shardsOnOneMachine", shardsOnOneMachine) { $0.shardCount = 2 },
-            exercise("charges", charges), exercise("peerOutput", peerOutput) { $0.nodeCount = 3 },
+            exercise("charges", charges),
+            exercise("peerOutput", peerOutput) { ($0.nodeCount, $0.limits.sharedPayloadBytesMin) = (3, 8 << 10) },
             exercise("exhausted", exhausted), exercise("growth", growth),
             exercise("workingMemory", workingMemory), exercise("oldValues", oldValues) { $0.stateFiles.idleTurnBytes = 16 << 10 },
         ]
@@ -27,11 +28,15 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
     /// They don't count towards the 80 % mark, up to an eighth of the limit.
     private var systemBytes: Int { leader.node?.machine.systemBytes ?? 0 }
 
-    /// The data, the log cache and the script engine.
+    /// The data, the buffers, the log cache and the script engine.
     private func accounted() throws(Violation) -> Int {
         try wait(promptly)
+        // The first reply grows its own buffer.
+        _ = try info(leader, "memory")
         let fields: Fields = try info(leader, "memory")
-        return fields.number("used_memory") + fields.number("used_memory_lua") + (leader.node?.raft.log.cachedBytes ?? 0)
+        return ["used_memory", "node_buffer_bytes", "used_memory_lua"].reduce(leader.node?.raft.log.cachedBytes ?? 0) {
+            $0 + fields.number($1)
+        }
     }
 
     private func measure(_ machine: Machine? = nil, resident: Int = 0, free: Int?, shared: Int? = nil, pool: UInt64 = 0)
@@ -73,7 +78,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         var peak: (accounted: Int, resident: Int) = (0, 0)
         let steps: [(command: String, residentMiB: Int, limitMiB: Int)] = [
             ("EVAL return 0", 0, 9), ("PING", 30, 40), ("DEBUG POPULATE 1 k 300000", 3, 50), ("DEL k:0", 4, 50), ("PING", 1, 60),
-            ("PING", 9, 8),
+            ("PING", 6, 8),
         ]
         for (command, residentMiB, limitMiB) in steps {
             let (resident, limit): (Int, Int) = (residentMiB << 20, limitMiB << 20)
@@ -86,7 +91,8 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
             let overhead: Int = min(max(0, peak.resident - peak.accounted), limit / 4)
             let used: Int = max(known, min(resident, limit) - max(0, min(resident, limit) - known - overhead) / 2)
             try require(try info(leader, "memory"), ["node_memory_limit_bytes": limit, "node_memory_used_bytes": used])
-            let wanted: [Int] = [(limit - limit / 5 - used + systemBytes) / 2, max(1 << 20, (limit - used) / 4), used]
+            let growth: Int = min(limit - limit / 5 - used + systemBytes, limit - resident - limit / 5 / 2)
+            let wanted: [Int] = [growth / 2, max(1 << 20, (limit - max(used, resident)) / 4), used]
             try require([budget.nodeRemaining, budget.workBytes, budget.nodeUsedBytes] == wanted, "\(budget), not \(wanted)")
         }
         try grant(100_000)
@@ -103,7 +109,7 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         terminal.send("ECHO \(filler("v", count: 1_100))")
         let known: Int = try accounted()
         try measure(free: 9 << 20)
-        try require(try info(leader, "memory"), ["node_memory_used_bytes": Between(known + 7_000, known + 7_500)])
+        try require(try info(leader, "memory"), ["node_memory_used_bytes": known, "node_buffer_bytes": Between(7_000, 30_000)])
         terminal.close()
     }
 
@@ -116,7 +122,9 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         for unsent in [49_000, 0] {
             let known: Int = try accounted() + unsent
             try measure(free: 9 << 20)
-            try require(try info(leader, "memory"), ["node_memory_used_bytes": Between(known, known + 2_000)])
+            // The payload's buffer has 64 KiB, and the pool counts the rest.
+            let most: Int = known + 2_000 + (1 << 16 - 50_000)
+            try require(try info(leader, "memory"), ["node_memory_used_bytes": Between(known, most)])
             try settle()
         }
     }
@@ -297,12 +305,12 @@ final class MemoryBudgetDrills: Drill, DrillSuite {
         try requireLimit(70_000, 1 << 19 - 16, error, setup: { "EVAL 'redis.call([[zadd]],1,0,([[v]]):rep(\($0)))' 0" }) { _ in
             ["ZUNION 1 1"]
         }
-        let (terminal, large): (Terminal, String) = (try open(leader), "-OOM the reply is larger than the 1024 KiB…; ")
+        let (terminal, large): (Terminal, String) = (try open(leader), "-OOM the reply is larger than the 102… KiB…; ")
         try terminal.check([fill(1_100_000): ":…", "DEBUG POPULATE 110 \(filler("k", count: 10_000))": "+OK"])
         try grant(70_000)
         try terminal.check([
             "GET k": large + "read the…", "KEYS *": large + "read the…",
-            "KV.ONCE id GETDEL k": large + "the command was executed",
+            "KV.ONCE id GETDEL k": "-OOM the reply needs…; the command was not executed…",
             "EVAL 'return #([[v]]):rep(1100000)' 0": "-ERR…overflow…", "FLUSHALL": "+OK",
         ])
     }

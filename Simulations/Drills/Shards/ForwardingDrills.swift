@@ -158,7 +158,8 @@ final class ForwardingDrills: ShardDrill, DrillSuite {
         try require(values.items.first?.items.count, is: 4, "the values in a reply of two frames")
         try require(
             frames(.guestFeed, from: host).filter { $0.payload[32] == 2 }.map(\.payload.count), is: [33 + 4 << 20], "the parts")
-        try setFreeMemory(3 << 20, of: origin)
+        // The second measurement frees the capacity that those replies have left.
+        for _ in 0..<2 { try setFreeMemory(3 << 20, of: origin) }
         let (unread, executed): (String, String) = ("-OOM the reply…smaller parts", "-OOM the reply…the command was executed")
         try terminal.check(["GET {1:}a": unread, "MGET {0:}a {1:}a": unread])
         try transact(terminal, "GET {1:}a", gives: executed)
