@@ -112,6 +112,8 @@ import Testing
         maxmemory_policy:noeviction
         node_memory_limit_bytes:0
         node_memory_used_bytes:0
+        node_buffer_bytes:0
+        node_buffer_limit_bytes:0
         writes_refused_for_memory:0
         memory_warning:
         mem_fragmentation_ratio:0.0

@@ -66,6 +66,9 @@ import Testing
     @Test func killReachesForwardedFunction() throws {
         let library = "#!lua name=l\\nredis.register_function('f', function() while true do end end)"
         #expect(ask("FUNCTION LOAD \"\(library)\"") == "$1\r\nl\r\n")
+        // Loading uses up a slice too, and must not be mistaken for the call.
+        run(milliseconds: 20)
+        try #require(!isRunning)
         let client = try begin("FCALL f 1 a")
         #expect(ask("FUNCTION KILL") == "+OK\r\n")
         #expect(reply(to: client).hasPrefix("-ERR Script killed by user"))

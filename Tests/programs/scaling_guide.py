@@ -76,7 +76,7 @@ def check(site) -> None:
     client.setrange("{big}:one", 33 << 20, "x")
     client.set("{big}:two", "x")
     output = site.kvctl("shard add --observe 0 1", code=1)
-    for part in ('the key "{big}:one"', "% of the data", "--force"):
+    for part in ("such as '{big}:", "% of the data", "--force"):
         expect(part, output)
     expect("unsharded", site.kvctl("shard list"))
     client.delete("{big}:one", "{big}:two")

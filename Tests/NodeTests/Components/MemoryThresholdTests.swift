@@ -56,17 +56,16 @@ import Testing
         }
         machine.execution.budget = MemoryBudget()
         measure(limit: 1_000_000)
-        let input: ByteBuffer = bench.connect().input
-        input.append(text: String(repeating: "x", count: 650_000 - memory.report.usedBytes(data: machine.dataBytes)))
+        let charge = MemoryCharge(to: bench.context.account, bytes: 650_000 - memory.report.usedBytes(data: machine.dataBytes))
         for text in ["", "memory is low…"] {
             measure(limit: 1_000_000)
             expectLines([memory.warning], text)
-            input.append(byte: 0)
+            charge.bytes += 1
         }
         expectEqual(bench.context.payloads.unusedBytesMax, 15_625)
     }
 
-    @Test func onlyALowNodeShrinksTheEmptyBuffersOfIdleClients() {
+    @Test func aLowNodeFreesTheSpareCapacityOfBuffers() {
         let clients: [ClientConnection] = [1, 2, 3].map(bench.connect)
         for (client, left) in zip(clients, [0, 0, 1]) {
             client.output.append(text: String(repeating: String(repeating: "x", count: 1024), count: 4096))
@@ -75,7 +74,8 @@ import Testing
         clients[1].proposalsInFlight = 1
         for isLow in [false, true] {
             measure(limit: 1)
-            expectEqual(clients.map { $0.output.capacity < 4 << 20 }, [isLow, false, false])
+            expectEqual(clients.map { $0.output.capacity < 4 << 20 }, [isLow, isLow, isLow])
+            expectEqual(clients.map(\.output.count), [0, 0, 1])
         }
     }
 
