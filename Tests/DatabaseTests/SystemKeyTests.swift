@@ -94,7 +94,8 @@ import Testing
             #expect(shard.outboxes[other].byteCount == 0)
         }
         #expect(shard.outboxes.messageCount == 0)
-        #expect(shard.knowsAllShards)
+        // A changed byte can give a valid record of a shard that is no member.
+        #expect(shard.knowsAllShards == (shard.record.status != .candidate && shard.record.status != .left))
         let ids: [UInt64] = clients.machine.users.all.map(\.id)
         #expect(Set(ids).count == ids.count)
     }
