@@ -59,8 +59,11 @@ final class ReshardingApplication: Application {
         return [
             "MOVE", "\(slots)", "\(random.choice(of: targets))", "MAXPAUSE", random.choice(of: ["5", "100", "1000", "1000"]),
         ]
-            + (random.chance(1, in: 8) ? ["RATE", "20000"] : [])
+            + (random.chance(1, in: 8) ? ["RATE", "\(slowRate)"] : [])
     }
+
+    /// In bytes per second. A move must still end before the run does, also if `BallastWorkload` has filled the shard.
+    private var slowRate: Int { 20_000 + (options.memoryLimit ?? 0) / 4 }
 
     /// As `kvctl` does, the operator adds no shard while a node may still send FLUSHALL to shard 0 alone.
     private var allKnowSharding: Bool {

@@ -35,12 +35,14 @@ final class ArchiveWorkload: Component {
     var checkEntry: (NodeID, Entry) throws(Violation) -> Void = { _, _ in }
 
     private var clusterID: ClusterID { machines[0].identity.clusterID }
+    /// A cluster that starts from a snapshot runs the later release (`MachineFactory.install`), whose log a recovery refuses.
+    private var isEnabled: Bool { options.archivesLog && startingPoint == nil }
 
-    func addClients() { if options.archivesLog { world.addClient(.archiver, waitsForever: true) } }
+    func addClients() { if isEnabled { world.addClient(.archiver, waitsForever: true) } }
 
     /// Whether the archiver has nothing more to fetch from a settled cluster.
     var isDone: Bool {
-        !options.archivesLog || finalRequests >= Self.finalRequestsMax
+        !isEnabled || finalRequests >= Self.finalRequestsMax
             || machines.allSatisfy { $0.node?.lastIndex ?? .zero < next }
     }
 
