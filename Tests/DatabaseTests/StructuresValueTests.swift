@@ -185,10 +185,12 @@ import Testing
         }
         var steps = 0
         repeat {
-            budget = 5000
+            // A step exceeds its budget by at most one leaf, however large the root's children are.
+            #expect(budget > -500)
+            budget = 500
             steps += 1
         } while !other.discard(budget: &budget)
-        #expect(steps > 3 && steps < 30)
+        #expect(steps > 50 && steps <= 101)
         #expect(copy.count == 50000)
     }
 

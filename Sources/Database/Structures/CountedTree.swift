@@ -317,7 +317,7 @@ struct TreePath {
         }
     }
 
-    /// Frees the last children of an unused tree's root until `budget` elements are freed. Returns true when the rest can be
+    /// Frees the last leaves of an unused tree until `budget` elements are freed. Returns true when the rest can be
     /// freed at once.
     static func discard(_ root: inout Page, budget: inout Int) -> Bool {
         while root.kind == .inner && root.isUnique {
@@ -331,13 +331,27 @@ struct TreePath {
                 root = only
                 continue
             }
-            budget -= node.count(last)
-            let child = node.child(last)
-            node.remove(at: last)
-            child.release()
+            discardLastChild(of: node, budget: &budget)
         }
         budget -= min(max(budget, 0), 1 + (root.kind == .inner ? 0 : root.count))
         return true
+    }
+
+    /// A child can hold most of the tree, so it is freed leaf by leaf. Its count in `node` is not corrected meanwhile.
+    private static func discardLastChild(of node: CountedNode, budget: inout Int) {
+        let last: Int = node.count - 1
+        let child: Page = node.child(last)
+        if child.kind == .inner && child.isUnique {
+            let inner: CountedNode = CountedNode(page: child)
+            while inner.count > 0 {
+                if budget <= 0 { return }
+                discardLastChild(of: inner, budget: &budget)
+            }
+        } else {
+            budget -= node.count(last)
+        }
+        node.remove(at: last)
+        child.release()
     }
 
     /// Crashes if an invariant is violated. Calls `checkLeaf` for each leaf.
