@@ -109,7 +109,8 @@ final class ImportTarget {
         let hasEnded: Bool = earlier.map { !$0.isActive && $0.generation > 0 } ?? false
         let advice: String =
             hasEnded
-            ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle"
+            ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle. "
+                + "If you have rolled back to Redis since, Coracle's data is out of date: run FLUSHALL there, and import again"
             : "Check --server"
         return Failure("can't start the import: \(reason). \(advice)")
     }

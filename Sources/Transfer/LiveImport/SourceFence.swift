@@ -52,7 +52,7 @@ struct SourceFence {
                 guard named.contains(address) || !info.isMaster && streams.contains(info.id) else {
                     throw Failure("the server at \(address) is not a synchronized replica of the source")
                 }
-                announced += info.replicas
+                if !runIDs.values.contains(info["run_id"]) { announced += info.replicas }
                 for replica in info.replicas where !queue.contains(replica) { queue.append(replica) }
                 if isMaster || !runIDs.values.contains(info["run_id"]) {
                     servers.append(Server(connection: connection, isMaster: isMaster, settings: try Self.settings(connection)))
@@ -66,7 +66,12 @@ struct SourceFence {
             try live.keepAlive()
         }
         // A replica that is unreachable at its announced address may have been reached at one from --follow.
-        let missed: [Address] = problems.map(\.address).filter(announced.contains)
+        // Behind NAT, several servers can announce one address. It leads to at most one of them.
+        var reached: Set<Address> = Set(runIDs.keys).subtracting(masters)
+        let missed: [Address] = announced.filter { reached.remove($0) == nil }
+        for address in missed where runIDs[address] != nil {
+            problems.append((address, "a replica announces \(address), but that address leads to another server"))
+        }
         let aliases: Int = replicaIDs.subtracting(announced.compactMap { runIDs[$0] }).count
         if missed.count > aliases && !allowsUnfencedReplicas {
             throw Failure(

@@ -46,7 +46,7 @@ package struct MirrorCommand {
     ) {
         (self.options, node, self.nodes) = (options, first, nodes)
         self.connectTarget = connectTarget
-        progress = MirrorProgress(isJSON: options.isJSON)
+        progress = MirrorProgress(isJSON: options.isJSON, finishes: options.finishes)
     }
 
     /// Runs until the export is finished or stopped, and returns the exit code.
@@ -137,6 +137,7 @@ package struct MirrorCommand {
             text =
                 options.compares
                 ? "finished: Redis and Coracle are equal (\(counted(progress.keys, "key")))"
+                    + (progress.dropsFieldTTLs ? ", except for the TTLs of hash fields" : "")
                 : "finished: Redis has every write; the keys were not compared"
         }
         progress.finished(text, differences: outcome.differences, compared: options.compares)

@@ -17,6 +17,8 @@ final class MirrorProgress {
     var dropsFieldTTLs: Bool = false
 
     private let isJSON: Bool
+    /// Whether the export finishes without a signal.
+    private let finishes: Bool
     private let hasBar: Bool
     private var bar: ProgressBar
     private var state: State = .connecting
@@ -28,8 +30,8 @@ final class MirrorProgress {
     /// The reasons that were printed since the last connection. Each node has its own, and they recur with every attempt.
     private var interruptions: [String] = []
 
-    init(isJSON: Bool) {
-        self.isJSON = isJSON
+    init(isJSON: Bool, finishes: Bool) {
+        (self.isJSON, self.finishes) = (isJSON, finishes)
         hasBar = !isJSON && isatty(STDERR_FILENO) == 1
         bar = ProgressBar("export", isWanted: hasBar)
     }
@@ -52,7 +54,9 @@ final class MirrorProgress {
     func isCurrent(asOf time: Instant) {
         currentAsOf = time
         if state == .resyncing {
-            enter(.following, "in sync (\(counts)). To finish, stop the writers and run: kill -USR1 \(getpid())")
+            enter(
+                .following,
+                "in sync (\(counts))" + (finishes ? "" : ". To finish, stop the writers and run: kill -USR1 \(getpid())"))
         }
     }
 
