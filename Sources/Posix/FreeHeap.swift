@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Finds out how much of the memory that the allocator has kept can hold large values. Small gaps between live values can't, and the
@@ -5,6 +6,19 @@ import Glibc
 package enum FreeHeap {
     /// The memory limit is probed in this many blocks.
     private static let blockCount: Int = 64
+    /// Here the threshold for mappings reaches the allocator's own 32 MiB.
+    private static let largeLimitBytes: Int = 4 << 30
+
+    /// Gives every large block a mapping of its own, which returns to the system when it is freed. By default the allocator soon
+    /// puts blocks of up to 32 MiB into the heap, where their gaps can take half of a small node's memory.
+    package static func mapLargeBlocks(memoryLimit: Int) {
+        if memoryLimit >= FreeHeap.largeLimitBytes { return }
+        // Mapping costs page faults, so larger nodes, whose reserve has room for gaps, map much less.
+        let bytes: Int = max(128 << 10, (memoryLimit >> 20) * (memoryLimit >> 20) * 2)
+        mallopt(M_MMAP_THRESHOLD, Int32(bytes))
+        // That stops the allocator from adjusting this threshold too.
+        mallopt(M_TRIM_THRESHOLD, Int32(4 * bytes))
+    }
 
     /// Allocates blocks until one lies outside the present heap, and frees them all. Their pages are not touched.
     package static func reusableBytes(memoryLimit: Int) -> Int {

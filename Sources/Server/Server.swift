@@ -86,6 +86,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private var nextProcessUpdate: Instant
     /// When free disk space and memory are next reported to the node.
     private var nextDiskSpaceUpdate: Instant
+    private var nextMemoryUpdate: Instant = Instant(nanoseconds: 0)
     private let memoryLimits: MemoryLimits
 
     /// Creates a server that is not listening yet.
@@ -264,7 +265,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     }
 
     private func reportMemory() {
+        nextMemoryUpdate = .never
         guard let measured = memoryLimits.measure() else { return }
+        // Input can take this much between two regular measurements. An idle node does not wake up for the earlier one.
+        if let limit = measured.limitBytes, limit - measured.residentBytes < 96 << 20 {
+            nextMemoryUpdate = now.instant + .milliseconds(20)
+        }
         var sample = MemorySample()
         (sample.residentBytes, sample.pool) = (measured.residentBytes, measured.pool)
         (sample.privateFreeBytes, sample.sharedFreeBytes) = (measured.privateFreeBytes, measured.sharedFreeBytes)
@@ -289,10 +295,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         if now.instant >= nextDiskSpaceUpdate || handler.wantsDiskMeasurement, let space = disk.freeSpace {
             deliver(.diskSpace(free: space.free, fileSystem: space.fileSystem))
         }
-        if now.instant >= nextDiskSpaceUpdate {
-            reportMemory()
-            nextDiskSpaceUpdate = now.instant + .milliseconds(250)
-        }
+        if now.instant >= min(nextDiskSpaceUpdate, nextMemoryUpdate) { reportMemory() }
+        if now.instant >= nextDiskSpaceUpdate { nextDiskSpaceUpdate = now.instant + .milliseconds(250) }
         if now.instant >= shutdownDeadline { end = .shutdownTimedOut }
         if !unacknowledged.isEmpty { checkAcknowledgedOutput() }
         if !web.isEmpty { expireWeb() }

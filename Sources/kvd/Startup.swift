@@ -52,7 +52,10 @@ struct Startup {
         let signals = try SignalInbox()
         raiseLimits()
         memoryLimit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes
-        if let memoryLimit { options.node.scaleBuffers(toMemoryLimit: memoryLimit) }
+        if let memoryLimit {
+            options.node.scaleBuffers(toMemoryLimit: memoryLimit)
+            FreeHeap.mapLargeBlocks(memoryLimit: memoryLimit)
+        }
         let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
