@@ -113,9 +113,16 @@ final class StateFileSaver: NodeComponent {
         }
         let isNeeded: Bool =
             store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
-            || disk.log.writtenBytes - store.logMark > store.logBytesMax
+            || disk.log.writtenBytes - store.logMark > store.logBytesMax + arrivedBytes
         guard isNeeded, store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
         return !store.isDiscardPending(from: replica.machine.appliedIndex) && !store.wouldReplaceOnlyFile
+    }
+
+    /// The data that a slot move has brought so far. A file would not be smaller than its log entries, and an arriving collection
+    /// changes everywhere, so the view would soon hold a copy of it.
+    private var arrivedBytes: Int {
+        guard let move = replica.machine.shard?.moves.move, move.phase == .receiving else { return 0 }
+        return min(Int(clamping: move.byteCount), replica.machine.dataBytes)
     }
 
     private func begin() {
