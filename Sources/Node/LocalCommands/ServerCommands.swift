@@ -34,10 +34,11 @@ struct ServerCommands: LocalCommandFamily {
     private func memoryDoctor() {
         let used = machine.usedMemory
         let resident = context.driverStatistics.residentBytes
-        if used < 5 << 20 {
+        let warning: String = node.memory.warning
+        if used < 5 << 20 && warning.isEmpty {
             return reply("This node uses too little memory for a useful report.\n" + systemStateReport)
         }
-        var text = ""
+        var text: String = warning.isEmpty ? "" : "Warning: \(warning).\n"
         if resident > used * 2 + (512 << 20) {
             text +=
                 "The process occupies \(resident >> 20) MiB for \(used >> 20) MiB of data: freed memory not yet returned to the OS, "
