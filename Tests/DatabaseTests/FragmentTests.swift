@@ -12,12 +12,13 @@ import Testing
 
     /// Splits a command into items, one per segment, numbered from `first`.
     private func pieces(
-        _ words: [[UInt8]], of bytes: Int, first: UInt64, owner: UInt32 = 1, incarnation: UInt64 = 1, database: Int = 3
+        _ words: [[UInt8]], of bytes: Int, first: UInt64, owner: UInt32 = 1, incarnation: UInt64 = 1, database: Int = 3,
+        kind: CommandBatch.ItemKind = .command
     ) -> [[UInt8]] {
         var segments: [[UInt8]] = []
         let items = ByteBuffer()
         withArguments(words) { arguments in
-            var item = CommandBatch.LargeItem(database: database, connection: 9, arguments: arguments)
+            var item = CommandBatch.LargeItem(kind, database: database, connection: 9, arguments: arguments)
             while !item.isComplete {
                 item.appendFragment(arguments, bytesMax: bytes, to: items)
                 let segment = ByteBuffer()
@@ -67,6 +68,40 @@ import Testing
             machine.apply(machine.payload([mine, others].compactMap { index < $0.count ? $0[index] : nil }))
         }
         #expect(strlen("key") == ":300\r\n" && strlen("other") == ":500\r\n")
+    }
+
+    @Test(arguments: [(CommandBatch.ItemKind.command, "-OOM other large"), (.transaction, "-EXECABORT")])
+    func aCommandForWhichOthersLeaveNoRoomIsRefused(kind: CommandBatch.ItemKind, error: String) throws {
+        let driver = LogDriver()
+        driver.execution.budget.workBytes = 400
+        let first = pieces(words, of: 50, first: 1)
+        let second = pieces(words, of: 50, first: 1, owner: 2, database: 4, kind: kind)
+        driver.wrapped.apply(driver.wrapped.payload([first[0], second[0], second[1]]))
+        #expect(driver.machine.fragments.memoryBytes < 400)
+        try driver.reload()
+        let output = ByteBuffer()
+        driver.wrapped.apply(driver.wrapped.payload(first + second), reply: ReplyWriter(output))
+        #expect(output.view.text.hasPrefix("+OK\r\n" + error) && output.view.text.contains("was not executed"))
+        #expect(driver.machine.keyCount(3) == 1 && driver.machine.keyCount(4) == 0 && driver.machine.fragments.memoryBytes == 0)
+    }
+
+    @Test func theCommandOfADeadNodeLeavesRoomAndEndsWithItsRemoval() {
+        let driver = LogDriver()
+        let large = [Array("SET".utf8), Array("other".utf8), [UInt8](repeating: 1, count: 5_000)]
+        driver.execution.budget.workBytes = 700
+        driver.wrapped.apply(driver.wrapped.payload([pieces(large, of: 50, first: 1, owner: 2)[0]]))
+        driver.wrapped.apply(driver.wrapped.payload(pieces(words, of: 50, first: 1, owner: 3)))
+        #expect(driver.machine.keyCount(3) == 1)
+        driver.tell(.nodeRemoved, 2)
+        #expect(driver.machine.fragments.memoryBytes == 0)
+    }
+
+    @Test func version5RefusesNoCommandForOthers() {
+        let driver = LogDriver(version: .fifth)
+        driver.execution.budget.workBytes = 400
+        let (first, second) = (pieces(words, of: 50, first: 1), pieces(words, of: 50, first: 1, owner: 2, database: 4))
+        driver.wrapped.apply(driver.wrapped.payload([first[0]] + second))
+        #expect(driver.machine.keyCount(4) == 1)
     }
 
     @Test func partialCommandIsStateUntilItsIncarnationEnds() {

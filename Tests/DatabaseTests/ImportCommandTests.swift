@@ -1,8 +1,9 @@
 import Base
 import Commands
-import Database
 import RESP
 import Testing
+
+@testable import Database
 
 @Suite struct ImportCommandTests {
     private let machine: TestMachine = TestMachine()
@@ -23,6 +24,16 @@ import Testing
         #expect(machine.run("llen list") == ":1\r\n")
         #expect(apply(2, "incr n") == "+OK\r\n")
         #expect(machine.run("exists n") == ":0\r\n", "a batch starts in database 0")
+    }
+
+    /// The source has executed the pops, so none may be refused for a reply that nobody reads.
+    @Test func popsAreAppliedWhateverTheSizeOfTheirReplies() {
+        machine.run("kv.import begin 7 0")
+        for _ in 0..<10 { machine.run(["rpush", "queue", String(repeating: "-", count: 30_000)]) }
+        machine.machine.execution.budget.workBytes = 40_000
+        #expect(apply(1, "lpop queue", "lpop queue", "lpop queue", "rpop queue 6") == "+OK\r\n")
+        #expect(machine.run("llen queue") == ":1\r\n")
+        #expect(apply(2, "incr queue").contains("WRONGTYPE"))
     }
 
     /// On their own, these commands continue in a later turn when the time slice is used up.

@@ -56,8 +56,10 @@ struct StateLoaderTests {
     }
 
     /// Verifies a state in chunks of the given size without loading it, and returns its digest.
-    static func read(_ bytes: [UInt8], piece: Int = .max) throws(StateFormatError) -> Digest? {
-        let loader = StateLoader(buildsState: false)
+    static func read(_ bytes: [UInt8], piece: Int = .max, account: MemoryAccount = MemoryAccount()) throws(StateFormatError)
+        -> Digest?
+    {
+        let loader = StateLoader(table: .standard, buildsState: false, account: account)
         var problem: StateFormatError?
         bytes.withView { view in
             var offset = 0
@@ -73,6 +75,19 @@ struct StateLoaderTests {
         }
         if let problem { throw problem }
         return loader.digest
+    }
+
+    @Test func anElementThatDoesNotFitIsVerifiedByItsBlocksAlone() throws {
+        let machine = TestMachine()
+        for key in ["a", "b"] { machine.run(["rpush", key, String(repeating: "x", count: 3 << 20)]) }
+        var bytes = try StateLoaderTests.encoded(machine.machine)
+        let small = MemoryAccount(limitBytes: 4 << 20)
+        #expect(try StateLoaderTests.load(bytes, piece: 100_000).get().digest() == machine.machine.digest())
+        for account in [MemoryAccount(), small] {
+            #expect(try StateLoaderTests.read(bytes, piece: 100_000, account: account) == machine.machine.digest())
+        }
+        bytes[bytes.count / 2] ^= 1
+        #expect(throws: StateFormatError.self) { try StateLoaderTests.read(bytes, piece: 100_000, account: small) }
     }
 
     @Test func stateCanBeVerifiedWithoutLoading() throws {

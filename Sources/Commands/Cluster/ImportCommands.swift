@@ -139,7 +139,9 @@ enum ImportCommands {
         }
         let database: Int = execution.database
         execution.select(0)
-        let error: [UInt8]? = execution.inOneSlice { execute(execution.arguments[5], execution) }
+        let error: [UInt8]? = execution.inOneSlice {
+            execution.withoutReplyAllowance { execute(execution.arguments[5], execution) }
+        }
         execution.select(database)
         // After a failure the batch is partly applied, so no position describes the data.
         (state.phase, state.batch, state.note) = (error == nil ? .active : .failed, batch, error ?? execution.arguments[4].array)
@@ -159,8 +161,10 @@ enum ImportCommands {
             }
             rest = rest.dropFirst(consumed)
             output.truncate(to: 0)
+            // Only errors are read. One that repeats an argument is not much longer than the command.
+            output.limitGrowth(to: 2 * consumed + MemoryAccount.smallBytes)
             execute(arguments, reply, execution)
-            if !output.isEmpty && output.view[0] == UInt8(ascii: "-") {
+            if !output.endLimit() && !output.isEmpty && output.view[0] == UInt8(ascii: "-") {
                 return failure(of: arguments, output.view.slice(1, output.count - 3))
             }
         }

@@ -204,8 +204,10 @@ package enum CommandBatch {
     }
 
     /// Reads an item up to the lengths of its arguments. Nil if that part is malformed.
+    ///
+    /// - Parameter isWhole: false if the reader has only the item's first bytes.
     @inline(__always)
-    static func itemHeader(_ reader: inout ItemReader) -> (item: Item, argumentCount: Int)? {
+    static func itemHeader(_ reader: inout ItemReader, isWhole: Bool = true) -> (item: Item, argumentCount: Int)? {
         guard var first = reader.byte() else { return nil }
         var tracksAccess: Bool = true
         var user: UInt64 = 0
@@ -218,7 +220,7 @@ package enum CommandBatch {
             }
         }
         guard let kind = ItemKind(rawValue: first >> 4 & 7), let connection = reader.variable(), let count = reader.variable(),
-            count &- 1 < UInt64(truncatingIfNeeded: min(argumentsMax, reader.remaining))
+            count &- 1 < UInt64(truncatingIfNeeded: min(argumentsMax, isWhole ? reader.remaining : .max))
         else { return nil }
         let version: RESPVersion = first & protocolBit == 0 ? .two : .three
         let item: Item = Item(

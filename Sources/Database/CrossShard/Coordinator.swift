@@ -63,9 +63,8 @@ final class Coordinator {
 
     private func refusal(of request: TransactionRequest) -> String? {
         if let reason = request.onceID.flatMap(Execution.rejectionReason) { return reason.description }
-        if request.arguments.byteCount > execution.crossShard.bytesMax {
-            return execution.crossShard.refusal(ofLarge: "arguments")
-        }
+        let limit: TransactionLimit = TransactionLimit(execution, announced: request.limit)
+        if request.arguments.byteCount > limit.bytes { return limit.refusal(ofLarge: "arguments") }
         if store.byteCount + OpenTransaction.cost(of: request) > execution.transactionBytesMax {
             return execution.refusal(ofStoring: "open transactions", in: shard)
         }
@@ -140,9 +139,12 @@ final class Coordinator {
     }
 
     private func excess(of transaction: OpenTransaction, _ what: String) -> String? {
+        let limit: TransactionLimit = TransactionLimit(execution, announced: transaction.request.limit)
+        // Replies that have arrived are kept, because they can't be refused any more.
+        let bytesMax: Int = transaction.isCommitted ? execution.crossShard.bytesMax : limit.bytes
         // Each payload has a few bytes of its own.
-        if transaction.payloadBytes > execution.crossShard.bytesMax + 256 * transaction.steps.count {
-            return execution.crossShard.refusal(ofLarge: what)
+        if transaction.payloadBytes > bytesMax + 256 * transaction.steps.count {
+            return limit.refusal(ofLarge: what)
         }
         if store.byteCount <= execution.transactionBytesMax || transaction.payloadBytes < 4096 { return nil }
         return execution.refusal(ofStoring: "open transactions", in: shard)
@@ -194,7 +196,9 @@ final class Coordinator {
             }
             votes.append(vote)
         }
-        let gathering: Gathering = Gathering(execution, home: shard, keys: transaction.gatheredKeys, votes: votes, mail)
+        let gathering: Gathering = Gathering(
+            execution, home: shard, keys: transaction.gatheredKeys, votes: votes,
+            limit: TransactionLimit(execution, announced: transaction.request.limit), mail)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
             [self] outcome in
             switch outcome {
@@ -225,14 +229,15 @@ final class Coordinator {
     private func finish(_ transaction: OpenTransaction) {
         let reply: [UInt8] =
             transaction.reply(execution) { store.payload($0, of: transaction) }
-            ?? ByteBuffer.bytes {
-                ReplyWriter($0).error(
-                    text: "OOM the replies of a command across shards are over the limit of \(execution.crossShard.bytesMax) "
-                        + "bytes (cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}"
-                )
-            }
+            ?? ByteBuffer.bytes { ReplyWriter($0).error(text: lostRepliesError(of: transaction)) }
         if let once = transaction.once { reply.withView { execution.remember(once, $0, as: .shaped) } }
         end(transaction, .executed(reply: reply, database: transaction.plan.database))
+    }
+
+    private func lostRepliesError(of transaction: OpenTransaction) -> String {
+        if let limit = transaction.request.limit { return Execution.replyTooLarge(limit: limit.bytes, wasExecuted: true) }
+        return "OOM the replies of a command across shards are over the limit of \(execution.crossShard.bytesMax) "
+            + "bytes (cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}"
     }
 
     // MARK: aborting

@@ -41,8 +41,11 @@ extension Execution {
 
     /// `CrossShardParameters.storedBytesMax` on nodes of this size. The arguments and values of one transaction always fit.
     var transactionBytesMax: Int {
-        min(CrossShardParameters.storedBytesMax, max(share(of: .transactions), 2 * crossShard.bytesMax + 1 << 20))
+        min(CrossShardParameters.storedBytesMax, queuedBytesMax, max(share(of: .transactions), 2 * crossShard.bytesMax + 1 << 20))
     }
+
+    /// A limit for each queue of commands or messages that follows the free memory. Those can fill between two measurements.
+    var queuedBytesMax: Int { clusterVersion < .sixth ? MemoryBudget.unlimited : budget.workBytes / 2 + 1 << 20 }
 
     /// The error at `transactionBytesMax`.
     func refusal(ofStoring what: String, in shard: ShardID) -> String {

@@ -39,6 +39,7 @@ final class Gathering {
     private let keys: [(name: [UInt8], owner: ShardID)]
     private let votes: [Vote]
     private let mail: TransactionMail
+    private let limit: TransactionLimit
     private var saved: [Slot: DetachedValue] = [:]
     /// The home's hidden copies of the other shards' keys, which a move has brought or left. They make room while the commands run.
     private var displaced: [(slot: Slot, value: DetachedValue)] = []
@@ -54,7 +55,11 @@ final class Gathering {
     /// Whether the commands have only consumed or moved elements and set TTLs. One shard accepts that at its limit, so several do too.
     private var onlyDrains: Bool { !hasAddedData && execution.clusterVersion >= .sixth }
 
-    init(_ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], _ mail: TransactionMail) {
+    init(
+        _ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], limit: TransactionLimit,
+        _ mail: TransactionMail
+    ) {
+        self.limit = limit
         (self.execution, self.home, self.keys, self.votes, self.mail) = (execution, home, keys, votes, mail)
     }
 
@@ -70,11 +75,11 @@ final class Gathering {
         // The watch has held at its shard's time, but the commands would find the key expired.
         let hasExpired: (ShippedValues.Record) -> Bool = { $0.value?.expiryTime ?? .max <= time.milliseconds }
         if votes.contains(where: { $0.watches && $0.records.contains(where: hasExpired) }) { return completion(.lostWatch) }
-        if !saveOwnKeys() { return completion(.refused(execution.crossShard.refusal(ofLarge: "values"))) }
+        if !saveOwnKeys() { return completion(.refused(limit.refusal(ofLarge: "values"))) }
         install()
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
-        ShareRun(share, replyBytesMax: execution.crossShard.bytesMax, execution).start(at: time) { [self] replies in
+        ShareRun(share, replyBytesMax: limit.bytes, execution).start(at: time) { [self] replies in
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
             finish(outcome)
@@ -99,9 +104,9 @@ final class Gathering {
         forEachSlot(of: home) { slot, key, keyspace in
             guard let entry = keyspace.find(key) else { return }
             if entry.isString { stringBytes += entry.stringCount }
-            if stringBytes <= execution.crossShard.bytesMax { saved[slot] = DetachedValue(entry) }
+            if stringBytes <= limit.bytes { saved[slot] = DetachedValue(entry) }
         }
-        return stringBytes <= execution.crossShard.bytesMax
+        return stringBytes <= limit.bytes
     }
 
     private func install() {
@@ -129,12 +134,12 @@ final class Gathering {
 
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
         if let memoryError { return .refused(memoryError) }
-        guard let replies else { return .refused(execution.crossShard.refusal(ofLarge: "replies")) }
+        guard let replies else { return .refused(limit.refusal(ofLarge: "replies")) }
         var changes: [ShardID: [UInt8]] = [:]
-        var (room, totalGrowth): (Int, Int) = (execution.crossShard.bytesMax, 0)
+        var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
         for vote in votes {
             guard let (values, growth) = changedValues(of: vote.shard, limit: room, at: time) else {
-                return .refused(execution.crossShard.refusal(ofLarge: "changed values"))
+                return .refused(limit.refusal(ofLarge: "changed values"))
             }
             if values.isEmpty { continue }
             let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(MemoryBudget.drainErrorEnd) : !vote.memoryError.isEmpty

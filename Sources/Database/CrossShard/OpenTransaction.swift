@@ -101,7 +101,7 @@ final class OpenTransaction {
     private var emptyShare: Share {
         Share(
             client: ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection),
-            user: item.user, tracksAccess: item.tracksAccess)
+            user: item.user, tracksAccess: item.tracksAccess, limit: request.limit)
     }
 
     var gatheredKeys: [(name: [UInt8], owner: ShardID)] {

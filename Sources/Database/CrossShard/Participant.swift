@@ -109,8 +109,9 @@ final class Participant {
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
-        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload) {
-            return refuse(name, execution.crossShard.refusal(ofLarge: "values"))
+        let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
+        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload, bytesMax: limit.bytes) {
+            return refuse(name, limit.refusal(ofLarge: "values"))
         }
         if let error = mail.refusal(ofBytes: payload.count, to: name.home) { return refuse(name, error) }
         // The slots must not leave before the command has run.
@@ -122,8 +123,8 @@ final class Participant {
     }
 
     /// Appends the keys in all databases, because a command may select any of them.
-    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer) -> Bool {
-        let limit: Int = buffer.count + execution.crossShard.bytesMax
+    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer, bytesMax: Int) -> Bool {
+        let limit: Int = buffer.count + bytesMax
         return execution.databases.indices.allSatisfy { database in
             let keyspace: Keyspace = execution.keyspaces[database]
             return keyspace.count == 0

@@ -6,7 +6,7 @@ import RESP
 ///     client (20 bytes) | varint user | UInt8 flags | UInt64 coverage | the gathered keys | the scripts |
 ///     the commands
 ///
-/// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH.
+/// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The other bits hold the `AnnouncedLimit`.
 /// Keys and scripts are a count (varint), then each after its length.
 /// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` (UInt8), and its `StoredArguments`.
 struct Share {
@@ -21,6 +21,7 @@ struct Share {
     let user: UInt64
     var watches: Bool = false
     var tracksAccess: Bool = true
+    var limit: AnnouncedLimit?
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
     var coverage: UInt64 = 0
     /// The keys that the home's commands use. The shard sends their values with its vote.
@@ -33,7 +34,7 @@ struct Share {
         ByteBuffer.bytes { buffer in
             client.append(to: buffer)
             buffer.append(variable: user)
-            buffer.append(byte: (watches ? 1 : 0) | (tracksAccess ? 0 : 2))
+            buffer.append(byte: (watches ? 1 : 0) | (tracksAccess ? 0 : 2) | (limit?.exponent ?? 0) << 2)
             buffer.append(integer: coverage)
             for list in [gatheredKeys, scripts] {
                 buffer.append(variable: UInt64(list.count))
@@ -117,7 +118,8 @@ extension Share {
             let coverage = reader.integer(UInt64.self), let keys = reader.words(), let scripts = reader.words()
         else { return nil }
         self.init(
-            client: client, user: user, watches: flags & 1 != 0, tracksAccess: flags & 2 == 0, coverage: coverage,
+            client: client, user: user, watches: flags & 1 != 0, tracksAccess: flags & 2 == 0,
+            limit: AnnouncedLimit(exponent: flags >> 2), coverage: coverage,
             gatheredKeys: keys, scripts: scripts)
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {

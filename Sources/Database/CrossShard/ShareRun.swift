@@ -6,6 +6,8 @@ final class ShareRun {
     private unowned let execution: Execution
     private let share: Share
     private let bytesMax: Int
+    /// What the replies with stored data may take. A command is refused beyond that, so that no popped element is lost.
+    private let dataBytesMax: Int?
     /// Each reply after its length (varint); nil once they have exceeded their limit.
     private var replies: ByteBuffer? = ByteBuffer(capacity: 64)
     private let reply: ByteBuffer = ByteBuffer(capacity: 64)
@@ -14,7 +16,9 @@ final class ShareRun {
     private var scripts: [[UInt8]: [UInt8]] = [:]
 
     init(_ share: Share, replyBytesMax: Int, _ execution: Execution) {
-        (self.execution, self.share, bytesMax) = (execution, share, replyBytesMax)
+        (self.execution, self.share) = (execution, share)
+        dataBytesMax = execution.clusterVersion < .sixth ? nil : share.limit?.bytes
+        bytesMax = dataBytesMax.map { min(replyBytesMax, 2 * $0 + 64 << 10) } ?? replyBytesMax
         for source in share.scripts { scripts[source.withView { SHA1.hash($0) }] = source }
     }
 
@@ -33,6 +37,7 @@ final class ShareRun {
         execution.scripting.memory.isTransactionAdmitted = execution.shard?.gathering == nil
         run(from: 0) { [self] in
             execution.shard?.isRunningShare = false
+            execution.indexes.replyAllowances.shareBytesRemaining = .max
             execution.origin.setTime(now)
             execution.origin.setItem(outer)
             completion(replies.map { buffer in withExtendedLifetime(buffer) { buffer.view.array } })
@@ -56,6 +61,7 @@ final class ShareRun {
     private func execute(_ call: Share.Call) {
         arguments.replace(with: call.words)
         reply.limitGrowth(to: bytesMax)
+        if let dataBytesMax { execution.indexes.replyAllowances.shareBytesRemaining = dataBytesMax - (replies?.count ?? 0) }
         let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)
         guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else {
             execution.table.replyError(execution.table.resolve(arguments), arguments, writer)

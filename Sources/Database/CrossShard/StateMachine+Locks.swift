@@ -34,8 +34,8 @@ extension StateMachine {
     }
 
     private func bounceCurrentItem(_ bounces: Bounces) -> Bool {
-        switch resumed?.outcome {
-        case nil, .execute: bounces.bounce(current, resolvedCommand, arguments, error: nil)
+        switch outcome {
+        case .execute: bounces.bounce(current, resolvedCommand, arguments, error: nil)
         case .refuse(let error): bounces.bounce(current, nil, arguments, error: error)
         case .answer: false
         }
@@ -55,11 +55,17 @@ extension StateMachine {
     /// Whether the current item was applied earlier, and has waited since.
     package var isResumed: Bool { resumed != nil }
 
-    /// Replies to a resumed item that is not to be executed. Returns false for any other.
+    private var outcome: ResumedItem.Outcome {
+        let outcome: ResumedItem.Outcome = resumed?.outcome ?? .execute
+        guard case .execute = outcome, let error = FragmentTable.refusal(of: arguments) else { return outcome }
+        return .refuse(error)
+    }
+
+    /// Replies to a resumed item or a placeholder (`FragmentTable`) that is not to be executed. Returns false for any other item.
     @inline(never)
-    func answerResumedItem(_ reply: ReplyWriter) -> Bool {
-        switch resumed?.outcome {
-        case nil, .execute: return false
+    func answerWithoutExecuting(_ reply: ReplyWriter) -> Bool {
+        switch outcome {
+        case .execute: return false
         case .answer(let answer): answer.write(to: reply)
         case .refuse(let error) where current.kind == .transaction:
             execution.stopWatching(current.client)

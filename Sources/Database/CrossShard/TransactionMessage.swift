@@ -73,6 +73,8 @@ final class TransactionMail {
 
     func send(_ message: TransactionMessage, to target: ShardID) {
         arguments.replace(with: message.words)
+        // This frees the copy of a large payload.
+        defer { arguments.replace(with: []) }
         if target != shard { return execution.send(arguments, to: target) }
         addLocal(StateMachine.Item(kind: .internalCommand, owner: shard.sender, incarnation: Incarnation(1)), .execute)
     }

@@ -5,14 +5,16 @@ import RESP
 ///
 /// The arguments are the internal command, a header, and those of the original item. The header is:
 ///
-///     UInt8 `CommandBatch.ItemKind` | UInt64 connection | varint count, a byte for each shard with watches | `SlotMap`
+///     UInt8 kind and limit | UInt64 connection | varint count, a byte for each shard with watches | `SlotMap`
 ///
+/// The first byte has the `CommandBatch.ItemKind` in its low three bits, and the `AnnouncedLimit` above them.
 /// The map is the origin's, for the slots that the request uses. So the plan stays the same while slots move.
 package struct TransactionRequest {
     /// The arguments of the original item. They point into the same bytes as those that were read.
     let arguments: Arguments
     let isMulti: Bool
     let connection: UInt64
+    let limit: AnnouncedLimit?
     let watched: [ShardID]
     let slots: SlotMap
     let onceID: ByteView?
@@ -21,11 +23,11 @@ package struct TransactionRequest {
 
     package static func words(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
-        _ table: CommandTable
+        _ table: CommandTable, limit: AnnouncedLimit? = nil
     ) -> [[UInt8]] {
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, table)
         let header: [UInt8] = ByteBuffer.bytes { header in
-            header.append(byte: kind.rawValue)
+            header.append(byte: kind.rawValue | (limit?.exponent ?? 0) << 3)
             header.append(integer: connection)
             watched.map { UInt8($0.rawValue) }.withView { StoredArguments.append($0, to: header) }
             slots.routes(for: needs.usesAllKeys ? nil : needs.slots).append(to: header)
@@ -42,12 +44,13 @@ package struct TransactionRequest {
         guard isRequest(all), all.count > 2, all[1].count >= 9 else { return nil }
         let arguments: Arguments = Arguments()
         arguments.take(all.views, from: 2, count: all.count - 2)
-        return (arguments, all[1][0] == CommandBatch.ItemKind.transaction.rawValue, all[1].integer(at: 1, as: UInt64.self))
+        return (arguments, all[1][0] & 7 == CommandBatch.ItemKind.transaction.rawValue, all[1].integer(at: 1, as: UInt64.self))
     }
 
     package init?(_ all: Arguments, _ table: CommandTable) {
         guard let original = TransactionRequest.original(in: all) else { return nil }
         (arguments, isMulti, connection) = original
+        limit = AnnouncedLimit(exponent: all[1][0] >> 3)
         var header: ByteReader = ByteReader(all[1].dropFirst(9))
         guard let shards = header.word(), let slots = SlotMap(header.view.dropFirst(header.offset)) else { return nil }
         (watched, self.slots) = (shards.array.map { ShardID(Int($0)) }, slots)

@@ -32,6 +32,14 @@ package struct MemoryBudget: Equatable, Sendable {
     /// Whether writes that may grow the data are refused.
     @inline(__always) package var isExhausted: Bool { charged >= maxmemoryCeiling || charged >= nodeCeiling }
 
+    /// The size of the largest command. On its way it is copied into the log, the links and the state, beside caches and queues of
+    /// a fixed size. So below 32 MiB of working memory it shrinks with the square of that, down to 1 MiB.
+    package static func commandBytesMax(workBytes: Int) -> Int {
+        workBytes >= 32 << 20 ? workBytes : min(workBytes, max(1 << 20, workBytes * (workBytes >> 10) / (32 << 10)))
+    }
+
+    package var commandBytesMax: Int { MemoryBudget.commandBytesMax(workBytes: workBytes) }
+
     private func remaining(below ceiling: Int) -> Int { ceiling == MemoryBudget.unlimited ? ceiling : ceiling - charged }
 
     /// Why a write is refused when `isExhausted`.

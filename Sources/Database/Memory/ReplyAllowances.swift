@@ -8,7 +8,7 @@ import RESP
 final class ReplyAllowances {
     struct Allowance {
         /// Replies up to this size are admitted after larger ones have been refused.
-        private static let smallBytes: Int = 4 << 10
+        fileprivate static let smallBytes: Int = 4 << 10
 
         var limitBytes: Int
         var usedBytes: Int = 0
@@ -26,6 +26,11 @@ final class ReplyAllowances {
     private var shared: Allowance = Allowance(limitBytes: MemoryBudget.unlimited)
     /// For the clients of nodes that have less memory than this shard (`InternalCommand.replyAllowance`).
     private var nodes: [(node: NodeID, allowance: Allowance)] = []
+
+    /// While a `ShareRun` has an `AnnouncedLimit`: what is left of it.
+    var shareBytesRemaining: Int = .max
+    /// Set while replies go to no client.
+    fileprivate var isSuspended: Bool = false
 
     func limitBytes(of node: NodeID) -> Int? { nodes.first { $0.node == node }?.allowance.limitBytes }
 
@@ -55,6 +60,7 @@ final class ReplyAllowances {
     fileprivate func fits(_ bytes: Int, in execution: Execution) -> Bool {
         let allowance: Allowance = tightest(in: execution)
         if execution.item.kind != .transaction { return allowance.fits(bytes) }
+        if bytes > max(shareBytesRemaining, Allowance.smallBytes) { return false }
         return shared.usedBytes + bytes <= shared.limitBytes + shared.limitBytes / 2
     }
 
@@ -80,9 +86,17 @@ extension Execution {
     ///   - bytes: must depend only on the content of the data.
     ///   - isOnlyCopy: the write removes the data, so its reply must not be dropped later, however short of memory the node is.
     package func admitsReply(bytes: Int, isOnlyCopy: Bool) -> Bool {
+        if indexes.replyAllowances.isSuspended { return true }
         if !takeReplyAllowance(bytes: bytes) { return !refuse(replyRefusal(bytes: bytes), reply) }
         if isOnlyCopy && !isReplyReplicated { reply.raiseLimit(by: bytes + Execution.replyOverheadBytes) }
         return true
+    }
+
+    /// Runs writes whose replies go to no client, and so can't be too large. The caller must limit their buffer.
+    package func withoutReplyAllowance<Result>(_ body: () -> Result) -> Result {
+        indexes.replyAllowances.isSuspended = true
+        defer { indexes.replyAllowances.isSuspended = false }
+        return body()
     }
 
     /// Counts a reply if it fits.
@@ -99,7 +113,8 @@ extension Execution {
     // MARK: writes that can return fewer elements instead
 
     private var replyAllowance: ReplyAllowances.Allowance? {
-        clusterVersion < .sixth || isInScript ? nil : indexes.replyAllowances.tightest(in: self)
+        let allowances: ReplyAllowances = indexes.replyAllowances
+        return clusterVersion < .sixth || isInScript || allowances.isSuspended ? nil : allowances.tightest(in: self)
     }
 
     /// How many bytes the running item should return at most.
@@ -125,7 +140,7 @@ extension Execution {
     /// The error for a reply that does not fit; without `bytes`, for a transaction that can't start.
     func replyRefusal(bytes: Int?) -> String {
         let allowance: ReplyAllowances.Allowance = indexes.replyAllowances.tightest(in: self)
-        let limit: Int = isInScript ? budget.workBytes : allowance.limitBytes
+        let limit: Int = isInScript ? budget.workBytes : min(allowance.limitBytes, indexes.replyAllowances.shareBytesRemaining)
         if let bytes, bytes > limit {
             return "OOM the reply needs about \(MemoryBudget.text(bytes)), but only \(MemoryBudget.text(limit)) of memory are "
                 + "available for it; the command was not executed. Take the data in smaller parts"

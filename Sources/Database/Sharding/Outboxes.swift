@@ -45,9 +45,9 @@ extension Execution {
     /// a small node can still send a large one.
     func outboxExcess(ofBytes bytes: Int, to target: ShardID) -> String? {
         guard let outboxes = shard?.outboxes else { return nil }
-        let (waiting, limit): (Int, Int) = (outboxes[target].byteCount, share(of: .outboxes))
+        let (waiting, limit): (Int, Int) = (outboxes[target].byteCount, min(share(of: .outboxes), queuedBytesMax))
         if waiting < limit { return outboxes.excess(ofBytes: bytes, to: target) }
-        return "\(waiting) bytes of messages wait for shard \(target), and the limit on nodes of this size is \(limit)"
+        return "\(waiting) bytes of messages wait for shard \(target), and the limit with the nodes' memory is \(limit)"
     }
 
     /// Keyspace events may fill only half of the outbox for shard 0, so that they never keep out a transaction or a PUBLISH.

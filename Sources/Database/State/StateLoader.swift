@@ -3,18 +3,23 @@ import Base
 /// Builds a state machine from a serialized state that arrives in chunks. The input is untrusted: the result is either a valid
 /// state or an error with a position, and memory use is proportional to the bytes received.
 ///
-/// The loader can also just verify a state. Then it needs only the memory of the largest element, whatever the state's size.
+/// The loader can also just verify a state. Then it needs only the memory of the largest element, whatever the state's size. If
+/// there is no room for that, it checks only the hashes of the remaining blocks.
 package final class StateLoader {
-    private enum Progress { case prefix, blocks, ended, failed(StateFormatError) }
+    private static let largeItemBytes: Int = 1 << 20
+
+    private enum Progress { case prefix, blocks, skimming, ended, failed(StateFormatError) }
     private var progress = Progress.prefix
     private let table: CommandTable
     private let checksDigest: Bool
     /// True to build the state, false to only verify it.
     private let buildsState: Bool
+    /// Limits the size of an element while verifying.
+    private let account: MemoryAccount
     /// Received bytes that don't form a complete block yet.
     private let input = ByteBuffer()
     /// Bytes of verified blocks that don't form a complete item yet.
-    private let items = ByteBuffer()
+    private var items = ByteBuffer()
     /// The minimum size that `items` must reach before parsing is retried.
     private var wanted = 0
     /// The size and number of the blocks processed so far.
@@ -49,7 +54,10 @@ package final class StateLoader {
     /// - Parameters:
     ///   - checksDigest: false only in tests that feed it synthetic states.
     ///   - buildsState: false to verify a state without building it.
-    package init(table: CommandTable, checksDigest: Bool = true, buildsState: Bool = true) {
+    package init(
+        table: CommandTable, checksDigest: Bool = true, buildsState: Bool = true, account: MemoryAccount = MemoryAccount()
+    ) {
+        self.account = account
         self.table = table
         self.checksDigest = checksDigest
         self.buildsState = buildsState
@@ -76,6 +84,10 @@ package final class StateLoader {
             isInputComplete = true
             do throws(StateReadError) { items.consume(try read(items.view)) } catch { throw failure(error) }
         }
+        if case .skimming = progress, input.isEmpty, items.count == 16 {
+            digest = Digest(high: items.view.integer(at: 0, as: UInt64.self), low: items.view.integer(at: 8, as: UInt64.self))
+            progress = .ended
+        }
         switch progress {
         case .failed(let error): throw error
         case .ended:
@@ -88,7 +100,7 @@ package final class StateLoader {
                 machine.indexSystemKeys()
             }
             return machine
-        case .prefix, .blocks: throw error(.truncated)
+        case .prefix, .blocks, .skimming: throw error(.truncated)
         }
     }
 
@@ -139,13 +151,31 @@ package final class StateLoader {
 
     /// Reads a block's items, and keeps an incomplete last item for the next block.
     private func take(_ block: ByteView) throws(StateReadError) {
+        // The buffer and the builder each take a copy.
+        if !buildsState && wanted > max(StateLoader.largeItemBytes, account.shareBytes / 2) { progress = .skimming }
+        if case .skimming = progress {
+            // The last block ends with the digest.
+            items.removeAll()
+            return items.append(block.dropFirst(max(0, block.count - 16)))
+        }
         if items.isEmpty {
             let done = try read(block)
             items.append(block.dropFirst(done))
             return
         }
+        // Doubling could allocate twice the size of a large element. Its size is trusted once a quarter has arrived.
+        if wanted > StateLoader.largeItemBytes && items.count >= wanted / 4 && items.capacity < wanted + block.count {
+            let larger: ByteBuffer = ByteBuffer(capacity: wanted + wanted / 8 + block.count)
+            larger.append(items.view)
+            items = larger
+        }
         items.append(block)
-        if items.count >= wanted { items.consume(try read(items.view)) }
+        if items.count < wanted { return }
+        items.consume(try read(items.view))
+        if items.capacity > StateLoader.largeItemBytes && wanted <= StateLoader.largeItemBytes {
+            let rest: ByteBuffer = exchange(&items, with: ByteBuffer())
+            withExtendedLifetime(rest) { items.append(rest.view) }
+        }
     }
 
     /// Reads the complete items in `view`; returns their size.
@@ -189,7 +219,7 @@ package final class StateLoader {
             keyspace = machine.execution.keyspaces[number]
         case StateFormat.fragmentItem:
             guard let node = UInt32(exactly: try reader.number()), let machine,
-                machine.fragments.restore(of: NodeID(node), try reader.bytes())
+                machine.fragments.restore(of: NodeID(node), try reader.bytes(), keepsBytes: buildsState)
             else { throw .bad("a fragment belongs to no command, or is too long") }
         case StateFormat.endItem: try end(&reader)
         default: throw .bad("an item has an unknown kind")

@@ -3,6 +3,9 @@ import RESP
 
 /// Partly applied large commands. They are replicated state. Each node has at most one, because it numbers the fragments of a
 /// command consecutively.
+///
+/// A command for which the others leave no room is replaced by a *placeholder*: the same item with one empty argument. That takes
+/// the command's place among the replies, and is answered with an error.
 struct FragmentTable {
     /// The fragments of one command that have been applied so far.
     struct Partial {
@@ -16,6 +19,12 @@ struct FragmentTable {
         /// Combines the digests of the individual fragments.
         var digest = Digest()
 
+        /// While a state is being read: how many of the bytes it has had.
+        fileprivate var restoredCount: Int { bytes.passed + bytes.count }
+
+        /// Only a placeholder is complete before its last fragment.
+        fileprivate var isPlaceholder: Bool { count == total }
+
         fileprivate mutating func append(_ fragment: ByteView) {
             check(bytes.count == count && count + fragment.count <= total, "a command's fragments don't exceed its declared size")
             bytes.append(fragment)
@@ -23,6 +32,9 @@ struct FragmentTable {
             digest.append(Digest(fragment, seed: 0))
         }
     }
+
+    /// The sizes of a placeholder, which depend on the ids of its connection and its user.
+    private static let placeholderBytes: ClosedRange<Int> = 4...25
 
     /// Sorted by owner.
     private(set) var partials: [Partial] = []
@@ -37,27 +49,35 @@ struct FragmentTable {
 
     /// Applies a fragment.
     ///
-    /// - Parameter arguments: the fragment's arguments; after the last fragment, the command's.
+    /// - Parameters:
+    ///   - arguments: the fragment's arguments; after the last fragment, the command's.
+    ///   - bytesMax: `MemoryBudget.commandBytesMax`. The commands of all nodes together may take half as much again.
     /// - Returns: the reassembled command after the last fragment, otherwise nil. A fragment that does not fit discards the
     ///   partial command, which then never executes.
-    mutating func take(_ kind: CommandBatch.ItemKind, of owner: NodeID, _ arguments: Arguments) -> CommandBatch.Item? {
+    mutating func take(
+        _ kind: CommandBatch.ItemKind, of owner: NodeID, _ arguments: Arguments, bytesMax: Int = MemoryBudget.unlimited
+    ) -> CommandBatch.Item? {
         let bytes = arguments[arguments.count - 1]
         if kind == .firstFragment {
             drop(owner)
             guard arguments.count == 2, let total = size(arguments[0]), total > bytes.count else { return nil }
-            var partial = Partial(owner: owner, total: total, bytes: ByteBuffer(capacity: total))
-            partial.append(bytes)
+            let placeholder: [UInt8]? = hasRoom(for: total, bytesMax) ? nil : FragmentTable.placeholder(for: bytes)
+            let capacity: Int = placeholder?.count ?? total
+            var partial = Partial(owner: owner, total: capacity, bytes: ByteBuffer(capacity: capacity))
+            if let placeholder { placeholder.withView { partial.append($0) } } else { partial.append(bytes) }
             let position = partials.firstIndex { owner < $0.owner } ?? partials.count
             partials.insert(partial, at: position)
             return nil
         }
         guard let position = partials.firstIndex(where: { $0.owner == owner }) else { return nil }
-        let left = partials[position].total - partials[position].count
-        guard arguments.count == 1, kind == .fragment ? bytes.count < left : bytes.count == left else {
-            drop(owner)
-            return nil
+        if !partials[position].isPlaceholder {
+            let left = partials[position].total - partials[position].count
+            guard arguments.count == 1, kind == .fragment ? bytes.count < left : bytes.count == left else {
+                drop(owner)
+                return nil
+            }
+            partials[position].append(bytes)
         }
-        partials[position].append(bytes)
         if kind == .fragment { return nil }
         let partial = partials.remove(at: position)
         whole = partial.bytes
@@ -66,6 +86,33 @@ struct FragmentTable {
             item.kind.isUnfragmented
         else { return nil }
         return item
+    }
+
+    /// A command's own node has checked its size, so one alone always fits. A node that has died never finishes its command, so
+    /// no single one may use up the room.
+    private func hasRoom(for bytes: Int, _ bytesMax: Int) -> Bool {
+        let held: Int = partials.reduce(0) { $0 + ($1.isPlaceholder ? 0 : min($1.total, bytesMax)) }
+        return held == 0 || held + bytes <= bytesMax + bytesMax / 2
+    }
+
+    /// Nil if the fragment does not begin with an item's header.
+    private static func placeholder(for firstFragment: ByteView) -> [UInt8]? {
+        var reader: ItemReader = ItemReader(firstFragment)
+        guard let item = CommandBatch.itemHeader(&reader, isWhole: false)?.item, item.kind.isUnfragmented else { return nil }
+        let arguments: Arguments = Arguments()
+        arguments.replace(with: [[]])
+        return ByteBuffer.bytes {
+            CommandBatch.appendItem(
+                item.kind, database: item.database, connection: item.connection, version: item.version, user: item.user,
+                tracksAccess: item.tracksAccess, arguments: arguments, to: $0)
+        }
+    }
+
+    /// The error for an item with these arguments, if it is a placeholder. Nodes propose no command without a name.
+    static func refusal(of arguments: Arguments) -> String? {
+        guard arguments.count == 1, arguments[0].isEmpty else { return nil }
+        return
+            "OOM other large commands have taken the memory that is available for them; the command was not executed. Try again"
     }
 
     private func size(_ bytes: ByteView) -> Int? {
@@ -96,7 +143,8 @@ struct FragmentTable {
             let (owner, total) = (NodeID(node), try reader.count(max: CommandBatch.assembledBytesMax))
             let count = try reader.count()
             let digest = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
-            if partials.last.map({ owner <= $0.owner }) ?? false || count <= 0 || count >= total {
+            let isPlaceholder: Bool = count == total && FragmentTable.placeholderBytes.contains(total)
+            if partials.last.map({ owner <= $0.owner }) ?? false || count <= 0 || count >= total && !isPlaceholder {
                 throw .bad("the partly received commands are out of order, or one is already complete")
             }
             partials.append(Partial(owner: owner, total: total, bytes: ByteBuffer(), count: count, digest: digest))
@@ -104,10 +152,11 @@ struct FragmentTable {
     }
 
     /// Appends the next bytes of a partial command that the header declared; false if they don't fit.
-    func restore(of owner: NodeID, _ bytes: ByteView) -> Bool {
-        guard let partial = partials.first(where: { $0.owner == owner }), bytes.count <= partial.count - partial.bytes.count
+    func restore(of owner: NodeID, _ bytes: ByteView, keepsBytes: Bool) -> Bool {
+        guard let partial = partials.first(where: { $0.owner == owner }), bytes.count <= partial.count - partial.restoredCount
         else { return false }
         partial.bytes.append(bytes)
+        if !keepsBytes { partial.bytes.consume(bytes.count) }
         return true
     }
 
@@ -115,7 +164,9 @@ struct FragmentTable {
     mutating func completeRestore() -> Bool {
         for position in partials.indices {
             let partial = partials[position]
-            if partial.bytes.count != partial.count { return false }
+            if partial.restoredCount != partial.count { return false }
+            // The state is only being verified.
+            if partial.bytes.isEmpty { continue }
             partials[position].bytes = ByteBuffer(capacity: partial.total)
             partials[position].bytes.append(partial.bytes.view)
         }

@@ -204,7 +204,7 @@ import RESP
                 continue
             }
             if !item.kind.isUnfragmented {
-                guard let whole = fragments.take(item.kind, of: cursor.owner, arguments) else { continue }
+                guard let whole = takeFragment(item.kind) else { continue }
                 item = whole
             }
             execution.statistics.itemsExecuted &+= 1
@@ -213,6 +213,12 @@ import RESP
                 connection: item.connection,
                 database: item.database, version: item.version, user: item.user, tracksAccess: item.tracksAccess)
         }
+    }
+
+    @inline(never)
+    private func takeFragment(_ kind: CommandBatch.ItemKind) -> CommandBatch.Item? {
+        let bytesMax: Int = clusterVersion >= .sixth ? execution.budget.commandBytesMax : MemoryBudget.unlimited
+        return fragments.take(kind, of: cursor.owner, arguments, bytesMax: bytesMax)
     }
 
     /// Reads the next batch's header, and skips the batch if it comes from an earlier incarnation. False at the end of the payload.
@@ -282,7 +288,7 @@ import RESP
     /// Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
     @inline(never)
     private func refuseUnknownCommand(_ reply: ReplyWriter) {
-        if answerResumedItem(reply) { return }
+        if answerWithoutExecuting(reply) { return }
         if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command can't be executed from the Raft log") }
     }
 

@@ -120,7 +120,7 @@ package enum InternalCommand: UInt8, Sendable {
 extension StateMachine {
     /// Executes the internal command that `nextItem` found. Every node ignores one that is malformed or unknown to this release.
     func executeInternalCommand(_ reply: ReplyWriter) {
-        if isResumed && answerResumedItem(reply) { return }
+        if isResumed && answerWithoutExecuting(reply) { return }
         let item = execution.item
         guard arguments[0].count == 1, let internalCommand = InternalCommand(rawValue: arguments[0][0]) else { return }
         if internalCommand == .cacheScript { return applyCacheScript() }
@@ -185,6 +185,7 @@ extension StateMachine {
         case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
             incarnationsEnded(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
             feeds?.remove(NodeID(UInt32(truncatingIfNeeded: numbers[0])))
+            if clusterVersion >= .sixth { fragments.drop(NodeID(UInt32(truncatingIfNeeded: numbers[0]))) }
         case .shardCreated: createShard(numbers)
         case .messagesAcknowledged where numbers.count == 2:
             execution.acknowledgeMessages(to: ShardID(Int(clamping: numbers[0])), through: numbers[1])

@@ -20,7 +20,7 @@ package protocol TransactionHost: AnyObject {
 extension StateMachine {
     /// Executes the transaction in `arguments`. As in Redis, a failing command neither rolls back nor stops the others.
     func executeTransaction(_ reply: ReplyWriter) {
-        if isResumed && answerResumedItem(reply) { return }
+        if (isResumed || arguments.count == 1) && answerWithoutExecuting(reply) { return }
         execution.select(execution.item.database)
         guard let item = TransactionItem.Reader(arguments) else {
             return reply.error("ERR the transaction can't be read, nothing of it was executed")

@@ -223,9 +223,9 @@ final class WriteSubmitter: NodeComponent {
     /// buffer all fragments before it can check the memory budget.
     func refusal(ofLargeCommand bytes: Int) -> String? {
         let budget: MemoryBudget = replica.machine.execution.budget
-        if bytes <= budget.workBytes { return nil }
+        if bytes <= budget.commandBytesMax { return nil }
         return "OOM the command has \(MemoryBudget.text(bytes)), and node \(budget.node) can spare "
-            + "\(MemoryBudget.text(budget.workBytes)) of memory for it; it was not executed"
+            + "\(MemoryBudget.text(budget.commandBytesMax)) of memory for it; it was not executed"
     }
 
     private func takeLarge(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {

@@ -145,6 +145,8 @@ final class CommandRecorder: NodeComponent {
         guard let deferredCommand = connection.deferredCommand.take() else { return }
         scratch.replace(with: deferredCommand.commandArguments)
         noteAnswered(deferredCommand.index, scratch, connection, taken: deferredCommand.taken)
+        // This frees the copy of a large command.
+        scratch.replace(with: [])
     }
 
     /// Like `noteDeferredReply`, for a reply that may be an error. It begins at `start` in the output.

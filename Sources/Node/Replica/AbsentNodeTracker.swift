@@ -140,11 +140,12 @@ final class AbsentNodeTracker: NodeComponent {
         return max(due, retryAt(node))
     }
 
-    /// When to drop the clients and the feed of a removed node. Their pending deliveries are requeued first.
+    /// When to drop the clients, the feed and the fragments of a removed node. Their pending deliveries are requeued first.
     private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
         let machine: StateMachine = replica.machine
         guard machine.clusterVersion >= .second, !machine.hasPendingDeliveries(node),
             machine.hasClients(of: node, before: Incarnation(.max)) || machine.feeds?[node] != nil
+                || machine.clusterVersion >= .sixth && machine.hasFragments(of: node)
         else { return .never }
         return max(max(since, replica.leadsSince) + context.options.deliveryRequeueTimeout, retryAt(node))
     }

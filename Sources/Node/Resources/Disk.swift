@@ -44,8 +44,9 @@ final class Disk: NodeComponent {
 
     func readBack(_ writer: StateFileWriter, buildsState: Bool = false) -> FileReadBack {
         FileReadBack(
-            writer.name, byteCount: writer.byteCount, kind: writer.header.kind, buildsState: buildsState, options: context.options
-        )
+            writer.name, byteCount: writer.byteCount, kind: writer.header.kind, buildsState: buildsState,
+            options: context.options,
+            account: context.account)
     }
 
     /// Requests the next chunk of a file, if it needs one.

@@ -95,6 +95,16 @@ final class CrossShardCommands {
             for: connection)
     }
 
+    /// Nil unless one of the shards is short of memory, and all can read the limit.
+    private func announcedLimit(for shards: [ShardID]) -> AnnouncedLimit? {
+        let execution: Execution = replica.machine.execution
+        let workBytes: Int = shards.reduce(execution.budget.workBytes) { min($0, forwarder[$1]?.leaderStatus?.workBytes ?? .max) }
+        guard let limit = AnnouncedLimit(workBytes: workBytes, execution.crossShard), execution.clusterVersion >= .sixth,
+            forwarder.sessions.allSatisfy(\.knowsNoTouch)
+        else { return nil }
+        return limit
+    }
+
     /// Sends the request for a connection that waits for `ShardRequests`.
     func start(
         _ kind: CommandBatch.ItemKind, _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID],
@@ -102,10 +112,14 @@ final class CrossShardCommands {
     ) {
         if kind == .command && waits.begin(command, words, for: connection) { return }
         let (id, selected, arguments): (ConnectionID, Int, Arguments) = (connection.id, connection.database, Arguments())
-        arguments.replace(with: words)
-        arguments.replace(
-            with: TransactionRequest.words(
-                kind, arguments, connection: id.rawValue, watched: watched, context.topology.slots, replica.table))
+        func encode(limit: AnnouncedLimit?) {
+            arguments.replace(with: words)
+            arguments.replace(
+                with: TransactionRequest.words(
+                    kind, arguments, connection: id.rawValue, watched: watched, context.topology.slots, replica.table,
+                    limit: limit))
+        }
+        encode(limit: nil)
         guard let request = TransactionRequest(arguments, replica.table) else {
             unreachable("a node's own request is well-formed")
         }
@@ -118,11 +132,15 @@ final class CrossShardCommands {
                 $0.error(text: kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text)
             }
         }
+        if let limit = announcedLimit(for: plan.shards) { encode(limit: limit) }
         context.statistics.crossShardTransactions += 1
         for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
         for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
         let mayOvertakeReplica: Bool = plan.home != context.id.shard && plan.shards.contains(context.id.shard)
+        // Until the reply, `words` is kept for a retry, and another copy for the slow log.
+        let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * arguments.byteCount)
         requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
+            charge.bytes = 0
             if bytes.map(TransactionReply.isMoved) == true {
                 return bounced.retry(kind, words, database: selected, watched: watched, of: id)
             }

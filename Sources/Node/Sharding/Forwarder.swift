@@ -149,11 +149,10 @@ final class Forwarder: NodeComponent {
         if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
             return status.diskError
         }
-        if bytes <= max(context.options.limits.unfragmentedBytesMax, min(status.workBytes, context.account.shareBytes)) {
-            return nil
-        }
+        let spare: Int = min(MemoryBudget.commandBytesMax(workBytes: status.workBytes), context.account.shareBytes)
+        if bytes <= max(context.options.limits.unfragmentedBytesMax, spare) { return nil }
         return "OOM the command has \(MemoryBudget.text(bytes)), and this node and shard \(session.shard) can spare "
-            + "\(MemoryBudget.text(min(status.workBytes, context.account.shareBytes))) of memory for it; it was not executed"
+            + "\(MemoryBudget.text(spare)) of memory for it; it was not executed"
     }
 
     func noteSubscriber(_ connection: ClientConnection, in session: ShardSession) {

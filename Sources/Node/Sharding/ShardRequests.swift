@@ -56,6 +56,7 @@ final class ShardRequests: NodeComponent {
                 return forwarder.refusal(by: session, bytes: bytes, isWrite: isWrite, mayGrow: mayGrow)
             }
             if replica.isRefusingCommands { return replica.refusal }
+            if isWrite, let error = writes.refusal(ofLargeCommand: bytes) { return error }
             return isWrite && (space.refused == .all || space.refused == .growing && mayGrow) ? space.error : nil
         }.first
     }

@@ -12,6 +12,8 @@ final class ThreeShards {
     private let reloads: Bool
     /// The map by which commands are routed.
     var slots: SlotMap = SlotMap(shardCount: 3)
+    /// What the origin announces.
+    var limit: AnnouncedLimit?
     private var replies: [String] = []
     private var nextConnection: UInt64 = 100
 
@@ -52,7 +54,7 @@ final class ThreeShards {
         withArguments(words) {
             request = TransactionRequest.words(
                 kind, $0, connection: connection ?? nextConnection, watched: watched.map(ShardID.init), slots,
-                shards[0].execution.table)
+                shards[0].execution.table, limit: limit)
         }
         withArguments(request) { arguments in
             let table = shards[0].execution.table

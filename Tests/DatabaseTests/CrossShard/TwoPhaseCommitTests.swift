@@ -266,6 +266,33 @@ import Testing
         #expect(cluster.settle()[0].contains("the command was executed") && cluster.run("get c") == "$1|2")
     }
 
+    @Test(arguments: [
+        ("mset b # a #", "arguments"), ("lmove b a left left", "values"), ("rename b c", "changed values"),
+        ("eval return(redis.call('lrange',KEYS[1],0,-1)) 2 b c", "replies"),
+    ])
+    func aShardThatIsShortOfMemoryLowersTheLimit(template: String, what: String) {
+        let cluster = ThreeShards()
+        for shard in cluster.shards { shard.tell(.clusterVersion, 6) }
+        let large = String(repeating: "x", count: 1_000)
+        for command in ["rpush b \(large) \(large)", "rpush a \(large) \(large)"] { cluster.run(command) }
+        let (command, before) = (template.replacing("#", with: large), cluster.shards.map { $0.machine.contentDigest() })
+        cluster[0].execution.budget.workBytes = 4_000
+        #expect(cluster.call(command).hasPrefix("-OOM the \(what) of a command across shards are over the 1 KiB"))
+        #expect(cluster.shards.map { $0.machine.contentDigest() } == before && cluster.isIdle)
+        cluster[0].execution.budget.workBytes = 40_000
+        #expect(cluster.call(command).hasPrefix(":0|"))
+    }
+
+    @Test func theOriginsLimitKeepsLargeValuesAndRepliesInTheirShard() {
+        let cluster = ThreeShards(reloads: true)
+        for shard in cluster.shards { shard.tell(.clusterVersion, 6) }
+        cluster.run("rpush a " + String(repeating: "x", count: 20_000))
+        cluster.limit = AnnouncedLimit(workBytes: 40_000, CrossShardParameters())
+        #expect(cluster.call("lmove b a left left").hasPrefix("-OOM the values of a command across shards are over the 8 KiB"))
+        cluster.startMulti("incr b", "lpop a")
+        #expect(cluster.settle()[0].hasPrefix(":0|*2|:1|-OOM the reply needs") && cluster.run("llen a") == ":1")
+    }
+
     @Test func scriptTravelsOnceForAllItsCalls() {
         let cluster = ThreeShards()
         let source = "return(redis.call('incr',KEYS[1]))--" + String(repeating: "x", count: 1_000)

@@ -44,6 +44,11 @@ import Testing
         expectEqual(mebibytes(0, 64).map { MemoryReport(limitBytes: $0).catchUpBytes(held: 9 << 20, data: 0) }, [0, 1 << 20])
     }
 
+    @Test func theLargestCommandShrinksFasterThanTheWorkingMemory() {
+        expectEqual(
+            [1, 4, 8, 16, 32, 100].map { MemoryBudget.commandBytesMax(workBytes: $0 << 20) >> 20 }, [1, 1, 2, 8, 32, 100])
+    }
+
     @Test func theSmallestNodeOfTheLargestQuorumLimitsTheData() {
         // A node with 0 has no known limit.
         for (limits, expected): ([Int], UInt32?) in [

@@ -21,10 +21,10 @@ package struct StateFileLoader {
     ///   - buildsState: whether to build the state in memory. If false, loading needs only as much memory as the largest element.
     package init(
         file: String, kind: StateFileKind = .state, others: [StateFileSection] = [], clusterID: ClusterID, nodeID: NodeID?,
-        commands: CommandTable, buildsState: Bool = true
+        commands: CommandTable, buildsState: Bool = true, account: MemoryAccount = MemoryAccount()
     ) {
         reader = StateFileReader(file: file, kind: kind, clusterID: clusterID, nodeID: nodeID)
-        database = StateLoader(table: commands, buildsState: buildsState)
+        database = StateLoader(table: commands, buildsState: buildsState, account: account)
         self.others = others
     }
 

@@ -1,0 +1,43 @@
+/// The limit for each of a transaction's arguments, fetched values, changed values and gathered replies: `cross-shard-max-bytes`, or
+/// less while a shard is short of memory. The log, the links and the state all hold copies of those bytes.
+struct TransactionLimit {
+    let bytes: Int
+    private let parameters: CrossShardParameters
+
+    /// - Parameter announced: the origin's limit, which also protects the other shards.
+    init(_ execution: Execution, announced: AnnouncedLimit?) {
+        parameters = execution.crossShard
+        let spare: Int = min(AnnouncedLimit.bytes(forWork: execution.budget.workBytes), announced?.bytes ?? .max)
+        bytes = execution.clusterVersion < .sixth ? parameters.bytesMax : min(parameters.bytesMax, spare)
+    }
+
+    /// - Parameter what: a plural noun.
+    func refusal(ofLarge what: String) -> String {
+        if bytes == parameters.bytesMax { return parameters.refusal(ofLarge: what) }
+        return "OOM the \(what) of a command across shards are over the \(MemoryBudget.text(bytes)) that its shards can spare; "
+            + "the command was not executed. Retry later, or give the keys the same {hash tag}"
+    }
+}
+
+/// What the shard with the least memory can take from a transaction, as its origin knows. It travels as a power of two, in spare
+/// bits of the request and of the shares. Since cluster version 6.
+package struct AnnouncedLimit {
+    let exponent: UInt8
+
+    /// Nil unless it is below `cross-shard-max-bytes`.
+    package init?(workBytes: Int, _ parameters: CrossShardParameters) {
+        let bytes: Int = max(2, AnnouncedLimit.bytes(forWork: workBytes))
+        if bytes >= parameters.bytesMax { return nil }
+        exponent = UInt8(Int.bitWidth - 1 - bytes.leadingZeroBitCount)
+    }
+
+    /// Nil for 0, which stands for no limit.
+    init?(exponent: UInt8) {
+        guard (1..<32).contains(exponent) else { return nil }
+        self.exponent = exponent
+    }
+
+    var bytes: Int { 1 << Int(exponent) }
+
+    fileprivate static func bytes(forWork workBytes: Int) -> Int { workBytes / 4 }
+}
