@@ -149,7 +149,8 @@ final class ShardLinkDrills: ShardDrill, DrillSuite {
             for name in ["EXISTS", "UNLINK"] {
                 let command: String = "\(name) {0:} {1:}\(filler("k", count: limit - 14))"
                 try terminal.check([
-                    command: ":0",
+                    // A transaction may take only a quarter of the working memory.
+                    command: name == "EXISTS" ? ":0" : "-OOM the arguments of a command across shards…",
                     command + "k": "-OOM the command has \(limit / 1024 + 1) KiB…spare \(max(work / 1024, 1)) KiB…executed",
                 ])
             }

@@ -72,7 +72,10 @@ extension Visit {
                 "KV.TRANSFER-LEADER 99": "-ERR no such node", "KV.MEMBER ADD nowhere": "-ERR", "KV.MEMBER REMOVE 0": "-ERR",
                 "DEBUG SLEEP -1": "-ERR", "DEBUG RELOAD now": "-ERR", "READONLY": "OK",
             ])
-        if node.machine.usedMemory < 1 << 20 { converse(wire, ["MEMORY DOCTOR": "This node uses too little memory…"]) }
+        if node.machine.usedMemory < 1 << 20 {
+            let warning: String = askInfo(wire, "memory")["memory_warning"]
+            converse(wire, ["MEMORY DOCTOR": warning.isEmpty ? "This node uses too little memory…" : "Warning: \(warning)…"])
+        }
         require(!ask(wire, "LATENCY DOCTOR").isError, "the reply is an error")
         let container: String = random.choice(of: ["CLIENT", "CLUSTER", "SLOWLOG", "LATENCY", "MEMORY", "MODULE", "KV.MEMBER"])
         converse(wire, ["\(container) HELP": "[\(container) …"])

@@ -12,6 +12,8 @@ final class BallastWorkload: Component {
     private static let hotKeyCount: Int = 4
     private static let valueBytes: Int = 200_000
 
+    /// A member that is cut off from the start keeps the cluster below version 4, which has no memory budget.
+    private var grewWithoutBudget: Bool = false
     private lazy var tag: String = options.isSharded ? world.tag(in: ShardID(Int(options.seed % 2))) : ""
 
     func addClients() {
@@ -67,6 +69,8 @@ final class BallastWorkload: Component {
         let used: Int = usedBytes(of: node, on: machine)
         world.statistics.memoryPercent = max(world.statistics.memoryPercent, used * 100 / limit)
         if used <= limit { return }
+        if node.machine.clusterVersion < .fourth { grewWithoutBudget = true }
+        if grewWithoutBudget { return }
         throw Violation(
             .memory,
             "node \(machine.id) holds \(used) bytes, over its limit of \(limit); its state has \(node.machine.usedMemory)")
