@@ -264,6 +264,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         } catch { logger.log(.warning, "SIGHUP: can't reopen the log file, keeping the old one: \(error)") }
     }
 
+    /// What the node is not told of a limit that the system enforces. The buffers of the log, the links and state files have
+    /// minimum sizes, which the reserve of a node below 512 MiB does not cover.
+    private func margin(ofMemoryLimit bytes: Int) -> Int { max(0, min(bytes / 12, (512 << 20 - bytes) / 16)) }
+
     private func reportMemory() {
         nextMemoryUpdate = .never
         guard let measured = memoryLimits.measure() else { return }
@@ -273,7 +277,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
         var sample = MemorySample()
         (sample.residentBytes, sample.pool) = (measured.residentBytes, measured.pool)
-        (sample.privateFreeBytes, sample.sharedFreeBytes) = (measured.privateFreeBytes, measured.sharedFreeBytes)
+        let marginBytes: Int = options.memoryLimitBytes == nil ? margin(ofMemoryLimit: measured.limitBytes ?? 0) : 0
+        sample.privateFreeBytes = measured.privateFreeBytes.map { $0 - marginBytes }
+        sample.sharedFreeBytes = measured.sharedFreeBytes.map { $0 - marginBytes }
         if let limit = measured.limitBytes, measured.residentBytes > limit / 4 {
             sample.reusableBytes = FreeHeap.reusableBytes(memoryLimit: limit)
         }
