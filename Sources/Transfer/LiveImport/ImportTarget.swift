@@ -110,7 +110,7 @@ final class ImportTarget {
         let advice: String =
             hasEnded
             ? "An earlier import has ended. If that was a cut-over, the migration is complete: point the applications at Coracle. "
-                + "If you have rolled back to Redis since, Coracle's data is out of date: run FLUSHALL there, and import again"
+                + "If you have rolled back to Redis since, Coracle's data is out of date: import into an empty cluster"
             : "Check --server"
         return Failure("can't start the import: \(reason). \(advice)")
     }
