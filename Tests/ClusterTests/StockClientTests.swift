@@ -119,7 +119,7 @@ extension ClusterTests {
             .long, .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"),
             arguments: ["guide_failover", "guide_scripts", "redis_py_sentinel", "redis_py_cluster"])
         func applicationsSurviveAFailover(tour: String) throws {
-            let tours = "\(Programs.peers)/../programs/run"
+            let tours = "\(Programs.peers)/../../programs/run"
             let result = try Run(["python3", tours, "--bin", Programs.directory, tour], within: .seconds(180))
             #expect(
                 result.ending == .exited(0)

@@ -22,9 +22,9 @@ enum Programs {
 
     static var server: String { "\(directory)/kvd" }
     static var tool: String { "\(directory)/kvctl" }
-    /// `Tests/peers`: scripts for stock clients.
+    /// `Tests/Integration/peers`: scripts for stock clients.
     static let peers = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appending(path: "peers").path
+        .deletingLastPathComponent().appending(path: "Integration/peers").path
 
     /// Whether a program is on PATH.
     static func has(_ name: String) -> Bool {
