@@ -5,6 +5,6 @@ namespace: coracle
 resources: [services.yaml, nodes.yaml, shards.yaml, backup.yaml]
 images:
   - name: coracle
-    # Replace these with the image that you built from the Containerfile.
+    # Replace these with the image that you built from packaging/Containerfile.
     newName: registry.example.com/coracle
     newTag: "1"
