@@ -1,0 +1,53 @@
+"""Disk and clock faults. `Node` has the faults of processes, and `Namespaces` those of the network."""
+
+import contextlib
+import os
+from pathlib import Path
+
+from .network import private_namespaces
+from .programs import require, run
+
+
+class SmallDisk:
+    """A tmpfs at `path`. Only the test and the processes that it starts from now on see it; `close` kills those."""
+
+    def __init__(self, path, megabytes):
+        self.path = Path(path)
+        self.path.mkdir(parents=True, exist_ok=True)
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(private_namespaces("mnt"))
+            run("mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "none", path)
+            self.stack = stack.pop_all()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def close(self):
+        self.stack.close()
+
+    def resize(self, megabytes):
+        run("mount", "-o", f"remount,size={int(megabytes * 1024)}k", self.path)
+
+    def leave_free(self, megabytes):
+        """Changes the free space in one step, which a growing filler file would not."""
+        status = os.statvfs(self.path)
+        self.resize((status.f_blocks - status.f_bfree) * status.f_frsize / (1 << 20) + megabytes)
+
+
+class WrongClock:
+    """The wall clock of a node. Create it before the node starts."""
+
+    def __init__(self, node):
+        library = node.cluster.directory / "wrong_clock.so"
+        if not library.exists():
+            compiler = require("clang", "it is part of the Swift toolchain")
+            run(compiler, "-shared", "-fPIC", Path(__file__).with_name("wrong_clock.c"), "-o", library)
+        self.file = node.cluster.directory / f"clock-{node.id}"
+        node.environment |= {"LD_PRELOAD": str(library), "CLOCK_AHEAD": str(self.file)}
+
+    def set_ahead(self, seconds):
+        with self.file.open("a") as file:
+            file.truncate(seconds)

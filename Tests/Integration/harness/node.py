@@ -1,0 +1,149 @@
+"""One kvd."""
+
+import contextlib
+import functools
+import os
+import signal
+from pathlib import Path
+
+from .connection import Endpoint
+from .ports import STRIDE
+from .processes import Process, has_exited, tail
+from .programs import built, run
+from .waiting import until
+
+IDS_PER_SHARD = 10_000
+
+
+@functools.cache
+def has_protected_mode(kvd):
+    return "--protected-mode" in run(kvd, "--help").stdout
+
+
+class Node(Endpoint):
+    """A test may change `options`, `programs`, `wrapper`, `environment`, `data` and `peers` before it starts the node.
+
+    They have no effect in a cluster that kvctl runs.
+    """
+
+    def __init__(self, cluster, id, place):
+        self.cluster, self.id, self.shard = cluster, id, id // IDS_PER_SHARD
+        # Its host in `cluster.network`.
+        self.host = place + 1
+        self.ip = cluster.network.ip(self.host) if cluster.network else "127.0.0.1"
+        self.port, self.peer_port, self.cluster_port, self.sentinel_port, self.http_port = (
+            cluster.ports.first + row * STRIDE + place for row in range(5)
+        )
+        self.data, self.log_path = cluster.directory / f"node-{id}", cluster.directory / f"node-{id}.log"
+        self.options, self.programs = list(cluster.options), cluster.programs
+        # A command prefix, such as valgrind, and additional environment variables.
+        self.wrapper, self.environment = [], {}
+        # The nodes that --peers lists.
+        self.peers = []
+        self.process = None
+        self.is_paused = self.is_exit_expected = False
+
+    def __repr__(self):
+        return f"node {self.id}"
+
+    @property
+    def password(self):
+        return self.cluster.password
+
+    @property
+    def tls(self):
+        return self.cluster.tls
+
+    @property
+    def peer_endpoint(self):
+        return f"{self.ip}:{self.peer_port}"
+
+    def command(self, *options):
+        """The command line that `start` runs. Give it to `run` to test a start that must fail."""
+        cluster, kvd = self.cluster, built("kvd", self.programs)
+        words = [*self.wrapper, kvd, "--id", self.id, "--cluster-id", cluster.id, "--data", self.data, "--listen", self.endpoint]
+        words += [
+            "--peer-listen",
+            self.peer_endpoint,
+            "--peers",
+            ",".join(f"{peer.id}={peer.peer_endpoint}" for peer in self.peers),
+        ]
+        if cluster.shards > 1:
+            words += ["--shards", cluster.shards]
+        for kind in cluster.listeners:
+            words += ["--http" if kind == "http" else f"--{kind}-listen", f"{self.ip}:{getattr(self, f'{kind}_port')}"]
+        if cluster.network:
+            # Clients come from other hosts without a password.
+            words = cluster.network.prefix(self.host) + words + (["--protected-mode", "no"] if has_protected_mode(kvd) else [])
+        return [*words, *cluster.segment_options(*self.options, *options), *self.options, *options]
+
+    def start(self, *options):
+        """Starts the process, with `options` for this start only. `Cluster.wait_until_ready` waits for it."""
+        assert not self.is_running, f"{self} is already running"
+        self.is_paused = self.is_exit_expected = False
+        if self.cluster.is_run_by_kvctl:
+            self.cluster.kvctl("cluster", "start", self.id, *options)
+        else:
+            self.process = Process(*self.command(*options), log=self.log_path, env=os.environ | self.environment)
+        return self
+
+    @property
+    def pid(self):
+        """None unless it is running."""
+        if self.process:
+            return self.process.pid if self.process.poll() is None else None
+        with contextlib.suppress(OSError, IndexError):
+            pid = int(self.log_path.with_suffix(".pid").read_text().split()[0])
+            if self.cluster.owner.mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
+                return pid
+        return None
+
+    @property
+    def is_running(self):
+        return self.pid is not None
+
+    def signal(self, number):
+        pid = self.pid
+        assert pid, f"{self} is not running:\n{tail(self.log_path)}"
+        self.is_exit_expected |= number in (signal.SIGKILL, signal.SIGTERM, signal.SIGINT)
+        os.kill(pid, number)
+        return pid
+
+    def wait(self, seconds=60, pid=None):
+        """Waits until the process exits. Returns its exit code, unless kvctl started it."""
+        self.is_exit_expected = True
+        if self.process:
+            return self.process.wait(seconds)
+        pid = pid or self.pid
+        assert not pid or has_exited(pid, seconds), f"{self} did not exit within {seconds} s"
+        return None
+
+    def kill(self):
+        self.wait(pid=self.signal(signal.SIGKILL))
+
+    def stop(self):
+        """Shuts it down gracefully. Returns the same as `wait`."""
+        return self.wait(pid=self.signal(signal.SIGTERM))
+
+    def pause(self):
+        stat = Path(f"/proc/{self.signal(signal.SIGSTOP)}/stat")
+        self.is_paused = True
+        until(f"{self} is paused", lambda: stat.read_text().rpartition(") ")[2].startswith("T"), every=0.001)
+
+    def resume(self):
+        self.signal(signal.SIGCONT)
+        self.is_paused = False
+
+    def log(self):
+        """Its output across all starts. `process.output()` and `process.wait_for(text)` see only the latest start."""
+        return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
+
+    def status(self):
+        """INFO's section `coracle`. It is empty if the node doesn't answer promptly."""
+        with contextlib.suppress(OSError):
+            return self.info("coracle", timeout=2)
+        return {}
+
+    def check_no_crash(self):
+        if self.process and not self.is_exit_expected:
+            assert self.process.poll() is None, f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
