@@ -17,12 +17,14 @@ processes.py          Process, a program in the background; Owner, which makes s
 ports.py              Ports, which are free and safe from concurrent test runs
 network.py            Namespaces, a private network of hosts that can be partitioned; Proxy
 faults.py             SmallDisk and WrongClock
+guides.py             `block` and `shell`, to run the commands of the user guides
 waiting.py            `until`
 """
 
 from .cluster import TAGS, Cluster, shard_of
 from .connection import Connection, ReplyError, packed
 from .faults import SmallDisk, WrongClock
+from .guides import block, shell
 from .network import Namespaces, Proxy, ip, private_namespaces
 from .node import Node
 from .ports import Ports
@@ -48,6 +50,7 @@ __all__ = [
     "Result",
     "SmallDisk",
     "WrongClock",
+    "block",
     "ip",
     "kvctl",
     "packed",
@@ -55,6 +58,7 @@ __all__ = [
     "require",
     "run",
     "shard_of",
+    "shell",
     "tail",
     "until",
 ]
