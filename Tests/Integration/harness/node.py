@@ -92,10 +92,11 @@ class Node(Endpoint):
         """None unless it is running."""
         if self.process:
             return self.process.pid if self.process.poll() is None else None
-        with contextlib.suppress(OSError, IndexError):
-            pid = int(self.log_path.with_suffix(".pid").read_text().split()[0])
-            if self.cluster.owner.mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
-                return pid
+        # kvctl stores the pid with its start time, because the kernel reuses pids.
+        with contextlib.suppress(OSError, ValueError):
+            pid, start_time = self.log_path.with_suffix(".pid").read_text().split()
+            if Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[19] == start_time and not has_exited(int(pid)):
+                return int(pid)
         return None
 
     @property
