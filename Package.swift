@@ -97,7 +97,7 @@ func fuzzer() -> Target {
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies + ["LongTests"], path: "Tests/\(name)", swiftSettings: settings)
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", swiftSettings: settings)
 }
 
 let package = Package(
@@ -192,17 +192,18 @@ let package = Package(
         // Runs a standalone Lua program; driven by Tests/performance/lua.
         program("kvlua", path: "Tests/performance/interpreter", ["Base", "Lua"]),
 
-        // Runs the files in Simulations/Scenarios and compares their output.
-        library("Scenarios", path: "Tests/Scenarios"),
-
-        // The trait `.long`.
-        .target(name: "LongTests", path: "Tests/LongTests", exclude: ["run"], swiftSettings: settings),
-
+        // The drivers that the tests share, and the trait `.long`.
+        .testTarget(
+            name: "TestSupport",
+            dependencies: [
+                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node",
+                "Restoring",
+            ], path: "Tests/Support", swiftSettings: settings),
         tests("BaseTests", ["Base"]),
         tests("RESPTests", ["Base", "RESP"]),
         tests("HTTPTests", ["Base", "HTTP"]),
-        tests("ConsensusTests", ["Base", "Consensus", "Scenarios"]),
-        tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot", "Scenarios"]),
+        tests("ConsensusTests", ["Base", "Consensus"]),
+        tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
         tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
@@ -216,7 +217,7 @@ let package = Package(
             "SimulatorTests",
             [
                 "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
-                "Scenarios", "Simulator",
+                "Simulator",
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),

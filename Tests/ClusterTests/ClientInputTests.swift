@@ -1,6 +1,7 @@
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// Malformed, oversized and slow client input must not affect other clients.

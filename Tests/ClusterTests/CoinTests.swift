@@ -1,11 +1,12 @@
 import Base
 import Commands
 import Database
-import LongTests
 import Node
 import RESP
 import Restoring
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// Clients move coins between accounts while leaders are killed. No snapshot may duplicate or lose a coin.

@@ -1,6 +1,7 @@
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// When a disk fills, writes that grow the data are refused first. The node recovers by itself once there is free space.

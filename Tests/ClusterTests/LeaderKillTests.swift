@@ -1,6 +1,7 @@
 import Foundation
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// Acknowledged writes survive, whichever nodes are killed.

@@ -1,7 +1,8 @@
 import Foundation
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// The runbook of docs/guides/recovery.md.

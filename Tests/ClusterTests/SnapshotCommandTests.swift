@@ -1,7 +1,8 @@
 import Foundation
 import Glibc
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// The `kvctl snapshot` commands other than take, show and verify.

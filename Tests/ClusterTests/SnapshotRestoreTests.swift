@@ -1,7 +1,8 @@
 import Foundation
 import Glibc
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// `kvctl snapshot restore`, and how the snapshot commands handle invalid input.

@@ -1,7 +1,8 @@
 import Foundation
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// The log is compacted, and a node that was down too long gets a state file. No write is lost or applied twice.

@@ -1,6 +1,7 @@
 import Foundation
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// Unmodified Redis clients.

@@ -1,7 +1,8 @@
 import Foundation
 import Glibc
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 extension ClusterTests {
     /// `kvctl` under failures: conflicting clusters, damaged or emptied directories, and a lost quorum.

@@ -1,9 +1,9 @@
 import Base
 import Foundation
-import LongTests
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Checks Raft's safety and liveness properties on random histories.
 ///

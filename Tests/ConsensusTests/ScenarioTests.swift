@@ -1,5 +1,6 @@
-import Scenarios
 import Testing
+
+@testable import TestSupport
 
 /// Runs `Simulations/Scenarios/consensus/*.txt` and compares the output with the files. `CORACLE_REWRITE=1 swift test --filter
 /// ScenarioTests` regenerates them. Review the diff before you commit it.

@@ -2,6 +2,8 @@ import Commands
 import Database
 import Testing
 
+@testable import TestSupport
+
 @Suite struct ArgumentSyntaxTests {
     @Test func everyCommandDeclaresItsSyntax() {
         for command in CommandTable.standard.indexed {

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Behaviour that depends on the cluster version.
 @Suite struct ClusterVersionTests {
@@ -66,7 +67,7 @@ import Testing
         machine.raiseVersion(to: 4)
         machine.raiseVersion(to: 1000)
         #expect(machine.clusterVersion.rawValue == 9, "the version never decreases")
-        let loaded = try StateLoaderTests.load(try StateLoaderTests.encoded(machine)).get()
+        let loaded = try EncodedState.load(try EncodedState.bytes(of: machine)).get()
         #expect(loaded.clusterVersion.rawValue == 9 && loaded.digest() == machine.digest())
     }
 

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// HSETEX, HGETEX and HGETDEL.
 @Suite struct CombinedHashCommandTests {

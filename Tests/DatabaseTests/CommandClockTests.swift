@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct CommandClockTests {
     private static let script: [String] = ["EVAL", "return redis.call('time')", "0"]

@@ -4,6 +4,8 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 @Suite struct CommandTableTests {
     private func find(_ name: String) -> Command? { Array(name.utf8).withView { CommandTable.standard.find($0) } }
 

@@ -1,5 +1,7 @@
 import Testing
 
+@testable import TestSupport
+
 /// SET with a comparison, DELEX, DELIFEQ, DIGEST and MSETEX.
 @Suite struct ConditionalStringTests {
     private let machine = TestMachine()

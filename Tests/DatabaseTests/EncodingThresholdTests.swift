@@ -1,9 +1,9 @@
 import Base
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Checks the size thresholds that the generators use against the encodings that values really get.
 @Suite struct EncodingThresholdTests {

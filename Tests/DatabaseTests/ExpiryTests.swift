@@ -3,6 +3,8 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 /// Expiry follows the timestamps of log entries, never a reader's clock.
 @Suite struct ExpiryTests {
     @Test func keyExistsUntilAnEntryReachesItsExpiryTime() {

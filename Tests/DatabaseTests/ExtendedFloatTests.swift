@@ -2,6 +2,8 @@ import Base
 import Database
 import Testing
 
+@testable import TestSupport
+
 /// INCRBYFLOAT replies, as redis-server on x86-64 formats them with its 80-bit long double.
 @Suite struct ExtendedFloatTests {
     /// The initial value, the increment and the reply.

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Entries of format 2 must have the same effect as in release 85dbb67. `Tests/failover/replay` compares with its binary.
 @Suite struct FirstReleaseRulesTests {

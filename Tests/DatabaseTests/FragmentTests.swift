@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Large commands that go through the log in fragments.
 @Suite struct FragmentTests {

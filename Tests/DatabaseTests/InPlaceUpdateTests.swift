@@ -1,9 +1,9 @@
 import Base
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Most updates touch only one leaf and the counts above it, or one end of a list. These fast paths must give the same result as
 /// the general path, and must not modify shared pages.
@@ -225,7 +225,7 @@ import Testing
             machine.run(take)
             let output = ByteBuffer()
             while !record.encode(into: output, budgetBytes: 1_000) {}
-            let loaded = try StateLoaderTests.load(output.view.array).get()
+            let loaded = try EncodedState.load(output.view.array).get()
             #expect(record.digest == twin.machine.digest() && loaded.digest() == twin.machine.digest(), "\(take)")
             machine.checkInvariants()
         }

@@ -3,6 +3,8 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 // The replies in these tables are those of redis-server 7.0.15.
 @Suite struct KeyCommandTests {
     @Test func keysAreDeletedAndCounted() {

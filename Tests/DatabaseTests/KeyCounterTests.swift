@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct KeyCounterTests {
     @Test(arguments: [

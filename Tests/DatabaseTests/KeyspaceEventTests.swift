@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Keyspace events (`notify-keyspace-events`). Tests/peers/keyspace_events.py compares each command's events with Redis.
 @Suite struct KeyspaceEventTests {

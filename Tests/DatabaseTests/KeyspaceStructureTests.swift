@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Patterns, expiry bookkeeping, allocation sizes and lazy freeing.
 @Suite struct KeyspaceStructureTests {

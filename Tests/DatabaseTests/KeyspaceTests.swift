@@ -1,8 +1,9 @@
 import Base
 import Database
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 @Suite struct KeyspaceTests {
     /// Compares one database with a simple model after random changes.
@@ -48,7 +49,7 @@ import Testing
             cursor = String(reply[2])
             machine.run(["UNLINK"] + reply[4...].enumerated().filter { $0.offset % 2 == 1 }.map { String($0.element) })
             machine.checkInvariants()
-            let loaded = try StateLoaderTests.load(try StateLoaderTests.encoded(machine.machine)).get()
+            let loaded = try EncodedState.load(try EncodedState.bytes(of: machine.machine)).get()
             for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
             #expect(loaded.digest() == machine.machine.digest())
         } while cursor != "0"

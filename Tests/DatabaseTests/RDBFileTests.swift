@@ -1,9 +1,9 @@
 import Base
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// RDB files in the formats of old and new servers, built byte by byte.
 @Suite struct RDBFileTests {

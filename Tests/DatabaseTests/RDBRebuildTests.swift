@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Values that are too large for one RESTORE are rebuilt with commands.
 @Suite struct RDBRebuildTests {

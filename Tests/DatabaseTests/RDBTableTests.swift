@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Bulk loading of large sets and hashes from sorted hash values, and listpacks that are adopted without decoding.
 @Suite struct RDBTableTests {

@@ -1,8 +1,9 @@
 import Base
 import Database
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 @Suite struct ScanTests {
     /// Runs one SCAN call, and returns the next cursor and the keys.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct SessionResetTests {
     /// A restore ends all connections, whether or not it has applied entries after loading the state.

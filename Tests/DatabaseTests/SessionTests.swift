@@ -3,6 +3,8 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 @Suite struct SessionTests {
     private func increments(_ count: Int) -> [(database: Int, words: [[UInt8]])] {
         (0..<count).map { _ in (0, [Array("INCR".utf8), Array("n".utf8)]) }

@@ -1,7 +1,8 @@
 import Base
 import Database
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 /// In format version 1, a list that began with an element larger than a chunk was written with missing tree nodes.
 struct StateVersion1Tests {
@@ -94,25 +95,25 @@ struct StateVersion1Tests {
     func missingListNodesAreRepaired(_ shape: Shape) throws {
         for seed in 1...(shape == .levels ? 6 : 30) as ClosedRange<UInt64> {
             let (machine, lists) = StateVersion1Tests.machine(shape, seed: seed)
-            let bytes = try StateLoaderTests.encoded(machine.machine)
+            let bytes = try EncodedState.bytes(of: machine.machine)
             let blockBytes = [100, 5_000, 65_536][Int(seed) % 3]
             let old = try StateVersion1Tests.version1(bytes, of: machine, lists, blockBytes: blockBytes)
-            let loaded = try StateLoaderTests.load(old, piece: [.max, 977][Int(seed) % 2]).get()
+            let loaded = try EncodedState.load(old, piece: [.max, 977][Int(seed) % 2]).get()
             #expect(loaded.digest() == machine.machine.digest())
             for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
             // A version 1 file without missing nodes loads as usual.
             let whole = try StateVersion1Tests.version1(bytes, of: machine, [], blockBytes: blockBytes)
-            #expect(try StateLoaderTests.load(whole).get().digest() == machine.machine.digest())
+            #expect(try EncodedState.load(whole).get().digest() == machine.machine.digest())
         }
     }
 
     @Test func furtherCorruptionIsRejectedOrHarmless() throws {
         let (machine, lists) = StateVersion1Tests.machine(.payloads, seed: 3)
-        let bytes = try StateLoaderTests.encoded(machine.machine)
+        let bytes = try EncodedState.bytes(of: machine.machine)
         let old = try StateVersion1Tests.version1(bytes, of: machine, lists, blockBytes: 1000)
         var random = RandomGenerator(seed: 4)
         for _ in 0..<300 {
-            guard case .success(let loaded) = StateLoaderTests.load(StateMutation.mutated(old, &random), piece: 4000) else {
+            guard case .success(let loaded) = EncodedState.load(StateMutation.mutated(old, &random), piece: 4000) else {
                 continue
             }
             #expect(loaded.digest() == machine.machine.digest())

@@ -3,13 +3,14 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Each way in which a write passes old data to an open point-in-time view. Each case kills a mutant that no other test detects.
 @Suite struct StateViewCopyOnWriteTests {
     /// Encodes the rest of a view, loads it, and expects the state of `twin`.
     private func expectLoadedState(_ record: StateView, _ output: ByteBuffer, is twin: TestMachine, budget: Int = 5_000) throws {
         while !record.encode(into: output, budgetBytes: budget) {}
-        let machine = try StateLoaderTests.load(output.view.array).get()
+        let machine = try EncodedState.load(output.view.array).get()
         #expect(record.digest == twin.machine.digest() && machine.digest() == twin.machine.digest())
         try StateViewRun(seed: 1).expectSame(TestMachine(machine, like: twin), twin)
     }

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct StreamDumpTests {
     private func dump(_ machine: TestMachine, _ key: String = "s") -> [UInt8] {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// XDELEX, XACKDEL, and trimming with KEEPREF, DELREF and ACKED.
 @Suite struct StreamReferenceTests {
@@ -103,7 +104,7 @@ import Testing
         func load(_ encode: (ByteBuffer) -> Bool) throws -> StateMachine {
             let bytes = ByteBuffer()
             while !encode(bytes) {}
-            return try StateLoaderTests.load(bytes.view.array).get()
+            return try EncodedState.load(bytes.view.array).get()
         }
         let before = machine.machine.digest()
         let earlier = try #require(machine.machine.openView())

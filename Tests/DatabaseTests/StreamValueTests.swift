@@ -1,10 +1,10 @@
 import Base
 import Commands
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// A simple reference model of a stream.
 private struct StreamModel {

@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct KeyedTreeTests {
     private struct Pair: Hashable {

@@ -1,11 +1,11 @@
 import Base
 import Commands
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
 @testable import Scripting
+@testable import TestSupport
 
 /// In-progress client operations are stored as system keys and survive a reload. Corrupt ones are detected before use.
 @Suite struct SystemKeyTests {

@@ -1,6 +1,7 @@
 import Foundation
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 /// Runs the kvdiff binary as a child process.
 @Suite(.serialized) struct ProgramTests {

@@ -1,8 +1,9 @@
 import Base
 import Database
 import Differential
-import LongTests
 import Testing
+
+@testable import TestSupport
 
 /// Compares two state machines. They make different random choices, so the comparison rules are tested without Redis.
 @Suite struct RunTests {

@@ -1,9 +1,10 @@
 import Base
 import Database
 import Differential
-import LongTests
 import RESP
 import Testing
+
+@testable import TestSupport
 
 @Suite struct ShapeTests {
     @Test func everyDataCommandHasAShapeOrAnExclusion() {

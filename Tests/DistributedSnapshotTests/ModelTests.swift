@@ -1,9 +1,9 @@
 import Base
 import Foundation
-import LongTests
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 /// Random histories: every cut is consistent, and deliberate violations of the algorithm are detected.
 ///

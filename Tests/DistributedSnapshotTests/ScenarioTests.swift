@@ -1,5 +1,6 @@
-import Scenarios
 import Testing
+
+@testable import TestSupport
 
 /// Plays `Simulations/Scenarios/snapshots/*.txt` and compares the output with each file. The oracle checks every cut.
 /// `CORACLE_REWRITE=1 swift test --filter DistributedSnapshotTests` regenerates the files. Review the diff before you commit it.

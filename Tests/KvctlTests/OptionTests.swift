@@ -1,10 +1,10 @@
+import Administration
 import ArgumentParsing
 import Foundation
 import Synchronization
-import LongTests
 import Testing
 
-import Administration
+@testable import TestSupport
 
 /// Lists the global options that each command accepts, and checks the list against the parser and the kvctl binary.
 @Suite struct OptionTests {

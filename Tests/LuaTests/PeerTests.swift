@@ -1,8 +1,8 @@
 import Foundation
-import LongTests
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Generated programs give the same output, or the same error, here and in Debian's `lua5.1`.
 ///

@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Limits, pauses, and the state that persists between runs.
 @Suite struct RunTests {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 /// A connection to a node of a `MiniCluster`.
 private struct Client {

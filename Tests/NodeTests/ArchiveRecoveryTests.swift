@@ -9,6 +9,7 @@ import Testing
 
 @testable import Node
 @testable import Restoring
+@testable import TestSupport
 
 /// KV.SNAPSHOT LOG, and replaying and searching the entries that it serves.
 @Suite struct ArchiveRecoveryTests {

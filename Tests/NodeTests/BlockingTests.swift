@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Blocking commands under node and link failures: every element is promptly delivered to one client.
 @Suite struct BlockingTests {

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Busy keepalives: a node's driver sends them while a script can't be suspended. Tests when they start and how peers react.
 @Suite struct BusyKeepaliveTests {

@@ -1,10 +1,10 @@
 import Base
 import Commands
 import Database
-import LongTests
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Client flow control: backpressure on input and replies, without losing either.
 @Suite struct ClientFlowTests {

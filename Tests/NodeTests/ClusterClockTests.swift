@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ClusterClockTests {
     private func now(_ milliseconds: UInt64, wall: Int64) -> Now {

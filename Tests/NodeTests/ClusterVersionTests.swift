@@ -5,6 +5,8 @@ import Node
 import Storage
 import Testing
 
+@testable import TestSupport
+
 /// Rolling upgrades: nodes of different releases in one cluster.
 @Suite struct ClusterVersionTests {
     /// A release that supports one more cluster version than the current one.

@@ -3,6 +3,8 @@ import Foundation
 import RESP
 import Testing
 
+@testable import TestSupport
+
 /// Runs the example of each page in docs/reference/commands on a new node, and compares the replies in redis-cli's format.
 @Suite struct CommandExampleTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()

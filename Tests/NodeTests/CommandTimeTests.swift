@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct CommandTimeTests {
     /// Reads advance TIME by more than the clock advances before the next write, so that write's entry has an earlier timestamp.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// INFO's counters count every event once, for as long as the node runs.
 @Suite struct CounterTests {

@@ -1,11 +1,11 @@
 import Base
 import Consensus
 import Database
-import LongTests
 import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Nodes that restart with lost data, and how their peers detect it.
 @Suite struct DataLossTests {

@@ -5,6 +5,8 @@ import Node
 import Storage
 import Testing
 
+@testable import TestSupport
+
 /// Replicas compare digests through the log. One that disagrees with the majority stops serving and resyncs.
 @Suite struct DivergenceTests {
     private func cluster(_ nodes: UInt32) throws -> (cluster: MiniCluster, leader: Int) {

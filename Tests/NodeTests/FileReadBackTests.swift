@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// A node relies on a file only after it has read it back from disk.
 @Suite struct FileReadBackTests {

@@ -1,10 +1,11 @@
 import Base
 import Consensus
-import RESP
 import Database
+import RESP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Regression tests for bugs that the simulator found, each reduced to a minimal cluster.
 @Suite struct FoundBySimulationTests {

@@ -1,9 +1,9 @@
 import Base
 import Foundation
-import LongTests
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// HTTP requests on the client port are rejected, together with any commands that they contain.
 @Suite struct HTTPRequestFilterTests {

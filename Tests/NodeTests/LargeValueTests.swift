@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct LargeValueTests {
     private func value(_ number: Int, bytes: Int = 16 << 10) -> String {

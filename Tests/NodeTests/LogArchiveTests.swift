@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Restoring
+@testable import TestSupport
 
 /// The files of a log archive, in memory.
 struct ArchiveFiles {

@@ -1,10 +1,10 @@
 import Base
 import Consensus
-import LongTests
 import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Adding and removing nodes in a running cluster.
 @Suite struct MembershipTests {

@@ -4,6 +4,8 @@ import Database
 import Node
 import Testing
 
+@testable import TestSupport
+
 @Suite struct NodeTests {
     @Test func threeNodesElectAndServeWritesThroughAnyOfThem() throws {
         let cluster = try MiniCluster(3)

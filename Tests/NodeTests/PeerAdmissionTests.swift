@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct PeerAdmissionTests {
     static let cluster = ClusterID(high: 1, low: 2)

@@ -8,6 +8,7 @@ import Testing
 
 @testable import Node
 @testable import Restoring
+@testable import TestSupport
 
 /// Rebuilding the state at a chosen entry from the disks of stopped nodes, and listing the commands of a log.
 @Suite struct PointInTimeRecoveryTests {

@@ -3,6 +3,8 @@ import Database
 import Node
 import Testing
 
+@testable import TestSupport
+
 /// SYNC for `redis-cli --rdb`, and the tracking option that `kvctl export --follow` needs.
 @Suite struct RDBDownloadTests {
     private static let request: String = "REPLCONF capa eof\r\nREPLCONF rdb-only 1\r\nSYNC\r\n"

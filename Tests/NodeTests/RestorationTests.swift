@@ -8,6 +8,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Restoring a snapshot into a new cluster.
 @Suite struct RestorationTests {

@@ -1,8 +1,9 @@
 import Base
 import Foundation
-import LongTests
 import Node
 import Testing
+
+@testable import TestSupport
 
 /// Resumable subscriptions on three nodes.
 @Suite struct ResumableSubscriptionTests {

@@ -7,6 +7,7 @@ import Testing
 @testable import Database
 @testable import DistributedSnapshot
 @testable import Node
+@testable import TestSupport
 
 /// Snapshots of two shards. The key `b` belongs to shard 0, and the key `a` to shard 1.
 @Suite struct ShardSnapshotTests {

@@ -7,6 +7,7 @@ import Testing
 
 @testable import DistributedSnapshot
 @testable import Node
+@testable import TestSupport
 
 /// Snapshot files: incremental writing, and rejection of invalid files.
 @Suite struct SnapshotPartTests {

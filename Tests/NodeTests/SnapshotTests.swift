@@ -8,6 +8,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Distributed snapshots as operators use them, through client commands. The simulator tests them under random faults.
 @Suite struct SnapshotTests {

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Node
 @testable import Storage
+@testable import TestSupport
 
 /// Retention of the log, of files that are being read, and of interrupted fetches. Each case covers a mutant that no other test
 /// detected.

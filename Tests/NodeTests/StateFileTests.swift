@@ -1,10 +1,11 @@
 import Base
 import Consensus
 import Database
-import LongTests
 import Node
 import Storage
 import Testing
+
+@testable import TestSupport
 
 /// State files on whole nodes: writing them, loading them at start-up, and sending them to a lagging node.
 @Suite struct StateFileTests {

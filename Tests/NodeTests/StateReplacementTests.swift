@@ -1,11 +1,11 @@
 import Base
 import Consensus
 import Database
-import LongTests
 import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Start-up and state file installs both leave a fully working node, and neither needs memory for two states.
 @Suite struct StateReplacementTests {

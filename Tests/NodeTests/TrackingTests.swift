@@ -2,6 +2,8 @@ import Base
 import Node
 import Testing
 
+@testable import TestSupport
+
 /// CLIENT TRACKING: a client that caches keys gets invalidations, whichever client changes them.
 @Suite struct TrackingTests {
     /// A cluster with a RESP3 reader on the first node and a writer on the last.

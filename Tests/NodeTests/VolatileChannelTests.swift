@@ -2,6 +2,8 @@ import Base
 import Node
 import Testing
 
+@testable import TestSupport
+
 /// Messages that do not go through the log.
 @Suite struct VolatileChannelTests {
     @Test func volatileMessagesReachEveryNodeWithoutALogEntry() throws {

@@ -1,11 +1,11 @@
 import Base
 import Glibc
-import LongTests
 import Node
 import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 /// Client connections through the whole event loop, on real sockets.
 @Suite struct ClientTests {

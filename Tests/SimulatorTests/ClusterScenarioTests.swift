@@ -1,6 +1,7 @@
-import Scenarios
 import Simulator
 import Testing
+
+@testable import TestSupport
 
 /// Plays `Simulations/Scenarios/cluster/*.txt` and compares the output with the expected output in each file.
 /// `CORACLE_REWRITE=1 swift test --filter ClusterScenarioTests` rewrites the files. Review the diff before you commit it.

@@ -1,10 +1,10 @@
 import Base
 import Commands
 import Database
-import LongTests
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct CommandGeneratorTests {
     @Test func everyDataCommandIsGenerated() {

@@ -2,12 +2,12 @@ import Base
 import Consensus
 import Database
 import DistributedSnapshot
-import LongTests
 import Node
 import Storage
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// Clusters that are restored or resumed from a run's snapshots.
 @Suite struct ContinuationTests {

@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// Builds histories by hand: `send` and `answer` in the order in which they happened.
 struct HistoryBuilder {

@@ -1,10 +1,10 @@
 import Base
 import Foundation
 import Glibc
-import LongTests
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// Runs the `kvsim` binary. A seed must give the same run in another process, where hash seeds and addresses differ.
 @Suite struct ProcessTests {

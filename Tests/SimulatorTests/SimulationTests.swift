@@ -1,10 +1,10 @@
 import Base
 import Consensus
-import LongTests
 import Node
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct SimulationTests {
     private static func run(_ options: RunOptions) -> RunReport { options.run() }

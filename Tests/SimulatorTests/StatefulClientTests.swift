@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// A few short runs find each bug that only composed clients can trigger.
 @Suite struct StatefulClientTests {

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 @Suite struct CompactionTests {
     /// 30 entries of group 0 and 5 of group 2, over ten segments.

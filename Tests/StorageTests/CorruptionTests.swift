@@ -1,9 +1,9 @@
 import Base
 import Consensus
-import LongTests
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 /// Which corruption recovery rejects, which it truncates, and which is harmless.
 @Suite struct CorruptionTests {

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 @Suite struct FormatTests {
     /// Other releases must be able to read these bytes, so they must not change by accident.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 /// Little-endian fields, each given with its size in bytes.
 func fields(_ values: (UInt64, Int)...) -> [UInt8] {

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 @Suite struct InspectorTests {
     func inspect(_ rig: LogRig) throws -> (records: [InspectedRecord], refusal: StorageError?) {

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import TestSupport
 
 /// Random histories over many restarts: appends, replacements, compactions, seals, slow creations, reads, and crashes that tear
 /// the operations in flight. After each crash, the log must hold one of the states that it had since the last durability report.

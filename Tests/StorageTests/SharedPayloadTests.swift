@@ -3,6 +3,8 @@ import Consensus
 import Storage
 import Testing
 
+@testable import TestSupport
+
 @Suite struct SharedPayloadTests {
     private let pool = PayloadPool(sharedBytesMin: 1)
     private let options = LogOptions(segmentBytes: 128 << 10, frameBytesMax: 32 << 10)

@@ -3,6 +3,8 @@ import Consensus
 import Storage
 import Testing
 
+@testable import TestSupport
+
 @Suite struct WriteAheadLogTests {
     @Test func appendedRecordsAreRecoveredInOrder() throws {
         let rig = try LogRig()

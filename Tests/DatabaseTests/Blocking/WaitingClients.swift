@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Simulates clients of several nodes on one state machine, and collects each client's replies.
 final class WaitingClients {

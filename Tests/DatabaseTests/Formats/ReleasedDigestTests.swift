@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Nodes of different releases apply the same log, compare their digests, and verify each other's state files by them. So the digest
 /// after a given log is fixed for every released cluster version. If this test fails, the change needs a new cluster version.
@@ -98,8 +99,8 @@ import Testing
             }
         }
         #expect(driver.machine.digest().low == 17_462_692_102_556_430_857)
-        let bytes: [UInt8] = try StateLoaderTests.encoded(driver.machine)
-        #expect(try StateLoaderTests.read(bytes) == driver.machine.digest())
-        #expect(try StateLoaderTests.load(bytes).get().usedMemory <= driver.machine.usedMemory)
+        let bytes: [UInt8] = try EncodedState.bytes(of: driver.machine)
+        #expect(try EncodedState.verify(bytes) == driver.machine.digest())
+        #expect(try EncodedState.load(bytes).get().usedMemory <= driver.machine.usedMemory)
     }
 }

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// A state loads only if all its system keys follow their documented formats. Each field is tried at its bound and beyond it.
 @Suite struct SystemKeyFormatTests {
@@ -26,7 +27,7 @@ import Testing
                 key.value.bytes.withView { machine.execution.setSystemKey(key.kind, name, $0, expiryTime: key.expires ? 5 : nil) }
             }
         }
-        return try? StateLoaderTests.load(StateLoaderTests.encoded(machine)).get()
+        return try? EncodedState.load(EncodedState.bytes(of: machine)).get()
     }
 
     /// Checks variants of one key. `mayExpire` is whether the opposite of `key.expires` is valid too.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// At a memory limit, commands that only consume data or set a TTL work, in one shard and across shards.
 @Suite struct FullStoreTests {
@@ -82,14 +83,5 @@ import Testing
             cluster.startMulti("del b", "eval \(source) 1 a incr")
             #expect(cluster.settle().map { $0.contains("OOM") } == [!isAccepted], "\(source)")
         }
-    }
-}
-
-extension ThreeShards {
-    /// A new shard starts at cluster version 5.
-    static func upgraded() -> ThreeShards {
-        let cluster: ThreeShards = ThreeShards()
-        for shard in cluster.shards { shard.tell(.clusterVersion, UInt64(ClusterVersion.newest.rawValue)) }
-        return cluster
     }
 }

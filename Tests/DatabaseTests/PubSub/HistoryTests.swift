@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// The message history that is retained for subscribers that reconnect.
 @Suite struct HistoryTests {

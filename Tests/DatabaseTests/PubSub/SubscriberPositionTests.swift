@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// The positions of named subscribers, and the limits of subscriptions and the history.
 @Suite struct SubscriberPositionTests: ComponentSuite {

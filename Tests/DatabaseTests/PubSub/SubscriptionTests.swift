@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Pub/sub in the state machine. Messages are delivered to the incarnation of node 1 that `TestMachine` represents.
 @Suite struct SubscriptionTests {

@@ -1,10 +1,10 @@
 import Base
 import Commands
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// Shard 1 gives all slots to shard 0, in steps that split most keys.
 @Suite struct LargeKeyMoveTests {
@@ -189,7 +189,7 @@ import Testing
             if let (view, digest) = saving {
                 let bytes: ByteBuffer = ByteBuffer()
                 while !view.encode(into: bytes, budgetBytes: 1 << 20) {}
-                #expect(try StateLoaderTests.load(bytes.view.array).get().digest() == digest)
+                #expect(try EncodedState.load(bytes.view.array).get().digest() == digest)
             }
             saving = target.first.machine.openView().map { ($0, target.first.machine.digest()) }
         }

@@ -1,7 +1,7 @@
-import LongTests
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// From cluster version 5, a pattern match yields and has no step limit of its own.
 @Suite struct LongMatchTests {

@@ -4,6 +4,8 @@ import Database
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 /// A script can store any reply that it gets, so replies are part of a log entry's semantics.
 @Suite struct ReleasedScriptTests {
     /// Calls a command with 0 to 5 arguments, and returns all replies.

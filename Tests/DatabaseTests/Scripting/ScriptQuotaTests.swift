@@ -3,6 +3,8 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 /// A long script pauses after each instruction quota until the log grants more, so all nodes kill it at the same instruction.
 @Suite struct ScriptQuotaTests {
     private static let stretch = 20_000

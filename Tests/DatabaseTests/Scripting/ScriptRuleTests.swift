@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Scripting
+@testable import TestSupport
 
 /// What a script sees and what it is charged depend on the cluster version, never on what the node executed before.
 @Suite struct ScriptRuleTests {

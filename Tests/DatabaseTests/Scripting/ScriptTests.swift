@@ -1,10 +1,10 @@
 import Base
-import LongTests
 import RESP
 import Testing
 
 @testable import Database
 @testable import Scripting
+@testable import TestSupport
 
 /// Scripts and functions in the state machine. The replies are those of Redis 7.0.
 @Suite struct ScriptTests {

@@ -2,6 +2,8 @@ import Base
 import Database
 import Testing
 
+@testable import TestSupport
+
 /// A script that is suspended and resumed has the same effect as one that runs without interruption.
 @Suite struct SuspensionTests {
     private static let commands: [[String]] = [

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct CommandPlacementTests {
     /// Every command whose placement does not follow from its key specifications, except the local commands that need no shard.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// A state machine with several client connections. It builds transactions as nodes propose them.
 final class ClientsMachine {
@@ -58,7 +59,7 @@ final class ClientsMachine {
         let record = try #require(machine.openView())
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
-        let loaded = try StateLoaderTests.load(bytes.view.array).get()
+        let loaded = try EncodedState.load(bytes.view.array).get()
         #expect(loaded.digest() == machine.digest())
         machine = loaded
     }

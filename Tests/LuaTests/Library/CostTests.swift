@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Native functions are charged instructions in proportion to their work. Otherwise a script could block a node indefinitely.
 @Suite struct CostTests {

@@ -1,8 +1,8 @@
 import Base
-import LongTests
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Compares generated library calls with `lua5.1` and Redis. `CORACLE_LUA_SEEDS=first:last` runs other seeds.
 @Suite struct LibraryDifferentialTests {

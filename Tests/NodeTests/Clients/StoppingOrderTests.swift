@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct StoppingOrderTests: ClientSuite {
     let bench: Bench

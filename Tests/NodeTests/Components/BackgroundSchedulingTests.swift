@@ -4,6 +4,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// When a node encodes, verifies and frees data beside its clients' commands.
 @Suite struct BackgroundSchedulingTests {

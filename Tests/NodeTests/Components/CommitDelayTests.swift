@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct CommitDelayTests {
     private let bench: Bench

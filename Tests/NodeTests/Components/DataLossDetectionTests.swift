@@ -4,6 +4,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// What `RejoinGuard` concludes from votes and acknowledgements. `RejoinGuardTests` covers forgotten incarnations.
 @Suite struct DataLossDetectionTests {

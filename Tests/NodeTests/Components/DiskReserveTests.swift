@@ -3,6 +3,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// The disk reserve, and what a node does and reports without it (docs/guides/operations.md).
 @Suite struct DiskReserveTests {

@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct DivergedLeaderTests {
     /// Followers resend only for a new term or link, so their clients would wait forever for a dropped batch.

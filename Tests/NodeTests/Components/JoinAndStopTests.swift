@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Unknown nodes, lost promises, log recovery and shutdown, one condition at a time.
 @Suite struct JoinAndStopTests {

@@ -8,6 +8,7 @@ import Testing
 
 @testable import DistributedSnapshot
 @testable import Node
+@testable import TestSupport
 
 /// Complete replies and rare refusals of the commands that a node answers itself.
 @Suite struct LocalReplyTests {

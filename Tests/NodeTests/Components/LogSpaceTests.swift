@@ -6,6 +6,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// How the log, state files and snapshot parts share a disk, and what follows a log write.
 @Suite struct LogSpaceTests {

@@ -6,6 +6,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// How a node runs its components, and what it tells the driver between turns.
 @Suite struct NodeTurnTests {

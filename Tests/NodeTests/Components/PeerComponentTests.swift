@@ -4,6 +4,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct PeerTransportTests {
     @Test func theLargerIDDialsFirstAndTheOtherOnlyAfterATimeout() throws {

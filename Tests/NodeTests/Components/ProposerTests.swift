@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ProposerTests {
     private let bench: Bench

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ReadIndexQueueTests {
     private let bench: Bench

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Which lane a read takes, and when the node refreshes its read index (docs/internals/read-path.md).
 @Suite struct ReadLaneTests {

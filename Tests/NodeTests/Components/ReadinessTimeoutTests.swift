@@ -3,6 +3,7 @@ import HTTP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ReadinessTimeoutTests {
     /// A deadline that no turn clears would keep the event loop spinning until the disk answers.

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Digest rounds, cluster upgrades, absent nodes and long scripts: when each leads to an internal command.
 @Suite struct ReplicaSupervisionTests {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ResetStatTests {
     @Test func theSocketCountersOfRedisRestartAtZero() throws {

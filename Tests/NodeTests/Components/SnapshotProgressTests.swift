@@ -6,6 +6,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// The single steps of writing and serving snapshots.
 @Suite struct SnapshotProgressTests {

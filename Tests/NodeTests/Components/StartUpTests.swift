@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// What a node rebuilds from its files, and what it tells the operator about them.
 @Suite struct StartUpTests {

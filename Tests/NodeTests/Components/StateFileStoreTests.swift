@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct StateFileStoreTests {
     private let bench: Bench

@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Each side of a state file transfer, with the test as the other side (docs/internals/state-files.md).
 @Suite struct StateFileTransferTests {

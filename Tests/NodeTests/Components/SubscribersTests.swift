@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct SubscribersTests {
     private static let message: String = "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n"

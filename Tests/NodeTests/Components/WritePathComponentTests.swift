@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct EntryBuilderTests {
     private func leader(_ configure: (inout NodeOptions) -> Void = { _ in }) throws -> Bench {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ForwarderTests {
     private let bench: GuestBench

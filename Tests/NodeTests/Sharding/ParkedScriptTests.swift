@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ParkedScriptTests {
     /// The script has left the proposal queue when it was parked, and the parked commands when it began.

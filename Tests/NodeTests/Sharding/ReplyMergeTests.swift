@@ -5,6 +5,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ReplyMergeTests {
     /// In the replies and the result, `|` ends a line.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 /// Commands and subscriptions that a shard sends back to the node of shard 1.
 /// Shard 0 has the key `b`, shard 1 has `c`, and shard 2 has `a`.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ShardCounterTests {
     @Test func resetStatClearsBouncedAndResentCommands() throws {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ShardDirectoryTests {
     private func newDirectory(_ bench: GuestBench) -> ShardDirectory {

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 /// Forwarding while a connection closes, a disk is full, or a node stops.
 @Suite struct ShardLifecycleTests {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 /// The limits and routing of commands for several shards.
 @Suite struct ShardRequestTests {

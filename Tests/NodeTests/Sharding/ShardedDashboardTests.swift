@@ -3,6 +3,7 @@ import HTTP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct ShardedDashboardTests {
     private func data(of machine: MiniCluster.Machine, in cluster: MiniCluster) -> String {

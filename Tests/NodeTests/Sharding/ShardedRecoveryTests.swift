@@ -6,6 +6,7 @@ import Testing
 @testable import Database
 @testable import Node
 @testable import Restoring
+@testable import TestSupport
 
 /// Rebuilding stopped shards while transactions are under way. The keys `b`, `c` and `a` belong to the shards 0, 1 and 2.
 @Suite struct ShardedRecoveryTests {

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
 private func command(_ words: [[UInt8]]) -> Command { words[0].withView { CommandTable.standard.find($0)! } }

@@ -4,6 +4,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// The replies of the commands that operators send.
 @Suite struct AdministrationTranscriptTests {

@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// What SLOWLOG, LATENCY, INFO and the HTTP endpoints report after a known history.
 @Suite struct MonitoringTranscriptTests {

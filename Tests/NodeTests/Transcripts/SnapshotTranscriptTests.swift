@@ -7,6 +7,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct SnapshotTranscriptTests {
     @Test func subcommandsCheckTheirArguments() throws {

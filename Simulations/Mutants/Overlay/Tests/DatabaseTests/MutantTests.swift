@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct DatabaseMutantTests {
     /// Reading the state back detects a value that is marked as one form and written as another.

@@ -2,6 +2,8 @@ import Base
 import Storage
 import Testing
 
+@testable import TestSupport
+
 extension FileReadBackTests {
     @Test func mutantWithoutReadBackLosesItsState() throws {
         try MutantSwitch.with(["trustUnread"]) {

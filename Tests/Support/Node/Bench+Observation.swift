@@ -71,15 +71,3 @@ extension Bench {
 
     func hasClosed(_ link: PeerLink) -> Bool { context.effects.closePeers.contains(link.id) }
 }
-
-/// The bytes that `body` appends to a buffer.
-func encodedBytes(_ body: (ByteBuffer) -> Void) -> [UInt8] {
-    let buffer = ByteBuffer()
-    body(buffer)
-    return buffer.view.array
-}
-
-/// 64-bit integers as they are on the wire.
-func wireIntegers(_ numbers: UInt64...) -> [UInt8] {
-    encodedBytes { buffer in for number in numbers { buffer.append(integer: number) } }
-}

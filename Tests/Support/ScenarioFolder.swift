@@ -4,12 +4,12 @@ import Foundation
 // its expected output. Comments and empty lines are preserved.
 
 /// A folder of scenario files.
-package struct ScenarioFolder: Sendable {
+struct ScenarioFolder: Sendable {
     private let url: URL
     /// The names of the files.
-    package let files: [String]
+    let files: [String]
 
-    package init(_ name: String) {
+    init(_ name: String) {
         url = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
             .appending(path: "Simulations/Scenarios/\(name)")
         let names = (try? FileManager.default.contentsOfDirectory(atPath: url.path)) ?? []
@@ -20,7 +20,7 @@ package struct ScenarioFolder: Sendable {
     ///
     /// - Parameter carryOut: executes one command and returns its output lines.
     /// - Returns: a description of the first line that differs, or nil if all match.
-    package func play(_ file: String, _ carryOut: ([String]) -> [String]) throws -> String? {
+    func play(_ file: String, _ carryOut: ([String]) -> [String]) throws -> String? {
         let place = url.appending(path: file)
         let expected = try String(contentsOf: place, encoding: .utf8)
         let actual = playScenario(expected, carryOut)
@@ -40,7 +40,7 @@ package struct ScenarioFolder: Sendable {
 }
 
 /// Runs a scenario's commands and returns its text with the actual output.
-package func playScenario(_ text: String, _ carryOut: ([String]) -> [String]) -> String {
+func playScenario(_ text: String, _ carryOut: ([String]) -> [String]) -> String {
     var result: [String] = []
     for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
         if line.hasPrefix("> ") {

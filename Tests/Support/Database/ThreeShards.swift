@@ -19,6 +19,13 @@ final class ThreeShards {
 
     init(reloads: Bool = false) { self.reloads = reloads }
 
+    /// A new shard starts at cluster version 5.
+    static func upgraded() -> ThreeShards {
+        let cluster: ThreeShards = ThreeShards()
+        for shard in cluster.shards { shard.tell(.clusterVersion, UInt64(ClusterVersion.newest.rawValue)) }
+        return cluster
+    }
+
     subscript(shard: Int) -> ShardDriver { shards[shard] }
 
     private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { slots.owner(of: $0) }.rawValue] }

@@ -42,3 +42,15 @@ struct Wire {
     /// Every proper prefix.
     var truncations: [Wire] { bytes.indices.map { Wire(bytes: Array(bytes[..<$0])) } }
 }
+
+/// The bytes that `body` appends to a buffer.
+func encodedBytes(_ body: (ByteBuffer) -> Void) -> [UInt8] {
+    let buffer = ByteBuffer()
+    body(buffer)
+    return buffer.view.array
+}
+
+/// 64-bit integers as they are on the wire.
+func wireIntegers(_ numbers: UInt64...) -> [UInt8] {
+    encodedBytes { buffer in for number in numbers { buffer.append(integer: number) } }
+}

@@ -103,7 +103,7 @@ final class ShardDriver {
 
     /// Continues with a copy of the state if it loads. Unlike `reload`, it expects the stored keys to be corrupt.
     func reloadIfAccepted() throws -> Bool {
-        guard case .success(let loaded) = StateLoaderTests.load(try StateLoaderTests.encoded(machine)) else { return false }
+        guard case .success(let loaded) = EncodedState.load(try EncodedState.bytes(of: machine)) else { return false }
         machine = loaded
         return true
     }
