@@ -1,6 +1,7 @@
 """The options and fixtures that all process tests share. `harness/__init__.py` has an overview of the harness."""
 
 import contextlib
+import functools
 import itertools
 import random
 
@@ -11,6 +12,7 @@ from harness import Cluster, Namespaces, Owner, RedisServer, tail
 def pytest_addoption(parser):
     parser.addoption("--rounds", type=int, help="how often tests repeat their faults; each test has its own default")
     parser.addoption("--seed", type=int, help="for tests that make random choices; the timing still varies")
+    parser.addoption("--redis-server", default="redis-server", help="the Redis or Valkey server that tests start")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -54,10 +56,11 @@ def cluster(new_cluster):
 
 
 @pytest.fixture
-def new_redis(tmp_path, cleanup):
+def new_redis(request, tmp_path, cleanup):
     """Starts Redis servers. It takes the arguments of `RedisServer` after the directory."""
     names = (f"redis-{number}" for number in itertools.count(1))
-    return lambda *options, **settings: cleanup.enter_context(RedisServer(tmp_path / next(names), *options, **settings))
+    server = functools.partial(RedisServer, program=request.config.getoption("--redis-server"))
+    return lambda *options, **settings: cleanup.enter_context(server(tmp_path / next(names), *options, **settings))
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@ import Database
 import Testing
 import Transfer
 
-/// The parts of `kvctl export --follow` that need no server. Tests/programs/rollback tests the rest.
+/// The parts of `kvctl export --follow` that need no server. test_rollback.py tests the rest.
 @Suite struct MirrorTests {
     private func key(_ type: RDBType, expiryTime: Int64? = nil, _ body: (RDBWriter) -> Void) -> DumpedKey {
         let buffer = ByteBuffer()

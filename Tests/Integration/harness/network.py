@@ -129,6 +129,9 @@ class Proxy:
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
 
+    def passed(self, count):
+        """A subclass can block here to hold data back. `count` is the bytes so far in one direction of a connection."""
+
     def _accept(self):
         with contextlib.suppress(OSError):
             while True:
@@ -144,7 +147,10 @@ class Proxy:
     def _pump(self, source, target):
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            count = 0
             while data := source.recv(1 << 16):
+                count += len(data)
+                self.passed(count)
                 target.sendall(data)
         for end in (source, target):
             with contextlib.suppress(OSError):
