@@ -1,7 +1,7 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
-/// The branch counts of common requests. `Tests/performance/profile` records them.
+/// The branch counts of common requests. `Tests/Benchmarks/run profile` records them.
 let profile: String = "requests.profdata"
 
 /// Flags for profile-guided optimization (docs/decisions/0065-profile-guided-optimization.md). CORACLE_PROFILE=generate builds
@@ -96,8 +96,9 @@ func fuzzer() -> Target {
     return target
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", swiftSettings: settings)
+func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
+    .testTarget(
+        name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", exclude: data, swiftSettings: settings)
 }
 
 let package = Package(
@@ -185,12 +186,12 @@ let package = Package(
         program(
             "kvdiff", path: "Simulations/kvdiff",
             ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
-        // Measures the cost of applying commands; driven by Tests/performance/commands.
-        program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database", "Commands"]),
-        // A fixed workload for three nodes and their clients; driven by Tests/performance/instructions.
-        program("kvexchange", path: "Tests/performance/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
-        // Runs a standalone Lua program; driven by Tests/performance/lua.
-        program("kvlua", path: "Tests/performance/interpreter", ["Base", "Lua"]),
+        // Measures the cost of applying commands; driven by `Tests/Benchmarks/run commands`.
+        program("kvapply", path: "Tests/Benchmarks/apply", ["Base", "RESP", "Database", "Commands"]),
+        // A fixed workload for three nodes and their clients; driven by `Tests/Benchmarks/run instructions`.
+        program("kvexchange", path: "Tests/Benchmarks/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
+        // Runs a standalone Lua program; driven by `Tests/Benchmarks/run lua`.
+        program("kvlua", path: "Tests/Benchmarks/interpreter", ["Base", "Lua"]),
 
         // The drivers that the tests share, and the trait `.long`.
         .testTarget(
@@ -205,7 +206,9 @@ let package = Package(
         tests("ConsensusTests", ["Base", "Consensus"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
-        tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"]),
+        tests(
+            "DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"],
+            data: ["Scripting/released-scripts.expected"]),
         tests("LuaTests", ["Base", "Lua"]),
         tests(
             "NodeTests",

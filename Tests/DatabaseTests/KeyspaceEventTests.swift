@@ -5,7 +5,7 @@ import Testing
 @testable import Database
 @testable import TestSupport
 
-/// Keyspace events (`notify-keyspace-events`). Tests/peers/keyspace_events.py compares each command's events with Redis.
+/// Keyspace events (`notify-keyspace-events`). Tests/Integration/test_keyspace_events.py compares them with Redis's.
 @Suite struct KeyspaceEventTests {
     /// A machine with one client that subscribes to all events.
     private struct Listener {

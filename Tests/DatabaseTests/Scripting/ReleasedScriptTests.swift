@@ -19,7 +19,7 @@ import Testing
         """
 
     private static let file = URL(filePath: #filePath).deletingLastPathComponent().appending(
-        path: "../../peers/released-scripts.expected"
+        path: "released-scripts.expected"
     ).standardized
 
     private let machines = [TestMachine(version: .first), TestMachine(version: .second)]

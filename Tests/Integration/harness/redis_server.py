@@ -36,12 +36,13 @@ class RedisServer(Endpoint):
     def __exit__(self, *_):
         self.close()
 
-    def start(self, *options):
-        """Starts it, or starts it again after `kill`, and waits until it has loaded its data."""
+    def start(self, *options, wait=True):
+        """Starts it, or starts it again after `kill`. With `wait`, it returns when Redis has loaded its data."""
         # Redis overwrites its environment with its process title, which hides it from its `Owner`.
         command = ["setpriv", "--pdeathsig", "KILL", *self.command, *options]
         self.process = Process(*command, log=self.directory / "redis.log", **self.popen)
-        self.process.wait_for("eady to accept connections")
+        if wait:
+            self.process.wait_for("eady to accept connections")
 
     def kill(self):
         self.process.close()

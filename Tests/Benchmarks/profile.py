@@ -1,0 +1,153 @@
+"""Rewrites Sources/kvd/requests.profdata, the profile that guides the optimizer in release builds.
+
+It builds an instrumented kvd in .build/profile, runs common commands on three nodes, and keeps the counters of the functions that
+they call often. Needs a release build of kvctl (BIN names another directory) and redis-benchmark. SwiftPM doesn't know that the
+profile is an input, so run `swift package clean` before the next build.
+"""
+
+import argparse
+import hashlib
+import os
+import platform
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from harness import BIN, ROOT, Cluster
+from support import COMPARE_AND_SET, directory_on_disk, running_cluster
+
+PROFILE: Path = ROOT / "Sources/kvd/requests.profdata"
+KEY: str = "key:__rand_int__"
+SCRIPT: str = hashlib.sha1(COMPARE_AND_SET.encode()).hexdigest()
+
+# The arguments of redis-benchmark. Most loads have no pipeline, so that the code for an entry runs about as often as the code for a
+# command. The compiler treats a branch that no load takes as rare, which is why there are some commands besides SET and GET.
+LOADS: list[str] = [
+    "-n 30000 -c 1 -d 64 -t set",
+    "-n 20000 -c 1 -t get",
+    "-n 150000 -c 50 -d 20 -t set,get",
+    "-n 300000 -c 50 -P 16 -d 100 -t set,get",
+    "-n 1000 -c 10 -d 16384 -r 500 -t set,get",
+    "-n 10000 -c 10 -t mset",
+    "-n 20000 -c 10 INCR counter:__rand_int__",
+    f"-n 20000 -c 10 SET {KEY} value PX 500",
+    f"-n 20000 -c 10 DEL {KEY}",
+    f"-n 10000 -c 10 EVALSHA {SCRIPT} 1 {KEY} value value",
+]
+# A function is left out if none of its branches ran this often. It is then compiled as without a profile, not as rare code.
+# Package.swift has the same threshold for hot code.
+COUNT_MIN: int = 10_000
+# One short script says little about the interpreter.
+EXCLUDED_PREFIXES: tuple[str, ...] = ("$s3Lua", "$s9Scripting")
+# About four fifths of the hot code that a fresh profile yields on x86-64.
+HOT_BYTES_MIN: int = 150_000
+
+
+def run(*words: object) -> str:
+    return subprocess.run(list(map(str, words)), check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def check() -> None:
+    """A function that has changed no longer matches its counters, so the compiler leaves it out of the section of hot code."""
+    found: re.Match | None = re.search(r"^\.text\.hot +(\d+)", run("size", "-A", BIN / "kvd"), re.MULTILINE)
+    size: int = int(found[1]) if found else 0
+    print(f"the profile marks {size:,} bytes of kvd as hot code")
+    if size < HOT_BYTES_MIN:
+        sys.exit(f"the minimum is {HOT_BYTES_MIN:,} bytes; run `swift package clean` and rebuild, or record a new profile")
+
+
+def toolchain_program(name: str) -> Path:
+    """The system's LLVM may use another profile format than the Swift toolchain's."""
+    resources: str = re.search(r'"runtimeResourcePath": "(.*)"', run("swiftc", "-print-target-info"))[1]
+    return Path(resources).parents[1] / "bin" / name
+
+
+def build_instrumented() -> Path:
+    scratch: Path = ROOT / ".build/profile"
+    runtime: str = run(
+        toolchain_program("clang"), f"-print-file-name=lib/linux/libclang_rt.profile-{platform.machine()}.a"
+    ).strip()
+    subprocess.run(
+        [
+            "swift",
+            "build",
+            "-c",
+            "release",
+            "--product",
+            "kvd",
+            "--package-path",
+            ROOT,
+            "--scratch-path",
+            scratch,
+            "-Xlinker",
+            "-u__llvm_profile_runtime",
+            "-Xlinker",
+            runtime,
+        ],
+        env=os.environ | {"CORACLE_PROFILE": "generate"},
+        check=True,
+    )
+    return scratch / "release/kvd"
+
+
+def run_loads(cluster: Cluster) -> None:
+    leader = cluster.leader()
+    leader.ask("SCRIPT", "LOAD", COMPARE_AND_SET)
+    for load in LOADS:
+        print(load, file=sys.stderr)
+        run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", *load.split())
+    print("transactions, clients on all nodes, and lease reads", file=sys.stderr)
+    cluster.kvctl("bench", "--workload", "transaction", "-c", 10, "-n", 10_000)
+    cluster.kvctl("bench", "--workload", "mixed", "--all-nodes", "-c", 10, "-n", 50_000)
+    leader.ask("CONFIG", "SET", "read-consistency", "lease")
+    run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", "-n", 20_000, "-c", 1, "-t", "get")
+
+
+def record(kvd: Path, work: Path) -> list[Path]:
+    """Returns the raw profiles, which the nodes write when they exit."""
+    # kvctl starts the kvd in its own directory.
+    for program in (kvd, BIN / "kvctl"):
+        shutil.copy(program, work)
+    os.environ["LLVM_PROFILE_FILE"] = f"{work}/%p.profraw"
+    with running_cluster(work, programs=work) as cluster:
+        run_loads(cluster)
+        cluster.down()
+    files: list[Path] = [file for file in work.glob("*.profraw") if file.stat().st_size > 0]
+    if len(files) < len(cluster.nodes):
+        sys.exit(f"only {len(files)} of {len(cluster.nodes)} nodes wrote a profile")
+    return files
+
+
+def frequent_functions(text: str) -> list[str]:
+    """Selects records of LLVM's text format: a name, a hash, the number of counters, and the counters."""
+    kept: list[str] = []
+    for function in text.strip().split("\n\n"):
+        lines: list[str] = [line for line in function.splitlines() if not line.startswith(("#", ":"))]
+        counters: list[str] = lines[3 : 3 + int(lines[2])]
+        if max(map(int, counters)) >= COUNT_MIN and not lines[0].startswith(EXCLUDED_PREFIXES):
+            # An empty list of values. Without it, the parser takes the next name's `$` for a field.
+            kept.append("\n".join([*lines[:3], *counters, "1", "0", "0"]))
+    return kept
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--check", action="store_true", help="on x86-64, fail if the profile is out of date or was not used")
+    given = parser.parse_args()
+    if given.check:
+        if platform.machine() == "x86_64":
+            check()
+        return
+    for program in (f"{BIN}/kvctl", "redis-benchmark"):
+        if not shutil.which(program):
+            sys.exit(f"{program} was not found; --help lists what is needed")
+    kvd: Path = build_instrumented()
+    profdata: Path = toolchain_program("llvm-profdata")
+    with directory_on_disk() as directory:
+        work: Path = Path(directory)
+        kept: list[str] = frequent_functions(run(profdata, "merge", "--text", "-o", "-", *record(kvd, work)))
+        (work / "kept.txt").write_text(":ir\n" + "\n\n".join(kept) + "\n")
+        run(profdata, "merge", "-o", PROFILE, work / "kept.txt")
+    print(f"{PROFILE.relative_to(ROOT)} has the counters of {len(kept):,} functions")
