@@ -5,7 +5,7 @@ import Testing
 @testable import Database
 @testable import TestSupport
 
-/// Entries of format 2 must have the same effect as in release 85dbb67. `Tests/failover/replay` compares with its binary.
+/// Entries of format 2 must have the same effect as in release 85dbb67. `test_upgrade.py` compares with its binary.
 @Suite struct FirstReleaseRulesTests {
     /// A state machine whose writes are entries of one format.
     private final class Subject {

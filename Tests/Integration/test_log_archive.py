@@ -1,0 +1,233 @@
+"""The log archive of `kvctl snapshot schedule`: failovers, crashes of the schedule, gaps, damage and retention."""
+
+import json
+import os
+import shutil
+import signal
+
+import pytest
+from compatibility.releases import programs_of
+from harness import Cluster, Process, kvctl, until
+
+pytestmark = pytest.mark.full
+
+
+class Backups:
+    """A cluster's schedule and its backup directory."""
+
+    def __init__(self, cluster):
+        self.cluster, self.path = cluster, cluster.directory / "backups"
+        self.schedule = None
+
+    def write(self, *commands):
+        with self.cluster.leader().connect() as connection:
+            for command in commands:
+                connection.ask(*command.split())
+
+    def start_schedule(self, *options, every="1h"):
+        command = self.cluster.kvctl_command("snapshot", "schedule", "--every", every, *options, self.path)
+        self.schedule = Process(*command, log=self.cluster.directory / "schedule.log").wait_for("verified")
+
+    def stop_schedule(self):
+        self.schedule.terminate()
+        assert self.schedule.wait(60) == 0
+
+    def kvctl(self, *words, code=0):
+        return kvctl(*words, self.path, code=code)
+
+    def find(self, *options):
+        lines = self.kvctl("--json", "log", "inspect", *options, code=None).output.splitlines()
+        return [json.loads(line) for line in lines if line.startswith("{")]
+
+    def mark(self, key):
+        """Sets a key, waits until that is archived, and returns its entry's index."""
+        self.write(f"SET {key} 1")
+        return until(f"{key} is archived", lambda: self.find("--find-key", key))[0]["index"]
+
+    def files(self):
+        return sorted(self.path.glob(".log-*/*.log"))
+
+    def new_copy(self):
+        shutil.rmtree(self.cluster.directory / "restored", ignore_errors=True)
+        return Cluster(self.cluster.directory / "restored", nodes=1)
+
+    def restore(self, *options, code=0):
+        """The output of `snapshot restore`, which must leave nothing behind if it fails."""
+        with self.new_copy() as copy:
+            copy.directory.rmdir()
+            result = copy.kvctl("snapshot", "restore", "--nodes", 1, *options, self.path, code=code)
+            assert copy.directory.exists() == (code == 0)
+        return result.output
+
+    def ask_restored(self, command, *options):
+        """The reply of a cluster that was restored with these options."""
+        with self.new_copy() as copy:
+            copy.kvctl("snapshot", "restore", "--nodes", 1, *options, self.path)
+            return copy.up()[1].ask(*command.split())
+
+    def restart_without_data(self):
+        """The cluster keeps its id. Afterwards it has only the key `new`."""
+        self.cluster.kill()
+        shutil.rmtree(self.cluster[1].data)
+        self.cluster.start()
+        self.write("SET new 1")
+
+
+@pytest.fixture
+def backups(new_cluster):
+    return Backups(new_cluster(nodes=1).start())
+
+
+def test_archive_continues_across_a_failover_and_a_crash_of_the_schedule(new_cluster):
+    backups = Backups(new_cluster().up())
+    backups.write("SET before 1")
+    backups.start_schedule()
+    backups.write(*["INCR count"] * 50)
+    backups.cluster.leader().kill()
+    backups.write(*["INCR count"] * 50)
+    backups.mark("failed-over")
+    backups.schedule.close()
+    # An interrupted write.
+    os.truncate(backups.files()[-1], backups.files()[-1].stat().st_size - 5)
+    backups.write(*["INCR count"] * 50)
+    backups.cluster.start()
+    backups.start_schedule()
+    backups.write("MULTI", "FLUSHALL", "EXEC")
+    backups.mark("after")
+
+    # Without the second snapshot, the replay must cross both the failover and the crash.
+    shutil.rmtree(max(backups.path.glob("2*")))
+    [flush] = backups.find("--find-command", "flushall")
+    before_flush = backups.ask_restored("MGET before count failed-over after", "--until-index", flush["index"] - 1)
+    assert before_flush == ["1", "150", "1", None]
+    time = backups.kvctl("log", "inspect", "--find-command", "flushall").stdout.split()[2]
+    backups.mark("later")
+    assert backups.ask_restored("EXISTS count later", "--until", time) == 0
+    backups.write("SET last 1")
+    backups.stop_schedule()
+    assert backups.ask_restored("DBSIZE", "--until", "latest") == 3
+
+    assert "can restore entry" in backups.kvctl("snapshot", "verify").output
+    assert {path.stat().st_mode & 0o777 for path in backups.files()} == {0o600}
+    assert backups.files()[0].parent.stat().st_mode & 0o777 == 0o700
+    for options in (("--until", "2001-01-01T00:00:00Z"), ("--until-index", 1)):
+        assert "before the oldest snapshot" in backups.restore(*options, code=1)
+    for options in (("--until", "2099-01-01T00:00:00Z"), ("--until-index", 10**9)):
+        assert "after the end of the archive" in backups.restore(*options, code=1)
+
+
+def test_gap_is_reported_and_both_sides_can_be_restored(new_cluster):
+    backups = Backups(new_cluster(nodes=1, segment_bytes="1mb", options=["--state-file-log-bytes", "1mb"]).start())
+    backups.start_schedule()
+    before = backups.mark("before")
+    backups.schedule.send_signal(signal.SIGSTOP)
+
+    def is_compacted():
+        backups.write("SET large " + "x" * 900_000)
+        return backups.cluster[1].ask("KV.SNAPSHOT", "LOG", 0)[0] > before + 10
+
+    until("the node compacts its log", is_compacted, ignoring=())
+    backups.schedule.send_signal(signal.SIGCONT)
+    backups.schedule.wait_for("gap in the log archive").wait_for("verified", 2)
+    after = backups.mark("after")
+    assert "missing from the archive" in backups.kvctl("snapshot", "verify", code=1).output
+    assert "missing from the archive" in backups.kvctl("log", "inspect", "--find-key", "large", code=1).output
+    assert "missing from the archive" in backups.restore("--until-index", before + 8, code=1)
+    assert ": 1 key\n" in backups.restore("--until-index", before)
+    assert ": 3 keys\n" in backups.restore("--until-index", after)
+
+
+def flip_bit(path, offset):
+    content = bytearray(path.read_bytes())
+    content[offset] ^= 1
+    path.write_bytes(content)
+
+
+def test_damaged_snapshot_is_skipped_and_damaged_archive_is_refused(backups):
+    backups.start_schedule()
+    first = backups.mark("first")
+    backups.stop_schedule()
+    backups.start_schedule()
+    backups.mark("second")
+    last = backups.mark("third")
+    backups.stop_schedule()
+
+    flip_bit(max(backups.path.glob("2*/node-1.part")), 4200)
+    output = backups.restore("--until-index", last)
+    assert "skipping a snapshot part" in output
+    assert ": 3 keys\n" in output
+
+    [path] = [path for path in backups.files() if b"second" in path.read_bytes()]
+    flip_bit(path, path.read_bytes().index(b"second"))
+    assert f"{path.name} is damaged at offset" in backups.kvctl("snapshot", "verify", code=1).output
+    assert f"{path.name} is damaged at offset" in backups.restore("--until-index", last, code=1)
+    assert ": 1 key\n" in backups.restore("--until-index", first)
+
+
+def test_retention_deletes_the_log_before_the_oldest_snapshot(backups):
+    backups.start_schedule("--keep", 2, every="1s")
+    backups.mark("old")
+    oldest = backups.files()[0]
+    until("the oldest file is deleted", lambda: backups.write("INCR count") or not oldest.exists(), ignoring=())
+    backups.stop_schedule()
+    [archive] = backups.kvctl("--json", "snapshot", "verify").json()["archives"]
+    [points] = archive["restorable"]
+    assert "restored" in backups.restore("--until-index", points["firstIndex"] + 1)
+    assert "before the oldest snapshot" in backups.restore("--until-index", points["firstIndex"] - 1, code=1)
+
+
+def test_cluster_that_lost_its_data_does_not_continue_the_archive(backups):
+    backups.start_schedule()
+    backups.mark("old")
+    backups.stop_schedule()
+    backups.restart_without_data()
+    backups.write(*["INCR count"] * 20)
+    backups.start_schedule()
+    backups.schedule.wait_for("does not continue the archive")
+    backups.mark("newer")
+    assert backups.ask_restored("MGET old new newer", "--until", "latest") == [None, "1", "1"]
+    backups.stop_schedule()
+    [backups.path] = backups.path.glob(".replaced-*")
+    assert backups.ask_restored("MGET old new newer", "--until", "latest") == ["1", None, None]
+
+
+@pytest.mark.parametrize(
+    ("options", "old_writes", "new_writes"),
+    [([], 50, 0), (["--no-archive"], 50, 0), (["--no-archive"], 0, 50)],
+    ids=["archive", "shorter_log", "longer_log"],
+)
+def test_retention_keeps_snapshots_from_before_a_data_loss(backups, options, old_writes, new_writes):
+    backups.write("SET new 1", "SET old 1", *["INCR count"] * old_writes)
+    backups.start_schedule("--keep", 1, *options)
+    backups.stop_schedule()
+    [old] = backups.path.glob("2*")
+    backups.restart_without_data()
+    backups.write(*["INCR count"] * new_writes)
+    backups.start_schedule("--keep", 1, *options, every="1s")
+    backups.schedule.wait_for("verified", 3)
+    backups.stop_schedule()
+    [kept] = backups.path.glob(".replaced-*")
+    assert [path.name for path in kept.glob("2*")] == [old.name]
+    assert len(list(backups.path.glob("2*"))) == 1
+    if not options:
+        assert backups.ask_restored("EXISTS old", "--until", "latest") == 0
+        backups.path = kept
+        assert backups.ask_restored("EXISTS old", "--until", "latest") == 1
+
+
+def test_no_archive_takes_only_snapshots(backups):
+    backups.start_schedule("--no-archive")
+    assert not list(backups.path.glob(".*"))
+    assert "has no log archive" in backups.restore("--until", "latest", code=1)
+
+
+def test_release_without_an_archive_gets_snapshots_and_one_warning(new_cluster):
+    cluster = new_cluster()
+    for node in cluster:
+        node.programs = programs_of("1b3f98f")
+    backups = Backups(cluster.start())
+    backups.start_schedule(every="1s")
+    backups.schedule.wait_for("verified", 2)
+    backups.stop_schedule()
+    assert backups.schedule.output().count("can't archive the log") == 1
+    assert not list(backups.path.glob(".*"))
