@@ -1,0 +1,52 @@
+import Base
+import Testing
+
+@testable import Database
+@testable import TestSupport
+
+/// Numbers and bytes that state files and logs depend on.
+@Suite struct StoredSystemKeyTests {
+    private let driver: LogDriver = LogDriver()
+
+    @Test func kindsKeepTheirNumbers() {
+        let kinds: [SystemKeyKind] = [
+            .waiter, .pendingDelivery, .watch, .subscription, .history, .onceReply, .script, .absentNode, .subscriberName,
+            .departure, .deliveryProgress, .volatileChannels, .sentinelNames, .userOnceReply, .importState,
+        ]
+        expectEqual(kinds.map(\.rawValue), Array(1...13) + [17, 20])
+    }
+
+    @Test func internalCommandsKeepTheirNumbers() {
+        let commands: [InternalCommand] = [
+            .clientDisconnected, .nodeAbsent, .nodeReturned, .incarnationEnds, .unwatched, .keysMissed, .subscriberNamed,
+            .contactLost, .subscribersCaughtUp, .cacheScript, .extendScriptQuota, .killScript, .nodeRemoved,
+        ]
+        expectEqual(commands.map(\.rawValue), [1, 18, 19, 20, 32, 48, 64, 65, 66, 79, 80, 81, 97])
+    }
+
+    @Test func anImportStoresItsGenerationImporterBatchAndPosition() {
+        for command in ["kv.import begin 1 0", "kv.import begin 7 1", "kv.import apply 7 1 here \"\""] { driver.run(command) }
+        expectEqual(driver.execution.systemValue(.importState, .empty)?.array, Wire().byte(1, 1).u64(2, 7, 1).raw("here").bytes)
+    }
+
+    /// The high bit of the form says that two bytes with the slot follow the reply.
+    @Test(arguments: [(UInt8(0x85), "ab", true), (0x82, ":1\r\n:2\r\nab", true), (0x85, "a", false)])
+    func aStoredReplyMayEndWithItsSlot(form: UInt8, rest: String, isValid: Bool) {
+        Wire().u64(1, 2, 1).byte(form).raw(rest).bytes.withView {
+            driver.execution.setSystemKey(.userOnceReply, ByteView("12345678id"), $0, expiryTime: 1 << 42)
+        }
+        expectEqual((try? driver.reload()) != nil, isValid)
+    }
+
+    @Test func onlyAWellFormedUseOfAScriptChangesTheState() {
+        for number in 1...2 { driver.run(["eval", "return \(number)", "0"]) }
+        let hash: [UInt8] = Array("e0e1f9fabfc9d4800c877a703b823ac0578ff8db".utf8)
+        let commands: [[[UInt8]]] = [[[82]], [[82], hash, hash], [[82], hash + [0x30]], [[82, 0], hash], [[82], hash]]
+        let changes: [Bool] = commands.map { words in
+            let before: UInt64 = driver.machine.changes
+            driver.send(words, kind: .internalCommand)
+            return driver.machine.changes > before
+        }
+        expectEqual(changes, [false, false, false, false, true])
+    }
+}
