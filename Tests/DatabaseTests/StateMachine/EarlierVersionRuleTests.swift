@@ -11,7 +11,7 @@ import Testing
         LogDriver(version: .second).expect(["blpop l 1e400": "-ERR timeout is out of range"])
     }
 
-    /// One element each is popped in the databases 0 and 3, and is never delivered. The numbers count the keys of databases 0 to 3.
+    /// An element is popped in each of the databases 0 and 3, and never delivered. The lists count the keys of databases 0 to 3.
     @Test(arguments: [
         ("flushdb", [0, 0, 0, 1], [0, 0, 0, 1]), ("swapdb 0 1", [1, 0, 0, 1], [0, 1, 0, 1]),
         ("swapdb 1 0", [1, 0, 0, 1], [0, 1, 0, 1]), ("swapdb 1 2", [1, 0, 0, 1], [1, 0, 0, 1]),
@@ -71,7 +71,7 @@ import Testing
         expectLines([driver.run("kv.once id incr n", client: 2)], reply)
     }
 
-    /// The byte after the digest and the sequence number is the form: 2 for RESP2, 5 for an aborted transaction, 6 for both protocols.
+    /// Byte 24 of a stored reply is its form: 2 for RESP2, 5 for an aborted transaction, 6 for both protocols.
     @Test(arguments: [(ClusterVersion.first, [UInt8(2), 5]), (.second, [5, 6]), (.third, [5, 6])])
     func storedRepliesKeepTheFormOfTheirVersion(version: ClusterVersion, forms: [UInt8]) {
         let driver: LogDriver = LogDriver(version: version, "kv.once a incr n")
