@@ -225,14 +225,6 @@ let package = Package(
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Database", "Commands", "Client", "Transfer", "Administration"]),
-        // Tests with real processes and connections. They need the programs in the same build directory.
-        tests(
-            "ClusterTests",
-            [
-                "Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Posix", "Restoring", "Harness",
-                "kvd",
-                "kvctl",
-            ]),
         // The project's source rules: imports, banned constructs and file sizes.
         tests("LintTests", []),
     ]

@@ -7,7 +7,7 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// Tests the security layer without OpenSSL. Tests/encryption tests it with OpenSSL.
+/// Tests the security layer without OpenSSL. Tests/Integration/test_encryption.py tests it with OpenSSL.
 @Suite struct SecurityTests {
     /// A mock TLS session. Each record is its content plus 22 bytes, as in TLS 1.3.
     final class Session: TLSSession {

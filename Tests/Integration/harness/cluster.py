@@ -174,6 +174,10 @@ class Cluster:
         __tracebackhide__ = True
         return run(*self.kvctl_command(*words), env=self.owner.environment(env), **options)
 
+    def status(self):
+        """The nodes in `kvctl status --json`, by id."""
+        return {node["id"]: node for node in self.kvctl("status", "--json", code=None).json()["nodes"]}
+
     # Waiting
 
     def leader(self, shard=0, other_than=None, seconds=60):
@@ -221,6 +225,12 @@ class Cluster:
 
     def logs(self):
         return "\n".join(f"--- {path}\n{tail(path)}" for path in sorted(self.directory.glob("node-*.log")))
+
+    def check_serving(self):
+        """Every running node must accept a write and read it back."""
+        for node in self.running():
+            value = secrets.token_hex(8)
+            assert (node.ask("SET", "serving", value), node.ask("GET", "serving")) == ("OK", value), node
 
     def check_no_crash(self):
         """Fails if a node has exited on its own, or has logged a failed check."""

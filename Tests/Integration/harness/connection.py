@@ -50,6 +50,19 @@ class Connection:
                 raise reply
         return replies
 
+    def refusal(self, *words):
+        """The text of the error reply to one command; empty for any other reply."""
+        self.send(words)
+        reply = self.read()
+        return str(reply) if isinstance(reply, ReplyError) else ""
+
+    def read_to_end(self):
+        """All bytes until the server closes the connection. A reset is raised."""
+        while data := self.socket.recv(1 << 16):
+            self.buffer += data
+        data, self.buffer = bytes(self.buffer), bytearray()
+        return data
+
     def info(self, section="everything"):
         pairs = (line.partition(":") for line in self.ask("INFO", section).splitlines())
         return {name: value for name, colon, value in pairs if colon}
