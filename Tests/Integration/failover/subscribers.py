@@ -3,6 +3,7 @@ import time
 
 import redis
 
+from harness import ReplyError
 from .clients import Library
 
 END = "end"
@@ -35,7 +36,9 @@ def library(client, role, subject):
                     (subscription.subscribe if role == "SUBSCRIBE" else subscription.psubscribe)(subject)
                     subscribed = True
                 message = subscription.get_message(timeout=0.5)
-            except (redis.ConnectionError, redis.TimeoutError):
+            except (redis.ConnectionError, redis.TimeoutError, redis.exceptions.ClusterDownError) as error:
+                # redis-py subscribes again when it reconnects, but not after a node without a leader has refused that.
+                subscribed &= not isinstance(error, redis.exceptions.ClusterDownError)
                 time.sleep(0.1)
                 yield None
                 continue
@@ -70,7 +73,9 @@ def small(client, role, subject):
                 if not asked:
                     asked = time.monotonic()
                     wire.socket.sendall(b"*1\r\n$4\r\nPING\r\n")
-        except OSError:
+        except (OSError, ReplyError) as error:
+            if isinstance(error, ReplyError) and not str(error).startswith("CLUSTERDOWN"):
+                raise
             client.leave()
             time.sleep(0.02)
             yield None
