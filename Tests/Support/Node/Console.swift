@@ -9,6 +9,7 @@ import Testing
 final class Console {
     let cluster: MiniCluster
     let machine: MiniCluster.Machine
+    private var listener: ClientListener = .ordinary
     private var clients: [ConnectionID] = []
     private var reportedClosed: Set<Int> = []
 
@@ -22,6 +23,13 @@ final class Console {
         machine.lines = []
     }
 
+    /// Attaches to a node of a running cluster. Its clients' ids depend on the cluster's earlier connections.
+    init(_ cluster: MiniCluster, on index: Int, to listener: ClientListener = .ordinary) {
+        self.cluster = cluster
+        self.listener = listener
+        machine = cluster.machines[index]
+    }
+
     var node: Node {
         guard let node = machine.node else { unreachable("the console's node is running") }
         return node
@@ -29,7 +37,7 @@ final class Console {
 
     /// Sends an inline command and returns everything that the client has received, as `rendered` shows it.
     @discardableResult func ask(_ command: String, as number: Int = 1, expectsReply: Bool = true) -> String {
-        while clients.count < number { clients.append(cluster.connect(machine)) }
+        while clients.count < number { clients.append(cluster.connect(machine, to: listener)) }
         let client: ConnectionID = clients[number - 1]
         if !command.isEmpty { cluster.send(command + "\r\n", client, machine) }
         cluster.settle()
