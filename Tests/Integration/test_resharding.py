@@ -92,10 +92,10 @@ class Scenario:
         self.check_contents(self.cluster)
         assert self.cluster.file == self.original_file
 
-    def check_copy(self, name, *words):
-        """Checks the cluster that a kvctl command creates."""
+    def check_copy(self, name, command, source):
+        """Checks the cluster that a kvctl command creates from `source`."""
         with Cluster(self.work / name, shards=3, options=["--segment-bytes", "1mb"]) as copy:
-            copy.kvctl(*words, *copy.port_options)
+            copy.kvctl(*command.split(), *copy.port_options, source)
             # It waits for a restored move.
             copy.up().kvctl("shard", "rebalance")
             self.check_contents(copy)
@@ -111,7 +111,8 @@ class Scenario:
         return self.work / name
 
     def check_equal(self, before, after, keys):
-        parts = [shard["data"] for shard in self.json("snapshot", "diff", before, after)["shards"]]
+        result = self.json("snapshot", "diff", before, after)
+        parts = [shard["data"] for shard in result.get("shards", [result])]
         assert [sum(part[kind]["count"] for part in parts) for kind in ("added", "removed", "changed")] == [0, 0, 0], parts
         assert sum(part["equal"] for part in parts) == keys
 
@@ -140,7 +141,7 @@ class Scenario:
             sum(self.json("snapshot", "export", "--replace", "--shard", shard, during, file)["keys"] for shard in range(3))
             == keys
         )
-        self.check_copy("restored", "snapshot", "restore", during)
+        self.check_copy("restored", "snapshot restore", during)
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@
 FAMILIES = [
     ["xadd K *|I|I|I f V", "xadd K maxlen N I f V", "xdel K I", "xtrim K maxlen|minid N", "xgroup create K g 0|$|I mkstream",
      "xgroup create|setid K g 0|$|I entriesread N", "xgroup setid K g I", "xreadgroup group g a|b count N streams K >|>|0",
-     "xreadgroup group g c block 0 streams K >", "xreadgroup group g a count 1 streams K >", "xack K g I", "xsetid K I entriesadded N",
+     "xreadgroup group g c block 1 streams K >", "xreadgroup group g a count 1 streams K >", "xack K g I", "xsetid K I entriesadded N",
      "xsetid K I maxdeletedid I", "xclaim K g b 0 I force|justid|_", "xautoclaim K g c 0 0 count N", "xgroup delconsumer K g a"],
     ["cl.throttle K N N 3600|36000|360000 N|_", "get K", "set K N"],
     ["lpush|rpush K|L V V", "lpop|rpop K N|_", "lmove K|L K|L left|right left|right", "rpoplpush K L", "ltrim K N -1|N", "lrem K N V",
