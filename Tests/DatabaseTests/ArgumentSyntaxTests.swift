@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func docsDescribeArguments() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -62,7 +62,7 @@ import Testing
                 )
             ])
         machine.version = .three
-        let docs = machine.run("COMMAND DOCS lpop")
+        let docs = machine.call("COMMAND DOCS lpop")
         #expect(
             docs.contains(
                 "$5\r\ncount\r\n$4\r\ntype\r\n$7\r\ninteger\r\n$12\r\ndisplay_text\r\n$5\r\ncount\r\n$5\r\nflags\r\n~1\r\n+optional\r\n"

@@ -16,7 +16,7 @@ import Testing
 
     @Test func bitsAreSetAndRead() {
         expect(
-            TestMachine(),
+            LogDriver(),
             [
                 ("setbit b 7 1", ":0"), ("get b", "$1|\u{1}"), ("setbit b 7 1", ":1"), ("setbit b 7 0", ":1"),
                 ("getbit b 7", ":0"), ("getbit b 100", ":0"), ("getbit nope 0", ":0"), ("strlen b", ":1"),
@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -62,8 +62,8 @@ import Testing
     }
 
     @Test func bitcountCountsRanges() {
-        let machine = TestMachine()
-        machine.run("set s foobar")
+        let machine = LogDriver()
+        machine.call("set s foobar")
         expect(
             machine,
             [
@@ -77,11 +77,11 @@ import Testing
     }
 
     @Test func bitposFindsTheFirstMatchingBit() {
-        let machine = TestMachine()
-        machine.run(bytes: [Array("set".utf8), Array("a".utf8), [0xFF, 0xF0, 0x00]])
-        machine.run(bytes: [Array("set".utf8), Array("z".utf8), [0, 0, 0]])
-        machine.run(bytes: [Array("set".utf8), Array("o".utf8), [0xFF, 0xFF, 0xFF]])
-        machine.run(bytes: [Array("set".utf8), Array("m".utf8), [0x00, 0xFF, 0xF0]])
+        let machine = LogDriver()
+        machine.call(bytes: [Array("set".utf8), Array("a".utf8), [0xFF, 0xF0, 0x00]])
+        machine.call(bytes: [Array("set".utf8), Array("z".utf8), [0, 0, 0]])
+        machine.call(bytes: [Array("set".utf8), Array("o".utf8), [0xFF, 0xFF, 0xFF]])
+        machine.call(bytes: [Array("set".utf8), Array("m".utf8), [0x00, 0xFF, 0xF0]])
         expect(
             machine,
             [
@@ -96,7 +96,7 @@ import Testing
 
     @Test func bitopCombinesBitmaps() {
         expect(
-            TestMachine(),
+            LogDriver(),
             [
                 ("set a foobar", "+OK"), ("set b abcdef", "+OK"), ("bitop and d a b", ":6"), ("get d", "$6|`bc`ab"),
                 ("bitop or d a b", ":6"), ("get d", "$6|goofev"), ("bitop xor d a a", ":6"), ("bitop not d a", ":6"),
@@ -108,7 +108,7 @@ import Testing
     }
 
     @Test func bitfieldReadsAndWritesFields() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -132,19 +132,19 @@ import Testing
                 ("command getkeysandflags bitfield k get u8 0 set u8 0 1", "*1|*2|$1|k|*3|+RW|+access|+update"),
             ])
         machine.version = .three
-        #expect(machine.run("bitfield b overflow fail incrby u2 102 1") == "*1\r\n_\r\n")
+        #expect(machine.call("bitfield b overflow fail incrby u2 102 1") == "*1\r\n_\r\n")
     }
 
     /// A write that leaves the value unchanged is invisible to WATCH.
     @Test func noOpWriteIsNotCountedAsAChange() {
-        let machine = TestMachine()
-        machine.run("setbit b 100 1")
+        let machine = LogDriver()
+        machine.call("setbit b 100 1")
         let changes = machine.machine.changes
-        machine.run("setbit b 100 1")
-        machine.run("setbit b 3 0")
-        machine.run("bitfield b get u8 0 set u4 100 8 incrby u4 100 0")
+        machine.call("setbit b 100 1")
+        machine.call("setbit b 3 0")
+        machine.call("bitfield b get u8 0 set u4 100 8 incrby u4 100 0")
         #expect(machine.machine.changes == changes)
-        machine.run("setbit b 200 0")
+        machine.call("setbit b 200 0")
         #expect(machine.machine.changes == changes + 1)
     }
 

@@ -24,7 +24,7 @@ import Testing
     ]
 
     @Test func newOptionsNeedVersion5() {
-        let clients = ClientsMachine(version: .fourth)
+        let clients = LogDriver(version: .fourth)
         for command in Self.setup { clients.run(command) }
         for row in Self.options { #expect(clients.run(row.command) == row.before, "\(row.command)") }
         clients.tell(.clusterVersion, 5)
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func aScriptReplyIsTruncatedAtItsDepthLimitFromVersion5() {
-        let clients = ClientsMachine(version: .fourth)
+        let clients = LogDriver(version: .fourth)
         let script = "EVAL return(function(t)t[1]=t;return(t)end)({}) 0"
         #expect(clients.run(script).hasPrefix("-ERR the script returned tables nested deeper than 200"))
         clients.tell(.clusterVersion, 5)
@@ -43,7 +43,7 @@ import Testing
         "DELEX k", "DELIFEQ k a", "DIGEST k", "MSETEX 1 k a", "HSETEX h FIELDS 1 f v", "HGETEX h FIELDS 1 f",
         "HGETDEL h FIELDS 1 f", "XDELEX s IDS 1 1", "XACKDEL s g IDS 1 1",
     ]) func newCommandsNeedVersion5(command: String) {
-        let clients = ClientsMachine(version: .fourth)
+        let clients = LogDriver(version: .fourth)
         let script = "EVAL return(redis.pcall(unpack(ARGV))) 0 \(command)"
         let rule = "ACL SETUSER u +\(command.prefix { $0 != " " })"
         #expect(clients.run(command).hasPrefix("-ERR this command can be used when"))
@@ -54,26 +54,26 @@ import Testing
     }
 
     @Test func xreadWithPlusReturnsTheLastExistingEntry() {
-        let clients = WaitingClients()
+        let clients = LogDriver()
         func reply(_ id: Int) -> String { "*1|*2|$1|s|*1|*2|$3|\(id)-0|*2|$1|f|$1|v" }
-        #expect(clients.run(1, "XREAD STREAMS s +") == "*-1")
-        #expect(clients.run(1, "XREAD BLOCK 0 STREAMS s +") == "")
-        for id in 1...3 { clients.run(2, "XADD s \(id) f v") }
-        #expect(clients.read(1) == reply(1))
-        #expect(clients.run(1, "XREAD COUNT 5 BLOCK 0 STREAMS s +") == reply(3))
-        clients.run(2, "XDEL s 3")
-        #expect(clients.run(1, "XREAD STREAMS s +") == reply(2))
-        clients.run(2, "XDEL s 1 2")
-        #expect(clients.run(1, "XREAD STREAMS s +") == "*-1")
+        #expect(clients.run("XREAD STREAMS s +", client: 1) == "*-1")
+        #expect(clients.run("XREAD BLOCK 0 STREAMS s +", client: 1) == "")
+        for id in 1...3 { clients.run("XADD s \(id) f v", client: 2) }
+        #expect(clients.takeReplies(of: 1) == reply(1))
+        #expect(clients.run("XREAD COUNT 5 BLOCK 0 STREAMS s +", client: 1) == reply(3))
+        clients.run("XDEL s 3", client: 2)
+        #expect(clients.run("XREAD STREAMS s +", client: 1) == reply(2))
+        clients.run("XDEL s 1 2", client: 2)
+        #expect(clients.run("XREAD STREAMS s +", client: 1) == "*-1")
     }
 
     /// The sizes cross the word and chunk boundaries of `Bits`. The destination is also the first source.
     @Test(arguments: ["DIFF", "DIFF1", "ANDOR", "ONE"], [[3, 0, 11], [0, 9], [17, 5, 5, 8], [16_391, 33_000, 100]])
     func bitopMatchesItsDefinition(operation: String, sizes: [Int]) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         var random = RandomGenerator(seed: 1)
         let sources: [[UInt8]] = sizes.map { size in (0..<size).map { _ in UInt8(truncatingIfNeeded: random.next()) } }
-        for (index, source) in sources.enumerated() { machine.run(bytes: [Array("SET".utf8), Array("k\(index)".utf8), source]) }
+        for (index, source) in sources.enumerated() { machine.call(bytes: [Array("SET".utf8), Array("k\(index)".utf8), source]) }
         let count: Int = sizes.max() ?? 0
         var expected: [UInt8] = [UInt8](repeating: 0, count: count)
         for place in 0..<count {
@@ -86,8 +86,8 @@ import Testing
             default: for index in bytes.indices { expected[place] |= bytes[index] & ~union(without: index) }
             }
         }
-        #expect(machine.run(["BITOP", operation, "k0"] + sizes.indices.map { "k\($0)" }) == ":\(count)\r\n")
-        let stored: [UInt8] = machine.run(bytes: [Array("GET".utf8), Array("k0".utf8)])
+        #expect(machine.call(["BITOP", operation, "k0"] + sizes.indices.map { "k\($0)" }) == ":\(count)\r\n")
+        let stored: [UInt8] = machine.call(bytes: [Array("GET".utf8), Array("k0".utf8)])
         #expect(stored.dropLast(2).suffix(count).elementsEqual(expected))
     }
 
@@ -98,22 +98,22 @@ import Testing
         ("HGETDEL h FIELDS 1 x", false), ("XDELEX s IDS 1 1", true), ("XACKDEL s g IDS 1 1", true),
         ("XACKDEL s g ACKED IDS 1 1", false), ("XTRIM s MAXLEN 0 DELREF", true), ("XTRIM s MAXLEN 0 ACKED", false),
     ]) func onlyChangesAbortAWatchingTransaction(command: String, isChange: Bool) {
-        let clients = ClientsMachine()
-        for text in Self.setup + ["XGROUP CREATE s other 0", "XREADGROUP GROUP g c STREAMS s >"] { clients.run(text, 2) }
+        let clients = LogDriver()
+        for text in Self.setup + ["XGROUP CREATE s other 0", "XREADGROUP GROUP g c STREAMS s >"] { clients.run(text, client: 2) }
         clients.run("WATCH k h s")
-        #expect(!clients.run(command, 2).hasPrefix("-"))
+        #expect(!clients.run(command, client: 2).hasPrefix("-"))
         #expect(clients.exec(["GET none"], watches: true) == (isChange ? "*-1" : "*1|$-1"))
     }
 
     @Test(arguments: ["DIGEST k", "DELEX k IFDEQ 0000000000000000", "XADD s ACKED MAXLEN 0 * f v"])
     func scriptsAreChargedForTheWorkOfFastCommands(command: String) {
-        let machine = TestMachine()
-        machine.run("SETRANGE k 100000 x")
-        for id in 1...200 { machine.run("XADD s \(id) f v") }
-        for text in ["XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"] { machine.run(text) }
-        machine.run("KV.SET-PARAMETER script-max-instructions 10000")
+        let machine = LogDriver()
+        machine.call("SETRANGE k 100000 x")
+        for id in 1...200 { machine.call("XADD s \(id) f v") }
+        for text in ["XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"] { machine.call(text) }
+        machine.call("KV.SET-PARAMETER script-max-instructions 10000")
         func repeated(_ command: String) -> String {
-            machine.run(
+            machine.call(
                 ["EVAL", "for i = 1, 8 do redis.call(unpack(ARGV)) end", "0"] + command.split(separator: " ").map(String.init))
         }
         #expect(repeated("STRLEN k") == "$-1\r\n")

@@ -5,7 +5,7 @@ import Testing
 
 /// HSETEX, HGETEX and HGETDEL.
 @Suite struct CombinedHashCommandTests {
-    private let machine = TestMachine()
+    private let machine = LogDriver()
     private let wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value"
 
     @Test func hsetexSetsAllFieldsOrNone() {
@@ -91,12 +91,11 @@ import Testing
     }
 
     @Test(arguments: [0, 1]) func expiredFieldsCountAsAbsent(activeExpiry: Int) {
-        machine.run("DEBUG SET-ACTIVE-EXPIRE \(activeExpiry)")
-        machine.run("HSETEX h PX 10 FIELDS 3 a 1 b 2 c 3")
-        machine.run("HSETEX gone PX 10 FIELDS 1 a 1")
-        machine.run("HSET h d 4")
+        machine.call("DEBUG SET-ACTIVE-EXPIRE \(activeExpiry)")
+        machine.call("HSETEX h PX 10 FIELDS 3 a 1 b 2 c 3")
+        machine.call("HSETEX gone PX 10 FIELDS 1 a 1")
+        machine.call("HSET h d 4")
         machine.advance(milliseconds: 10)
-        machine.tick()
         #expect(machine.machine.execution.keyspace.count == 2 - activeExpiry)
         expect(
             machine,
@@ -113,7 +112,7 @@ import Testing
     @Test func fieldTTLsAreChargedToTheMemoryBudget() {
         func charge(_ command: String) -> Int {
             let before = machine.machine.execution.budget.charged
-            machine.run(command)
+            machine.call(command)
             return machine.machine.execution.budget.charged - before
         }
         let field = String(repeating: "f", count: 1000)

@@ -14,7 +14,7 @@ import Testing
     }
 
     /// Applies one entry with these commands.
-    private func apply(_ commands: [[String]], first: UInt64, to machine: TestMachine) -> [Int] {
+    private func apply(_ commands: [[String]], first: UInt64, to machine: LogDriver) -> [Int] {
         let output = ByteBuffer()
         let items = commands.map { (database: 0, words: $0.map { Array($0.utf8) }) }
         machine.apply(machine.payload([machine.segment(items, first: first)]), reply: ReplyWriter(output))
@@ -22,32 +22,32 @@ import Testing
     }
 
     @Test func commandsOfOneEntryAndOfEntriesWithOneTimestampGetIncreasingTimes() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: machine) == [0, 1, 2])
         #expect(apply([Self.script], first: 4, to: machine) == [3])
-        machine.advance(milliseconds: 1)
+        machine.pass(milliseconds: 1)
         #expect(apply([Self.script], first: 5, to: machine) == [1000])
         #expect(machine.machine.time == machine.now, "expiry doesn't follow TIME")
     }
 
     @Test func timeIsConstantWithinAnEntryBeforeVersion4() {
-        #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: TestMachine(version: .third)) == [0, 0, 0])
+        #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: LogDriver(version: .third)) == [0, 0, 0])
     }
 
     @Test func timeIsConstantWithinAScript() {
         let twice = ["EVAL", "return {redis.call('time'), redis.call('time')}", "0"]
-        #expect(apply([twice, twice], first: 1, to: TestMachine()) == [0, 0, 1, 1])
+        #expect(apply([twice, twice], first: 1, to: LogDriver()) == [0, 0, 1, 1])
     }
 
     @Test func aStateFileContinuesTheSequence() throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(apply([Self.script, Self.script], first: 1, to: machine) == [0, 1])
-        let copy = TestMachine(try machine.machine.readBack().machine, like: machine)
+        let copy = LogDriver(try machine.machine.readBack().machine, like: machine)
         #expect(apply([Self.script], first: 3, to: copy) == [2])
     }
 
     @Test func readsGetIncreasingTimesAndLeaveTheStateAlone() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(apply([Self.script], first: 1, to: machine) == [0])
         let digest = machine.machine.digest()
         let output = ByteBuffer()

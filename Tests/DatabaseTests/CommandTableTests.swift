@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test func commandGetkeysFindsKeys() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -106,22 +106,22 @@ import Testing
                 ),
             ])
         for command in ["sort", "sort_ro", "migrate"] {
-            #expect(machine.run("COMMAND INFO \(command)").contains("+movablekeys\r\n"))
+            #expect(machine.call("COMMAND INFO \(command)").contains("+movablekeys\r\n"))
         }
-        #expect(machine.run("COMMAND INFO sort_ro").contains("$7\r\nunknown\r\n$4\r\nspec\r\n*0\r\n"))
-        #expect(machine.run("COMMAND LIST").contains("$15\r\nobject|idletime\r\n"))
+        #expect(machine.call("COMMAND INFO sort_ro").contains("$7\r\nunknown\r\n$4\r\nspec\r\n*0\r\n"))
+        #expect(machine.call("COMMAND LIST").contains("$15\r\nobject|idletime\r\n"))
         machine.version = .three
-        #expect(machine.run("COMMAND LIST FILTERBY PATTERN getr*") == "~1\r\n$8\r\ngetrange\r\n")
-        #expect(machine.run("COMMAND DOCS strlen").hasPrefix("%1\r\n$6\r\nstrlen\r\n%5\r\n$7\r\nsummary\r\n"))
-        #expect(machine.run("COMMAND COUNT") == ":\(CommandTable.standard.commands.count)\r\n")
+        #expect(machine.call("COMMAND LIST FILTERBY PATTERN getr*") == "~1\r\n$8\r\ngetrange\r\n")
+        #expect(machine.call("COMMAND DOCS strlen").hasPrefix("%1\r\n$6\r\nstrlen\r\n%5\r\n$7\r\nsummary\r\n"))
+        #expect(machine.call("COMMAND COUNT") == ":\(CommandTable.standard.commands.count)\r\n")
     }
 
     @Test func commandListIncludesSubcommands() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let all = CommandTable.standard.commands.flatMap { command in
             [command] + (command.definition.hidesSubcommands ? [] : command.subcommands)
         }
-        let reply = lines(machine.run("COMMAND LIST"))
+        let reply = lines(machine.call("COMMAND LIST"))
         #expect(reply.hasPrefix("*\(all.count)|"))
         for command in all {
             #expect(reply.contains("|$\(command.fullName.utf8.count)|\(command.fullName)"), "\(command.fullName)")
@@ -139,14 +139,14 @@ import Testing
     }
 
     @Test func docsNameTheReplacementOfDeprecatedCommands() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(
-            lines(machine.run("COMMAND DOCS substr")).contains(
+            lines(machine.call("COMMAND DOCS substr")).contains(
                 "|$9|doc_flags|*1|+deprecated|$16|deprecated_since|$5|2.0.0|$11|replaced_by|$10|`GETRANGE`|"))
-        #expect(lines(machine.run("COMMAND DOCS pfdebug")).contains("|$9|doc_flags|*1|+syscmd|"))
-        #expect(!machine.run("COMMAND DOCS set").contains("doc_flags"))
+        #expect(lines(machine.call("COMMAND DOCS pfdebug")).contains("|$9|doc_flags|*1|+syscmd|"))
+        #expect(!machine.call("COMMAND DOCS set").contains("doc_flags"))
         for command in CommandTable.standard.commands {
-            let reply = lines(machine.run("COMMAND DOCS \(command.name)"))
+            let reply = lines(machine.call("COMMAND DOCS \(command.name)"))
             #expect(reply.hasPrefix("*2|$\(command.name.utf8.count)|\(command.name)|*"), "\(command.name)")
             #expect(reply.contains("$7|summary|") && reply.contains("$10|complexity|"), "\(command.name)")
         }

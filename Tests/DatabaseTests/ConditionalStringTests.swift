@@ -4,7 +4,7 @@ import Testing
 
 /// SET with a comparison, DELEX, DELIFEQ, DIGEST and MSETEX.
 @Suite struct ConditionalStringTests {
-    private let machine = TestMachine()
+    private let machine = LogDriver()
     private let wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value"
     private let syntaxError = "-ERR syntax error"
 
@@ -132,9 +132,9 @@ import Testing
     }
 
     @Test func expiredKeysCountAsAbsent() {
-        machine.run("DEBUG SET-ACTIVE-EXPIRE 0")
-        machine.run("MSETEX 5 a 1 b 1 c 1 d 1 e 1 PX 10")
-        machine.advance(milliseconds: 10)
+        machine.call("DEBUG SET-ACTIVE-EXPIRE 0")
+        machine.call("MSETEX 5 a 1 b 1 c 1 d 1 e 1 PX 10")
+        machine.pass(milliseconds: 10)
         expect(
             machine,
             [

@@ -6,15 +6,15 @@ import Testing
 @testable import TestSupport
 
 @Suite struct DumpCommandTests {
-    private func dump(_ machine: TestMachine, _ key: String) -> [UInt8] {
-        let reply = machine.run(bytes: [Array("DUMP".utf8), Array(key.utf8)])
+    private func dump(_ machine: LogDriver, _ key: String) -> [UInt8] {
+        let reply = machine.call(bytes: [Array("DUMP".utf8), Array(key.utf8)])
         guard let line = reply.firstIndex(of: 0x0A) else { return [] }
         return Array(reply[(line + 1)..<(reply.count - 2)])
     }
 
-    private func restore(_ machine: TestMachine, _ key: String, _ payload: [UInt8], _ options: [String] = ["0"]) -> String {
+    private func restore(_ machine: LogDriver, _ key: String, _ payload: [UInt8], _ options: [String] = ["0"]) -> String {
         let words = ["RESTORE", key, options[0]].map { Array($0.utf8) } + [payload] + options.dropFirst().map { Array($0.utf8) }
-        let reply = String(decoding: machine.run(bytes: words), as: UTF8.self)
+        let reply = String(decoding: machine.call(bytes: words), as: UTF8.self)
         machine.checkInvariants()
         return reply
     }
@@ -57,20 +57,20 @@ import Testing
 
     @Test func everyEncodingRoundTrips() {
         for (commands, encoding) in DumpCommandTests.makers {
-            let machine = TestMachine()
-            for command in commands { machine.run(command) }
+            let machine = LogDriver()
+            for command in commands { machine.call(command) }
             let name = "\(commands[0].prefix(30))"
-            let digest = machine.run("DEBUG DIGEST-VALUE k")
+            let digest = machine.call("DEBUG DIGEST-VALUE k")
             let payload = dump(machine, "k")
             #expect(restore(machine, "copy", payload) == "+OK\r\n", "\(name)")
-            #expect(machine.run("DEBUG DIGEST-VALUE copy") == digest, "\(name)")
-            #expect(machine.run("OBJECT ENCODING copy") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
+            #expect(machine.call("DEBUG DIGEST-VALUE copy") == digest, "\(name)")
+            #expect(machine.call("OBJECT ENCODING copy") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
             #expect(dump(machine, "copy") == payload, "\(name)")
             // A cluster with a different hash seed restores the same value.
-            let other = TestMachine(seed: 99)
+            let other = LogDriver(seed: 99)
             #expect(restore(other, "k", payload) == "+OK\r\n", "\(name)")
-            #expect(other.run("OBJECT ENCODING k") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
-            #expect(machine.run("TYPE k") == other.run("TYPE k"))
+            #expect(other.call("OBJECT ENCODING k") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
+            #expect(machine.call("TYPE k") == other.call("TYPE k"))
         }
     }
 
@@ -99,7 +99,7 @@ import Testing
                 "XRANGE x - +", "*2|*2|$3|5-1|*2|$1|f|$1|v|*2|$3|5-2|*2|$1|f|$1|w"
             ),
         ]
-        let machine = TestMachine()
+        let machine = LogDriver()
         for (key, text, command, reply) in rows {
             let digits = Array(text.utf8).map { $0 < 0x3A ? $0 - 0x30 : $0 - 0x57 }
             let payload = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
@@ -111,19 +111,19 @@ import Testing
     }
 
     @Test func restoreOptionsMatchRedis() {
-        let machine = TestMachine()
-        machine.run("SET k v")
+        let machine = LogDriver()
+        machine.call("SET k v")
         let payload = dump(machine, "k")
         #expect(restore(machine, "k", payload) == "-BUSYKEY Target key name already exists.\r\n")
         #expect(restore(machine, "k", payload, ["0", "REPLACE"]) == "+OK\r\n")
         #expect(restore(machine, "k", payload, ["5000", "replace"]) == "+OK\r\n")
-        #expect(machine.run("PTTL k") == ":5000\r\n")
+        #expect(machine.call("PTTL k") == ":5000\r\n")
         #expect(restore(machine, "k", payload, ["1700000100000", "ABSTTL", "REPLACE"]) == "+OK\r\n")
-        #expect(machine.run("PTTL k") == ":100000\r\n")
+        #expect(machine.call("PTTL k") == ":100000\r\n")
         #expect(restore(machine, "k", payload, ["1", "ABSTTL", "REPLACE"]) == "+OK\r\n")
-        #expect(machine.run("EXISTS k") == ":0\r\n", "an expired value is not restored, and the replaced key is deleted")
+        #expect(machine.call("EXISTS k") == ":0\r\n", "an expired value is not restored, and the replaced key is deleted")
         #expect(restore(machine, "k", payload, ["0", "IDLETIME", "1000"]) == "+OK\r\n")
-        #expect(machine.run("OBJECT IDLETIME k") == ":1000\r\n")
+        #expect(machine.call("OBJECT IDLETIME k") == ":1000\r\n")
         #expect(restore(machine, "k", payload, ["0", "FREQ", "255", "REPLACE"]) == "+OK\r\n")
         let errors: [([String], String)] = [
             (["x", "REPLACE"], "ERR value is not an integer or out of range"),
@@ -138,18 +138,18 @@ import Testing
             (["x"], "BUSYKEY Target key name already exists."),
         ]
         for (options, error) in errors { #expect(restore(machine, "k", payload, options) == "-\(error)\r\n", "\(options)") }
-        #expect(machine.run("GET k") == "$1\r\nv\r\n")
-        #expect(machine.run("DUMP none") == "$-1\r\n")
+        #expect(machine.call("GET k") == "$1\r\nv\r\n")
+        #expect(machine.call("DUMP none") == "$-1\r\n")
         machine.version = .three
-        #expect(machine.run("DUMP none") == "_\r\n")
+        #expect(machine.call("DUMP none") == "_\r\n")
     }
 
     /// Uses the format of Redis 7.4. Older servers reject the version, so no TTL is lost silently.
     @Test func fieldTTLsRoundTrip() {
-        let machine = TestMachine()
-        machine.run("HSET h a 1 b 2 c 3")
-        machine.run("HPEXPIREAT h 1700000100000 FIELDS 1 b")
-        machine.run("HPEXPIREAT h 1700000100255 FIELDS 1 c")
+        let machine = LogDriver()
+        machine.call("HSET h a 1 b 2 c 3")
+        machine.call("HPEXPIREAT h 1700000100000 FIELDS 1 b")
+        machine.call("HPEXPIREAT h 1700000100255 FIELDS 1 c")
         let bytes = dump(machine, "h")
         let body: [UInt8] =
             [24, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 3, 0, 1, 0x61, 0xC0, 1, 1, 1, 0x62, 0xC0, 2]
@@ -172,11 +172,9 @@ import Testing
         expect(machine, [("hpexpiretime p FIELDS 2 b a", "*2|:1700000100000|:-1"), ("hget p a", "$1|1"), ("hlen p", ":2")])
         // Expired fields are removed as usual. A hash with only expired fields is deleted at once.
         machine.advance(milliseconds: 100_100)
-        machine.tick()
         #expect(restore(machine, "late", bytes) == "+OK\r\n")
         expect(machine, [("hkeys late", "*2|$1|a|$1|c"), ("hlen p", ":1")])
         machine.advance(milliseconds: 1000)
-        machine.tick()
         #expect(dump(machine, "i")[0] == 16, "a hash without TTLs uses the old format")
         #expect(
             restore(machine, "gone", payload([24, 1, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 0x61, 1, 0x62], version: 12)) == "+OK\r\n")
@@ -184,7 +182,7 @@ import Testing
     }
 
     @Test func invalidFieldTTLsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let bodies: [[UInt8]] = [
             [24, 1, 0, 0, 0, 0, 0, 0, 0, 0], [24, 1, 0, 0, 0, 0, 0, 0],
             [24, 0, 0, 0, 0, 0, 0, 0, 0x80, 1, 1, 1, 0x61, 1, 0x62], [24, 0, 0, 0, 0, 0, 0x40, 0, 0, 1, 1, 1, 0x61, 1, 0x62],
@@ -194,12 +192,12 @@ import Testing
             [25, 1, 0, 0, 0, 0, 0, 0, 0, 14, 14, 0, 0, 0, 3, 0, 1, 1, 1, 1, 0x81, 0x61, 2, 0xFF],
         ]
         for body in bodies { #expect(restore(machine, "h", payload(body, version: 12)) == DumpCommandTests.bad, "\(body)") }
-        #expect(machine.run("exists h") == ":0\r\n")
+        #expect(machine.call("exists h") == ":0\r\n")
     }
 
     @Test func corruptPayloadIsRejectedAndChangesNothing() {
-        let machine = TestMachine()
-        machine.run("RPUSH k a b c")
+        let machine = LogDriver()
+        machine.call("RPUSH k a b c")
         let good = dump(machine, "k")
         let wrong = "-ERR DUMP payload version or checksum are wrong\r\n"
         for length in 0..<good.count { #expect(restore(machine, "new", Array(good.prefix(length))) == wrong) }
@@ -239,9 +237,9 @@ import Testing
             [16, 11, 11, 0, 0, 0, 2, 0, 1, 1, 0xF0, 0xFF, 0xFF],  // an entry that goes past the end
         ]
         for body in bodies { #expect(restore(machine, "bad", payload(body)) == DumpCommandTests.bad, "\(body)") }
-        #expect(machine.run("EXISTS bad") == ":0\r\n")
+        #expect(machine.call("EXISTS bad") == ":0\r\n")
         #expect(restore(machine, "k", payload([8]), ["0", "REPLACE"]) == DumpCommandTests.bad)
-        #expect(machine.run("LLEN k") == ":3\r\n")
+        #expect(machine.call("LLEN k") == ":3\r\n")
     }
 
     /// A ziplist of "a", 5, -100, 1000, 100000, 70000000, 5000000000 and 70 times "x".
@@ -261,7 +259,7 @@ import Testing
     ]
 
     @Test func legacyEncodingsAreRestored() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let all = "*8|$1|a|$1|5|$4|-100|$4|1000|$6|100000|$8|70000000|$10|5000000000|$70|" + String(repeating: "x", count: 70)
         let ziplist = DumpCommandTests.ziplist
         let pairs = DumpCommandTests.pairs
@@ -280,14 +278,14 @@ import Testing
             ([13, 0x15] + pairs, "HGETALL k", "*4|$1|f|$1|v|$1|1|$1|2"),
         ]
         for (body, command, reply) in rows {
-            machine.run("DEL k")
+            machine.call("DEL k")
             #expect(restore(machine, "k", payload(body)) == "+OK\r\n", "\(body)")
             expect(machine, [(command, reply)])
         }
     }
 
     @Test func multiNodeListIsRestoredAsAQuicklist() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         // Two nodes: a plain element, and a listpack of "a" and 1.
         let body: [UInt8] = [18, 2, 1, 1, 0x62, 2, 12, 12, 0, 0, 0, 2, 0, 0x81, 0x61, 2, 1, 1, 0xFF]
         #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
@@ -295,11 +293,11 @@ import Testing
     }
 
     @Test func compressedStringsAreDecompressed() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         // A literal "a", then a back reference that repeats it 264 times.
         let body: [UInt8] = [0, 0xC3, 5, 0x41, 0x09, 0, 0x61, 0xE0, 0xFF, 0]
         #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
-        #expect(machine.run("GET k") == "$265\r\n" + String(repeating: "a", count: 265) + "\r\n")
+        #expect(machine.call("GET k") == "$265\r\n" + String(repeating: "a", count: 265) + "\r\n")
     }
 
     @Test func compressionRoundTrips() {
@@ -333,12 +331,12 @@ import Testing
     }
 
     @Test func limitsDetermineTheRestoredEncoding() {
-        let machine = TestMachine()
-        machine.run("HSET h a 1 b 2")
-        machine.run("ZADD z 1 a 2 b")
-        machine.run("SADD s a b")
+        let machine = LogDriver()
+        machine.call("HSET h a 1 b 2")
+        machine.call("ZADD z 1 a 2 b")
+        machine.call("SADD s a b")
         let payloads = ["h", "z", "s"].map { dump(machine, $0) }
-        machine.run("KV.SET-PARAMETER hash-max-listpack-entries 1 zset-max-listpack-entries 1 set-max-listpack-entries 1")
+        machine.call("KV.SET-PARAMETER hash-max-listpack-entries 1 zset-max-listpack-entries 1 set-max-listpack-entries 1")
         for (key, payload) in zip(["h", "z", "s"], payloads) {
             #expect(restore(machine, key, payload, ["0", "REPLACE"]) == "+OK\r\n")
         }
@@ -373,7 +371,7 @@ import Testing
 
     /// A listpack is used as is only if inserting its elements one by one would produce the same bytes.
     @Test func onlyCanonicalListpacksAreAdopted() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let rows: [(type: UInt8, entries: [[UInt8]], expected: [String]?)] = [
             (16, [word("f"), word("v"), [5], [6]], ["hset k f v 5 6"]),
             // Integers stored as text, and in an encoding that is too wide.
@@ -398,18 +396,18 @@ import Testing
             (17, [word("a"), word("x")], nil),
         ]
         for (type, entries, expected) in rows {
-            machine.run("del r")
+            machine.call("del r")
             let reply = restore(machine, "r", payload(listpack(type, entries), version: 11))
             guard let expected else {
                 #expect(reply == DumpCommandTests.bad, "\(entries)")
                 continue
             }
             #expect(reply == "+OK\r\n", "\(entries)")
-            machine.run("del k")
-            for command in expected { machine.run(command) }
+            machine.call("del k")
+            for command in expected { machine.call(command) }
             #expect(dump(machine, "r") == dump(machine, "k"), "\(entries)")
-            #expect(machine.run("object encoding r") == machine.run("object encoding k"))
-            #expect(machine.run("debug digest-value r") == machine.run("debug digest-value k"))
+            #expect(machine.call("object encoding r") == machine.call("object encoding k"))
+            #expect(machine.call("debug digest-value r") == machine.call("debug digest-value k"))
             for keyspace in machine.machine.execution.keyspaces { keyspace.checkInvariants() }
         }
     }
@@ -417,24 +415,24 @@ import Testing
     /// The restored key owns its listpack, so later changes affect only that key.
     @Test func adoptedListpackCanBeModified() {
         var random = RandomGenerator(seed: 3)
-        let machine = TestMachine()
+        let machine = LogDriver()
         for round in 0..<15 {
             let count = 1 + random.index(below: 128)
-            machine.run("del h s z r")
+            machine.call("del h s z r")
             for index in 0..<count {
                 let name =
                     random.chance(1, in: 3)
                     ? "\(index)" : "m\(index)" + String(repeating: round % 2 == 0 ? "x" : "é", count: random.index(below: 30))
-                machine.run("hset h \(name) \(index * 7919 % 1000)")
-                machine.run("sadd s \(name)")
-                machine.run("zadd z \(random.index(below: 40)) \(name)")
+                machine.call("hset h \(name) \(index * 7919 % 1000)")
+                machine.call("sadd s \(name)")
+                machine.call("zadd z \(random.index(below: 40)) \(name)")
             }
             for key in ["h", "s", "z"] {
                 let payload = dump(machine, key)
                 #expect(restore(machine, "r", payload, ["0", "REPLACE"]) == "+OK\r\n", "round \(round)")
                 #expect(dump(machine, "r") == payload)
                 let change = key == "h" ? "hset r new 1" : key == "s" ? "sadd r new" : "zadd r 5 new"
-                #expect(machine.run(change) == ":1\r\n")
+                #expect(machine.call(change) == ":1\r\n")
                 #expect(dump(machine, key) == payload)
             }
             for keyspace in machine.machine.execution.keyspaces { keyspace.checkInvariants() }

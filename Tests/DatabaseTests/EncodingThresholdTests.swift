@@ -31,11 +31,11 @@ import Testing
 
     private static func look(_ type: ValueType, _ size: Int) throws -> Look {
         // From version 4 on, the state header holds the memory budget, whose length also changes with the size.
-        let subject = TestMachine(version: .third)
+        let subject = LogDriver(version: .third)
         // Incompressible bytes, so that the dump stores the element at its own length.
         var random = RandomGenerator(seed: UInt64(size))
         let element = (0..<size).map { UInt8(truncatingIfNeeded: random.next()) | ($0 == 0 ? 0x80 : 0) }
-        let reply = subject.run(bytes: commands(type, element))
+        let reply = subject.call(bytes: commands(type, element))
         #expect(reply.first != UInt8(ascii: "-"), "\(String(decoding: reply, as: UTF8.self))")
         let bytes = ByteBuffer()
         let record = try #require(subject.machine.openView())
@@ -89,10 +89,10 @@ import Testing
         let large = [1 << 20, 2_097_151 - 5, 1 << 21]
         for border in FormBoundaries(CollectionLimits()).bytes(of: type) + large {
             for size in [border, border + 1] {
-                let subject = TestMachine()
+                let subject = LogDriver()
                 let element = [UInt8](repeating: UInt8(ascii: "m"), count: size)
                 for words in [EncodingThresholdTests.commands(type, element), EncodingThresholdTests.commands(type, [0x61])] {
-                    #expect(subject.run(bytes: words).first != UInt8(ascii: "-"))
+                    #expect(subject.call(bytes: words).first != UInt8(ascii: "-"))
                     _ = try subject.machine.readBack()
                 }
             }
@@ -104,15 +104,15 @@ import Testing
         for command in [
             "XGROUP CREATE q g 0 MKSTREAM ENTRIESREAD 9223372036854775807", "XSETID q 0-0 ENTRIESADDED 9223372036854775807",
         ] {
-            let subject = TestMachine()
-            subject.run("XGROUP CREATE q g 0 MKSTREAM")
-            subject.run("XGROUP DESTROY q g")
-            #expect(subject.run(command) == "+OK\r\n")
-            subject.run("XGROUP CREATE q h 0")
-            subject.run("XADD q 1-1 f v")
-            for group in ["g", "h"] { subject.run("XREADGROUP GROUP \(group) c STREAMS q >") }
+            let subject = LogDriver()
+            subject.call("XGROUP CREATE q g 0 MKSTREAM")
+            subject.call("XGROUP DESTROY q g")
+            #expect(subject.call(command) == "+OK\r\n")
+            subject.call("XGROUP CREATE q h 0")
+            subject.call("XADD q 1-1 f v")
+            for group in ["g", "h"] { subject.call("XREADGROUP GROUP \(group) c STREAMS q >") }
             _ = try subject.machine.readBack()
-            #expect(subject.run("DUMP q").hasPrefix("$"))
+            #expect(subject.call("DUMP q").hasPrefix("$"))
         }
     }
 

@@ -161,10 +161,10 @@ import Testing
     ]
 
     @Test func repliesMatchLongDoubleArithmetic() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         for row in ExtendedFloatTests.rows {
-            machine.run(["SET", "f", row.value])
-            let reply = machine.run(["INCRBYFLOAT", "f", row.increment]).dropLast(1).split(separator: "\r\n").joined(
+            machine.call(["SET", "f", row.value])
+            let reply = machine.call(["INCRBYFLOAT", "f", row.increment]).dropLast(1).split(separator: "\r\n").joined(
                 separator: "|")
             #expect(reply.replacing("\r", with: "") == row.reply, "\(row.value) + \(row.increment)")
         }

@@ -13,12 +13,12 @@ import Testing
     @Test(arguments: 0..<8) func anErrorChangesNothing(part: Int) {
         var refused: Set<String> = []
         for number in 0..<4 {
-            let machine = TestMachine()
-            var digest = machine.run("DEBUG DIGEST")
+            let machine = LogDriver()
+            var digest = machine.call("DEBUG DIGEST")
             for step in CommandSequence(SequenceOptions(), number: 4 * part + number).steps
             where FailedCommandTests.isDataCommand(step) {
-                let reply = machine.run(bytes: step.words)
-                let now = machine.run("DEBUG DIGEST")
+                let reply = machine.call(bytes: step.words)
+                let now = machine.call("DEBUG DIGEST")
                 if reply.first == UInt8(ascii: "-") {
                     #expect(now == digest, "\(step.line): \(String(decoding: reply, as: UTF8.self))")
                     refused.insert(step.name)

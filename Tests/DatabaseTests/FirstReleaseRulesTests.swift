@@ -9,7 +9,7 @@ import Testing
 @Suite struct FirstReleaseRulesTests {
     /// A state machine whose writes are entries of one format.
     private final class Subject {
-        let machine: TestMachine = TestMachine(version: .first)
+        let machine: LogDriver = LogDriver(version: .first)
         private let format: UInt8
         private var number: UInt64 = 0
 
@@ -37,7 +37,7 @@ import Testing
 
         /// The DUMP payload of a key, without its footer.
         func dumpBody(_ key: String) -> [UInt8] {
-            let reply = machine.run(bytes: [Array("DUMP".utf8), Array(key.utf8)])
+            let reply = machine.call(bytes: [Array("DUMP".utf8), Array(key.utf8)])
             return Array(reply.drop { $0 != 0x0A }.dropFirst().dropLast(2 + DumpPayload.footerBytes))
         }
     }
@@ -57,8 +57,8 @@ import Testing
         #expect(subject.write(command) == "-ERR BLOCK is not supported yet\r\n")
         #expect(subject.machine.machine.execution.system.count == 0)
         subject.write("xadd s 1-1 job first")
-        #expect(subject.machine.run("xpending s g").hasPrefix("*4\r\n:0\r\n"))
-        #expect(subject.machine.run("xinfo consumers s g").contains("worker") == command.contains("worker"))
+        #expect(subject.machine.call("xpending s g").hasPrefix("*4\r\n:0\r\n"))
+        #expect(subject.machine.call("xinfo consumers s g").contains("worker") == command.contains("worker"))
     }
 
     @Test(
@@ -80,7 +80,7 @@ import Testing
 
     @Test(arguments: [2, 3] as [UInt8]) func aChangedThrottleKeepsItsDebtInOldEntries(format: UInt8) {
         let subject = Subject(format: format, ["cl.throttle limit 1 1 3600 2", "cl.throttle limit 5 5 1"])
-        subject.machine.advance(milliseconds: 10_000)
+        subject.machine.pass(milliseconds: 10_000)
         subject.machine.tick()
         #expect((subject.stored("limit") != nil) == (format == 2))
     }

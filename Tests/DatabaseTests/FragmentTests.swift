@@ -8,7 +8,7 @@ import Testing
 
 /// Large commands that go through the log in fragments.
 @Suite struct FragmentTests {
-    let machine = TestMachine()
+    let machine = LogDriver()
     let words: [[UInt8]] = [Array("SET".utf8), Array("key".utf8), Array((0..<300).map { UInt8(truncatingIfNeeded: $0) })]
 
     /// Splits a command into items, one per segment, numbered from `first`.
@@ -36,7 +36,7 @@ import Testing
 
     private func strlen(_ key: String) -> String {
         machine.database = 3
-        return machine.run("strlen \(key)")
+        return machine.call("strlen \(key)")
     }
 
     @Test(arguments: [1, 2, 7, 100, 311])
@@ -77,11 +77,11 @@ import Testing
         driver.execution.budget.workBytes = 400
         let first = pieces(words, of: 50, first: 1)
         let second = pieces(words, of: 50, first: 1, owner: 2, database: 4, kind: kind)
-        driver.wrapped.apply(driver.wrapped.payload([first[0], second[0], second[1]]))
+        driver.apply(driver.payload([first[0], second[0], second[1]]))
         #expect(driver.machine.fragments.memoryBytes < 400)
         try driver.reload()
         let output = ByteBuffer()
-        driver.wrapped.apply(driver.wrapped.payload(first + second), reply: ReplyWriter(output))
+        driver.apply(driver.payload(first + second), reply: ReplyWriter(output))
         #expect(output.view.text.hasPrefix("+OK\r\n" + error) && output.view.text.contains("was not executed"))
         #expect(driver.machine.keyCount(3) == 1 && driver.machine.keyCount(4) == 0 && driver.machine.fragments.memoryBytes == 0)
     }
@@ -90,8 +90,8 @@ import Testing
         let driver = LogDriver()
         let large = [Array("SET".utf8), Array("other".utf8), [UInt8](repeating: 1, count: 5_000)]
         driver.execution.budget.workBytes = 700
-        driver.wrapped.apply(driver.wrapped.payload([pieces(large, of: 50, first: 1, owner: 2)[0]]))
-        driver.wrapped.apply(driver.wrapped.payload(pieces(words, of: 50, first: 1, owner: 3)))
+        driver.apply(driver.payload([pieces(large, of: 50, first: 1, owner: 2)[0]]))
+        driver.apply(driver.payload(pieces(words, of: 50, first: 1, owner: 3)))
         #expect(driver.machine.keyCount(3) == 1)
         driver.tell(.nodeRemoved, 2)
         #expect(driver.machine.fragments.memoryBytes == 0)
@@ -101,7 +101,7 @@ import Testing
         let driver = LogDriver(version: .fifth)
         driver.execution.budget.workBytes = 400
         let (first, second) = (pieces(words, of: 50, first: 1), pieces(words, of: 50, first: 1, owner: 2, database: 4))
-        driver.wrapped.apply(driver.wrapped.payload([first[0]] + second))
+        driver.apply(driver.payload([first[0]] + second))
         #expect(driver.machine.keyCount(4) == 1)
     }
 
@@ -109,7 +109,7 @@ import Testing
         let before = machine.machine.digest()
         let segments = pieces(words, of: 50, first: 1)
         machine.apply(machine.payload(Array(segments.prefix(3))))
-        let other = TestMachine()
+        let other = LogDriver()
         var changed = segments
         changed[1][changed[1].count - 1] ^= 1
         other.apply(other.payload(Array(changed.prefix(3))))
@@ -157,7 +157,7 @@ import Testing
         let segments = pieces(words, of: 50, first: 1)
         // First fragment missing; middle fragment missing; too many bytes; last fragment too short.
         for broken in [Array(segments.dropFirst()), [segments[0]] + segments.dropFirst(2), [segments[0], segments.last ?? []]] {
-            let machine = TestMachine()
+            let machine = LogDriver()
             let renumbered = broken.enumerated().map { index, segment in
                 var segment = segment
                 segment.withUnsafeMutableBytes { $0.storeBytes(of: UInt64(index + 1), toByteOffset: 12, as: UInt64.self) }
@@ -171,7 +171,7 @@ import Testing
     @Test func corruptFragmentsNeverTrap() {
         var random = RandomGenerator(seed: 3)
         for _ in 0..<3000 {
-            let machine = TestMachine()
+            let machine = LogDriver()
             for segment in pieces(words, of: 40, first: 1) {
                 var segment = segment
                 // Corrupts only the items, because the log itself provides the numbers and counts.

@@ -8,9 +8,9 @@ import Testing
 
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct GeoCommandTests {
-    private func sicily() -> TestMachine {
-        let machine = TestMachine()
-        machine.run("geoadd s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania")
+    private func sicily() -> LogDriver {
+        let machine = LogDriver()
+        machine.call("geoadd s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania")
         return machine
     }
 
@@ -38,7 +38,7 @@ import Testing
 
     @Test func searchesFindMembersInsideTheArea() {
         let machine = sicily()
-        machine.run("geoadd s 12.758489 38.788135 edge1 17.241510 38.788135 edge2")
+        machine.call("geoadd s 12.758489 38.788135 edge1 17.241510 38.788135 edge2")
         expect(
             machine,
             [
@@ -117,12 +117,12 @@ import Testing
 
     /// Searching a cell and its neighbours must find the same members as a full scan.
     @Test func searchesMatchAFullScan() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         var random = RandomGenerator(seed: 8)
         func degrees(_ most: Double) -> Double { (Double(random.next() >> 11) * 0x1p-53 * 2 - 1) * most }
         for number in 0..<600 {
             let (longitude, latitude) = number % 3 == 0 ? (10 + degrees(3), 80 + degrees(5)) : (degrees(180), degrees(85))
-            machine.run(["geoadd", "g", "\(longitude)", "\(latitude)", "m\(number)"])
+            machine.call(["geoadd", "g", "\(longitude)", "\(latitude)", "m\(number)"])
         }
         guard case .value(let value) = machine.machine.execution.read(SortedSetValue.self, at: ByteView("g")) else {
             Issue.record("the key must exist")

@@ -8,7 +8,7 @@ import Testing
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct HashCommandTests {
     @Test func aFieldIsSetAndRead() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func numericFieldsAreIncremented() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test func resp3HasMapsAndPairs() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -115,7 +115,7 @@ import Testing
     }
 
     @Test func hscanReturnsMatchingFields() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [

@@ -9,7 +9,7 @@ import Testing
 @Suite struct HashFieldExpiryTests {
     @Test func fieldTTLsAreSetReadAndRemoved() {
         expect(
-            TestMachine(),
+            LogDriver(),
             [
                 ("hset h a 1 b 2 c 3", ":3"), ("hexpire h 100 fields 2 a nope", "*2|:1|:-2"),
                 ("httl h fields 3 a b nope", "*3|:100|:-1|:-2"),
@@ -33,7 +33,7 @@ import Testing
         let missing = "-ERR Mandatory argument FIELDS is missing or not at the right position"
         let mismatch = "-ERR The `numfields` parameter must match the number of arguments"
         expect(
-            TestMachine(),
+            LogDriver(),
             [
                 ("hset h a 1", ":1"), ("hexpire h 1 fields 1", "-ERR wrong number of arguments for 'hexpire' command"),
                 ("httl h fields 1", "-ERR wrong number of arguments for 'httl' command"),
@@ -60,14 +60,13 @@ import Testing
 
     /// With active expiry disabled, expired fields stay in memory but are invisible.
     @Test(arguments: [false, true]) func expiredFieldsAreInvisible(isLarge: Bool) {
-        let machine = TestMachine()
-        machine.run("debug set-active-expire 0")
-        if isLarge { machine.run("kv.set-parameter hash-max-listpack-entries 2") }
-        machine.run("hset h a 1 b 2 c 3 d 4 n 5")
-        machine.run("hpexpire h 10 fields 3 a b n")
-        machine.run("hpexpire h 1000 fields 1 c")
+        let machine = LogDriver()
+        machine.call("debug set-active-expire 0")
+        if isLarge { machine.call("kv.set-parameter hash-max-listpack-entries 2") }
+        machine.call("hset h a 1 b 2 c 3 d 4 n 5")
+        machine.call("hpexpire h 10 fields 3 a b n")
+        machine.call("hpexpire h 1000 fields 1 c")
         machine.advance(milliseconds: 10)
-        machine.tick()
         expect(
             machine,
             [
@@ -79,9 +78,8 @@ import Testing
                 ("hset h b 8 c 9", ":1"), ("httl h fields 2 b c", "*2|:-1|:-1"), ("hincrby h n 1", ":1"),
                 ("httl h fields 1 n", "*1|:-1"), ("hlen h", ":5"),
             ])
-        machine.run("hpexpire h 10 fields 4 a b c d")
+        machine.call("hpexpire h 10 fields 4 a b c d")
         machine.advance(milliseconds: 10)
-        machine.tick()
         expect(
             machine,
             [
@@ -93,12 +91,11 @@ import Testing
     }
 
     @Test func hashWithOnlyExpiredFieldsIsInvisible() {
-        let machine = TestMachine()
-        machine.run("debug set-active-expire 0")
-        machine.run("hset h a 1 b 2")
-        machine.run("hpexpire h 10 fields 2 a b")
+        let machine = LogDriver()
+        machine.call("debug set-active-expire 0")
+        machine.call("hset h a 1 b 2")
+        machine.call("hpexpire h 10 fields 2 a b")
         machine.advance(milliseconds: 10)
-        machine.tick()
         #expect(machine.machine.keyCount(0) == 1)
         expect(
             machine,
@@ -112,7 +109,7 @@ import Testing
 
     @Test func incrementKeepsAFieldTTLAndSetClearsIt() {
         expect(
-            TestMachine(),
+            LogDriver(),
             [
                 ("hset h n 1 f 1 s 1", ":3"), ("hexpire h 100 fields 3 n f s", "*3|:1|:1|:1"), ("hincrby h n 1", ":2"),
                 ("hincrbyfloat h f 0.5", "$3|1.5"), ("hset h s 2", ":0"), ("httl h fields 3 n f s", "*3|:100|:100|:-1"),
@@ -123,41 +120,39 @@ import Testing
     }
 
     @Test func activeExpiryRemovesFieldsAndThenTheKey() {
-        let machine = TestMachine()
-        machine.run("hset h a 1 b 2")
-        machine.run("hpexpire h 100 fields 1 a")
-        machine.run("hpexpire h 200 fields 1 b")
+        let machine = LogDriver()
+        machine.call("hset h a 1 b 2")
+        machine.call("hpexpire h 100 fields 1 a")
+        machine.call("hpexpire h 200 fields 1 b")
         #expect(machine.machine.nextExpiryTime == WallTime(microseconds: machine.now.microseconds + 100_000))
-        machine.advance(milliseconds: 5000)
+        machine.pass(milliseconds: 5000)
         // The reader's clock is ahead. The fields still exist.
-        #expect(machine.run("hpttl h fields 1 a") == "*1\r\n:1\r\n")
+        #expect(machine.call("hpttl h fields 1 a") == "*1\r\n:1\r\n")
         machine.now.microseconds -= 4_900_000
         machine.tick()
-        #expect(machine.run("hgetall h") == "*2\r\n$1\r\nb\r\n$1\r\n2\r\n")
+        #expect(machine.call("hgetall h") == "*2\r\n$1\r\nb\r\n$1\r\n2\r\n")
         #expect(machine.machine.execution.statistics.expiredFields == 1)
         machine.advance(milliseconds: 100)
-        machine.tick()
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
         machine.checkInvariants()
     }
 
     @Test func activeExpiryIsBoundedPerEntryAndContinues() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let fields = (0..<5000).map { "f\($0)" }
-        machine.run(["hset", "h"] + fields.flatMap { [$0, "v"] })
-        machine.run(["hpexpire", "h", "100", "fields", "5000"] + fields)
-        machine.run("hset h stays v")
+        machine.call(["hset", "h"] + fields.flatMap { [$0, "v"] })
+        machine.call(["hpexpire", "h", "100", "fields", "5000"] + fields)
+        machine.call("hset h stays v")
         machine.advance(milliseconds: 100)
-        machine.tick()
         #expect(machine.machine.hasExpiredKeys)
-        #expect(machine.run("hlen h") == ":1\r\n" && machine.run("hrandfield h") == "$5\r\nstays\r\n")
+        #expect(machine.call("hlen h") == ":1\r\n" && machine.call("hrandfield h") == "$5\r\nstays\r\n")
         var entries = 1
         while machine.machine.hasExpiredKeys {
             machine.tick()
             entries += 1
             machine.checkInvariants()
         }
-        #expect(entries == 5 && machine.run("hgetall h") == "*2\r\n$5\r\nstays\r\n$1\r\nv\r\n")
+        #expect(entries == 5 && machine.call("hgetall h") == "*2\r\n$5\r\nstays\r\n$1\r\nv\r\n")
     }
 
     /// Support for field TTLs adds no memory to a small hash that has none.
@@ -169,9 +164,9 @@ import Testing
     /// Runs many commands on a few keys. Two machines with different hash encodings stay equal, and the expiry index stays
     /// consistent.
     @Test func encodingsAgreeUnderRandomCommands() {
-        let small = TestMachine(seed: 5)
-        let large = TestMachine(seed: 5)
-        large.run("kv.set-parameter hash-max-listpack-entries 3")
+        let small = LogDriver(seed: 5)
+        let large = LogDriver(seed: 5)
+        large.call("kv.set-parameter hash-max-listpack-entries 3")
         var random = RandomGenerator(seed: 6)
         for step in 0..<6000 {
             let key = "h\(random.index(below: 6))"
@@ -192,11 +187,10 @@ import Testing
                 case 14: ["hmget", key] + fields
                 default: ["del", key]
                 }
-            #expect(small.run(words) == large.run(words), "\(words)")
+            #expect(small.call(words) == large.call(words), "\(words)")
             if random.index(below: 3) == 0 {
                 for machine in [small, large] {
                     machine.advance(milliseconds: 7)
-                    machine.tick()
                 }
             }
             if step % 500 == 0 {
@@ -206,7 +200,7 @@ import Testing
             }
         }
         for machine in [small, large] {
-            machine.run("flushall")
+            machine.call("flushall")
             machine.checkInvariants()
         }
     }

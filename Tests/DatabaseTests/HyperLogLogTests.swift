@@ -10,25 +10,25 @@ import Testing
     private static let invalid = "-WRONGTYPE Key is not a valid HyperLogLog string value."
     private static let damaged = "-INVALIDOBJ Corrupted HLL object detected"
 
-    private func add(_ machine: TestMachine, _ key: String, _ prefix: String, _ range: Range<Int>) {
+    private func add(_ machine: LogDriver, _ key: String, _ prefix: String, _ range: Range<Int>) {
         for start in stride(from: range.lowerBound, to: range.upperBound, by: 500) {
             let end = min(range.upperBound, start + 500)
-            machine.run(["pfadd", key] + (start..<end).map { "\(prefix)\($0)" })
+            machine.call(["pfadd", key] + (start..<end).map { "\(prefix)\($0)" })
         }
     }
 
-    private func bytes(_ machine: TestMachine, _ key: StaticString) -> [UInt8] {
+    private func bytes(_ machine: LogDriver, _ key: StaticString) -> [UInt8] {
         machine.machine.execution.peek(ByteView(key))?.bytes.array ?? []
     }
 
     @Test func pfselftestPasses() {
         expect(
-            TestMachine(), [("pfselftest", "+OK"), ("pfselftest x", "-ERR wrong number of arguments for 'pfselftest' command")])
+            LogDriver(), [("pfselftest", "+OK"), ("pfselftest x", "-ERR wrong number of arguments for 'pfselftest' command")])
     }
 
     @Test func bytesAndCountsMatchRedis() {
-        let machine = TestMachine()
-        machine.run("pfadd h")
+        let machine = LogDriver()
+        machine.call("pfadd h")
         var added = 0
         let rows: [(count: Int, bytes: Int, checksum: UInt32, estimate: Int)] = [
             (0, 18, 0x9C01_DFF1, 0), (1, 21, 0xE300_3A3B, 1), (10, 48, 0x5F8F_42E1, 10), (100, 285, 0x219D_5744, 99),
@@ -40,15 +40,15 @@ import Testing
             added = row.count
             let bytes = bytes(machine, "h")
             #expect(bytes.count == row.bytes && bytes.withView { CRC32C.checksum($0) } == row.checksum, "\(row.count)")
-            #expect(machine.run("pfcount h") == ":\(row.estimate)\r\n")
-            #expect(machine.run("pfcount h") == ":\(row.estimate)\r\n", "the cached count is the same")
-            #expect(machine.run("pfcount h nope h") == ":\(row.estimate)\r\n", "a union with itself is the same")
+            #expect(machine.call("pfcount h") == ":\(row.estimate)\r\n")
+            #expect(machine.call("pfcount h") == ":\(row.estimate)\r\n", "the cached count is the same")
+            #expect(machine.call("pfcount h nope h") == ":\(row.estimate)\r\n", "a union with itself is the same")
         }
-        #expect(machine.run("object encoding h") == "$3\r\nraw\r\n")
+        #expect(machine.call("object encoding h") == "$3\r\nraw\r\n")
     }
 
     @Test func pfmergeAndPfdebugMatchRedis() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         add(machine, "a", "a", 0..<300)
         add(machine, "b", "b", 0..<300)
         expect(machine, [("pfmerge c a b", "+OK"), ("pfcount a b", ":603"), ("pfcount c", ":603"), ("strlen c", ":1218")])
@@ -73,12 +73,12 @@ import Testing
                 ("ttl h", ":100"), ("pfmerge d", "+OK"), ("pfcount d", ":0"), ("pfadd e", ":1"), ("pfadd e", ":0"),
                 ("pfcount none", ":0"), ("pfcount none none2", ":0"), ("pfmerge f none", "+OK"), ("strlen f", ":18"),
             ])
-        #expect(machine.run("pfdebug getreg b").hasPrefix("*16384\r\n:0\r\n"))
-        #expect(machine.run("pfdebug encoding b") == "+dense\r\n")
+        #expect(machine.call("pfdebug getreg b").hasPrefix("*16384\r\n:0\r\n"))
+        #expect(machine.call("pfdebug encoding b") == "+dense\r\n")
     }
 
     @Test func nonHyperLogLogStringsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -94,26 +94,26 @@ import Testing
     }
 
     @Test func cachedCountIsTrusted() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         var bytes = HyperLogLog.empty()
         bytes[8] = 77
-        machine.run(bytes: [Array("set".utf8), Array("k".utf8), bytes])
-        #expect(machine.run("pfcount k") == ":77\r\n")
-        #expect(machine.run("pfadd k") == ":0\r\n" && machine.run("pfcount k") == ":77\r\n")
-        machine.run("pfadd k x")
-        #expect(machine.run("pfcount k") == ":1\r\n")
+        machine.call(bytes: [Array("set".utf8), Array("k".utf8), bytes])
+        #expect(machine.call("pfcount k") == ":77\r\n")
+        #expect(machine.call("pfadd k") == ":0\r\n" && machine.call("pfcount k") == ":77\r\n")
+        machine.call("pfadd k x")
+        #expect(machine.call("pfcount k") == ":1\r\n")
     }
 
     /// An error has no partial effect, whatever follows the header.
     @Test func corruptionIsDetectedAndChangesNothing() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let header = Array(HyperLogLog.empty()[..<15]) + [0x80]
         let bodies: [[UInt8]] = [[], [0x7F], [0x7F, 0xFE], [0x7F, 0xFF, 0x00], [0x00], [0xFF, 0x7F, 0xFF]]
         for body in bodies {
-            machine.run(bytes: [Array("set".utf8), Array("k".utf8), header + body])
+            machine.call(bytes: [Array("set".utf8), Array("k".utf8), header + body])
             expect(machine, [("pfcount k", Self.damaged), ("pfcount k k", Self.damaged), ("pfmerge d k", Self.damaged)])
             expect(machine, [("pfdebug todense k", Self.damaged), ("exists d", ":0")])
-            machine.run(["pfadd", "k"] + (0..<60).map { "x\($0)" })
+            machine.call(["pfadd", "k"] + (0..<60).map { "x\($0)" })
             let now = machine.machine.execution.peek(ByteView("k"))?.bytes.array
             if body == [0x7F, 0xFE] || body == [0x7F, 0xFF, 0x00] || body == [0xFF, 0x7F, 0xFF] { continue }
             #expect(now == header + body)
@@ -123,7 +123,7 @@ import Testing
     /// Arbitrary bytes cause no out-of-bounds access (views check every access), and an update doesn't change a value's validity.
     @Test func arbitraryBytesAreHandledSafely() {
         var random = RandomGenerator(seed: 11)
-        let machine = TestMachine()
+        let machine = LogDriver()
         var seed = HyperLogLog.empty()
         for _ in 0..<300 {
             _ = HyperLogLog.raise(
@@ -140,15 +140,15 @@ import Testing
                 }
             }
             let isWhole = bytes.withView { HyperLogLog.count($0) } != nil
-            machine.run(bytes: [Array("set".utf8), Array("k".utf8), bytes])
-            let added = machine.run(["pfadd", "k"] + (0..<5).map { "\(round):\($0)" })
-            machine.run("pfcount k")
-            machine.run("pfcount k k")
-            machine.run("pfdebug decode k")
-            let merged = machine.run("pfmerge d k")
+            machine.call(bytes: [Array("set".utf8), Array("k".utf8), bytes])
+            let added = machine.call(["pfadd", "k"] + (0..<5).map { "\(round):\($0)" })
+            machine.call("pfcount k")
+            machine.call("pfcount k k")
+            machine.call("pfdebug decode k")
+            let merged = machine.call("pfmerge d k")
             #expect((merged == "+OK\r\n") == isWhole, "PFADD doesn't change whether the value is valid")
             if isWhole { #expect(added.hasPrefix(":")) }
-            machine.run("del d")
+            machine.call("del d")
         }
     }
 

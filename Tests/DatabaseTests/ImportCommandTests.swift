@@ -7,101 +7,101 @@ import Testing
 @testable import TestSupport
 
 @Suite struct ImportCommandTests {
-    private let machine: TestMachine = TestMachine()
+    private let machine: LogDriver = LogDriver()
 
-    private func apply(_ batch: Int, _ commands: String..., importer: Int = 7, on other: TestMachine? = nil) -> String {
+    private func apply(_ batch: Int, _ commands: String..., importer: Int = 7, on other: LogDriver? = nil) -> String {
         let buffer: ByteBuffer = ByteBuffer()
         for command in commands { CommandWriter(buffer).command(command.split(separator: " ").map(String.init)) }
-        return (other ?? machine).run(["kv.import", "apply", "\(importer)", "\(batch)", "p\(batch)", buffer.view.text])
+        return (other ?? machine).call(["kv.import", "apply", "\(importer)", "\(batch)", "p\(batch)", buffer.view.text])
     }
 
     @Test func aBatchIsAppliedOnceAndInOrder() {
-        #expect(machine.run("kv.import begin 7 0") == "$0\r\n\r\n")
+        #expect(machine.call("kv.import begin 7 0") == "$0\r\n\r\n")
         #expect(apply(1, "incr n", "select 3", "rpush list a") == "+OK\r\n")
         #expect(apply(1, "incr n", "select 3", "rpush list a") == "+OK\r\n")
         #expect(apply(3, "incr n").hasPrefix("-ERR batch 3 is out of order"))
-        #expect(machine.run("get n") == "$1\r\n1\r\n")
+        #expect(machine.call("get n") == "$1\r\n1\r\n")
         machine.database = 3
-        #expect(machine.run("llen list") == ":1\r\n")
+        #expect(machine.call("llen list") == ":1\r\n")
         #expect(apply(2, "incr n") == "+OK\r\n")
-        #expect(machine.run("exists n") == ":0\r\n", "a batch starts in database 0")
+        #expect(machine.call("exists n") == ":0\r\n", "a batch starts in database 0")
     }
 
     /// The source has executed the pops, so none may be refused for a reply that nobody reads.
     @Test func popsAreAppliedWhateverTheSizeOfTheirReplies() {
-        machine.run("kv.import begin 7 0")
-        for _ in 0..<10 { machine.run(["rpush", "queue", String(repeating: "-", count: 30_000)]) }
+        machine.call("kv.import begin 7 0")
+        for _ in 0..<10 { machine.call(["rpush", "queue", String(repeating: "-", count: 30_000)]) }
         machine.machine.execution.budget.workBytes = 40_000
         #expect(apply(1, "lpop queue", "lpop queue", "lpop queue", "rpop queue 6") == "+OK\r\n")
-        #expect(machine.run("llen queue") == ":1\r\n")
+        #expect(machine.call("llen queue") == ":1\r\n")
         #expect(apply(2, "incr queue").contains("WRONGTYPE"))
     }
 
     /// On their own, these commands continue in a later turn when the time slice is used up.
     @Test(arguments: [0, 1, 1_000]) func librariesLoadWhateverIsLeftOfTheTimeSlice(slice: Int) {
-        let source: TestMachine = TestMachine()
+        let source: LogDriver = LogDriver()
         func library(_ name: String) -> String {
             "#!lua name=\(name)\nredis.register_function('\(name)', function() return 1 end)"
         }
         let buffer: ByteBuffer = ByteBuffer()
         for name in ["a", "b"] {
             CommandWriter(buffer).command(["function", "load", library(name)])
-            source.run(["function", "load", library(name)])
+            source.call(["function", "load", library(name)])
         }
         CommandWriter(buffer).command(["set", "k", "v"])
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         machine.scriptSlice = slice
-        #expect(machine.run(["kv.import", "apply", "7", "1", "p", buffer.view.text]) == "+OK\r\n")
+        #expect(machine.call(["kv.import", "apply", "7", "1", "p", buffer.view.text]) == "+OK\r\n")
         machine.scriptSlice = .max
-        #expect(machine.run("function list") == source.run("function list") && machine.run("exists k") == ":1\r\n")
+        #expect(machine.call("function list") == source.call("function list") && machine.call("exists k") == ":1\r\n")
     }
 
     @Test func aSecondImporterGetsThePositionAndLocksOutTheFirst() {
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         #expect(apply(1, "incr n") == "+OK\r\n")
-        #expect(machine.run("kv.import begin 8 1") == "$2\r\np1\r\n")
+        #expect(machine.call("kv.import begin 8 1") == "$2\r\np1\r\n")
         let superseded: String = "-\(ImportState.supersededError)\r\n"
         #expect(apply(2, "incr n") == superseded)
-        #expect(machine.run("kv.import begin 7 0") == superseded)
-        #expect(machine.run("kv.import end 7 2") == superseded)
+        #expect(machine.call("kv.import begin 7 0") == superseded)
+        #expect(machine.call("kv.import end 7 2") == superseded)
         #expect(apply(1, "incr n", importer: 8) == "+OK\r\n")
-        #expect(machine.run("kv.import begin 8 1") == "$2\r\np1\r\n")
+        #expect(machine.call("kv.import begin 8 1") == "$2\r\np1\r\n")
         #expect(apply(1, "incr n", importer: 8) == "+OK\r\n")
-        #expect(machine.run("get n") == "$1\r\n2\r\n")
+        #expect(machine.call("get n") == "$1\r\n2\r\n")
     }
 
     @Test func nothingRestartsAnImportOnAClusterThatIsInUse() {
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         #expect(apply(1, "set a 1") == "+OK\r\n")
-        #expect(machine.run("kv.import end 7 3").hasPrefix("-ERR batch 3 is out of order"))
-        for _ in 0..<2 { #expect(machine.run("kv.import end 7 2") == "+OK\r\n") }
+        #expect(machine.call("kv.import end 7 3").hasPrefix("-ERR batch 3 is out of order"))
+        for _ in 0..<2 { #expect(machine.call("kv.import end 7 2") == "+OK\r\n") }
         let inactive: String = "-\(ImportState.inactiveError)\r\n"
         #expect(apply(3, "flushall") == inactive)
-        #expect(machine.run("kv.import begin 7 0") == inactive)
-        #expect(machine.run("kv.import begin 8 1").hasPrefix("-ERR the cluster has keys"))
-        machine.run("flushall")
-        #expect(machine.run("kv.import begin 8 1") == "$0\r\n\r\n")
+        #expect(machine.call("kv.import begin 7 0") == inactive)
+        #expect(machine.call("kv.import begin 8 1").hasPrefix("-ERR the cluster has keys"))
+        machine.call("flushall")
+        #expect(machine.call("kv.import begin 8 1") == "$0\r\n\r\n")
     }
 
     @Test(arguments: ["lpush a x", "json.set a $ 1", "select 16", "eval return(1) 0", "acl setuser u", "kv.import end", "get a"])
     func aFailureStopsTheImportAndDropsThePosition(command: String) {
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         let error: String = apply(1, "set a 1", command, "set b 1")
         #expect(error.hasPrefix("-ERR the import failed at \"\(command.prefix { $0 != " " })\""))
-        #expect(apply(1, "set b 1") == error && apply(2, "set b 1") == error && machine.run("kv.import end 7 2") == error)
-        #expect(machine.run("exists b") == ":0\r\n")
-        #expect(machine.run("kv.import status").contains("failed"))
-        #expect(machine.run("kv.import begin 8 1") == "$0\r\n\r\n")
+        #expect(apply(1, "set b 1") == error && apply(2, "set b 1") == error && machine.call("kv.import end 7 2") == error)
+        #expect(machine.call("exists b") == ":0\r\n")
+        #expect(machine.call("kv.import status").contains("failed"))
+        #expect(machine.call("kv.import begin 8 1") == "$0\r\n\r\n")
     }
 
     @Test(arguments: ["set a 1\r\n", "*2\r\n$3\r\ndel\r\n", "*0\r\n"])
     func malformedCommandsFail(commands: String) {
-        machine.run("kv.import begin 7 0")
-        #expect(machine.run(["kv.import", "apply", "7", "1", "", commands]).hasSuffix("at a malformed command\r\n"))
+        machine.call("kv.import begin 7 0")
+        #expect(machine.call(["kv.import", "apply", "7", "1", "", commands]).hasSuffix("at a malformed command\r\n"))
     }
 
     @Test func nothingExpiresUntilTheImportEnds() {
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         let soon: Int64 = machine.now.milliseconds + 10
         #expect(
             apply(
@@ -109,28 +109,27 @@ import Testing
                 "hset h f 1 g 1 kept 1",
                 "hpexpireat h 5 fields 1 f", "hsetex h pxat 5 fields 1 g 2") == "+OK\r\n")
         machine.advance(milliseconds: 1000)
-        machine.tick()
         #expect(machine.machine.nextExpiryTime == nil)
-        #expect(machine.run("dbsize") == ":4\r\n" && machine.run("hlen h") == ":3\r\n")
+        #expect(machine.call("dbsize") == ":4\r\n" && machine.call("hlen h") == ":3\r\n")
         #expect(apply(2, "incr extended", "persist extended", "hincrby h f 1", "hpersist h fields 1 f") == "+OK\r\n")
-        #expect(machine.run("kv.import end") == "+OK\r\n")
-        #expect(machine.run("dbsize") == ":2\r\n" && machine.run("get extended") == "$1\r\n2\r\n")
-        #expect(machine.run("hmget h f g") == "*2\r\n$1\r\n2\r\n$-1\r\n")
+        #expect(machine.call("kv.import end") == "+OK\r\n")
+        #expect(machine.call("dbsize") == ":2\r\n" && machine.call("get extended") == "$1\r\n2\r\n")
+        #expect(machine.call("hmget h f g") == "*2\r\n$1\r\n2\r\n$-1\r\n")
     }
 
     @Test func aLoadedStateContinuesTheImport() throws {
-        machine.run("kv.import begin 7 0")
+        machine.call("kv.import begin 7 0")
         #expect(apply(1, "set late 1 pxat 5") == "+OK\r\n")
         let (view, state): (StateView, ByteBuffer) = (try #require(machine.machine.openView()), ByteBuffer())
         while !view.encode(into: state, budgetBytes: 10_000) {}
         var random: RandomGenerator = RandomGenerator(seed: 1)
-        let loaded: TestMachine = TestMachine(try StateViewRun.load(state.view, random: &random), like: machine)
+        let loaded: LogDriver = LogDriver(try StateViewRun.load(state.view, random: &random), like: machine)
         #expect(apply(1, "incr late", on: loaded) == "+OK\r\n" && apply(2, "incr late", on: loaded) == "+OK\r\n")
-        #expect(loaded.run("get late") == "$1\r\n2\r\n")
+        #expect(loaded.call("get late") == "$1\r\n2\r\n")
     }
 
     @Test func itNeedsClusterVersion5() {
-        let earlier: TestMachine = TestMachine(version: .fourth)
-        #expect(earlier.run("kv.import begin 7 0").hasPrefix("-ERR"))
+        let earlier: LogDriver = LogDriver(version: .fourth)
+        #expect(earlier.call("kv.import begin 7 0").hasPrefix("-ERR"))
     }
 }

@@ -151,40 +151,40 @@ import Testing
 
     /// In-place lookups work in every set encoding and don't open the value as an object.
     @Test(arguments: forms) func membersAreFoundWithoutOpeningTheSet(make: String) {
-        let machine = TestMachine()
-        machine.run(make)
-        let isBare = machine.run("object encoding k") != "$9\r\nhashtable\r\n"
+        let machine = LogDriver()
+        machine.call(make)
+        let isBare = machine.call("object encoding k") != "$9\r\nhashtable\r\n"
         let entry = Array("k".utf8).withView { machine.machine.execution.keyspaces[0].find($0) }
         #expect((entry?.barePage != nil) == isBare)
         for word in ["1", "2", "3", "03", "a", "b", "m7", "m200", "4"] {
-            let isMember = machine.run("smembers k").split(separator: "\r\n").contains(Substring(word))
+            let isMember = machine.call("smembers k").split(separator: "\r\n").contains(Substring(word))
             let reply = isMember ? ":1\r\n" : ":0\r\n"
-            #expect(machine.run("sismember k \(word)") == reply)
-            #expect(machine.run("smismember k \(word) nothing \(word)") == "*3\r\n\(reply):0\r\n\(reply)")
+            #expect(machine.call("sismember k \(word)") == reply)
+            #expect(machine.call("smismember k \(word) nothing \(word)") == "*3\r\n\(reply):0\r\n\(reply)")
         }
-        machine.run("expire k 10")
-        machine.advance(milliseconds: 10_001)
+        machine.call("expire k 10")
+        machine.pass(milliseconds: 10_001)
         // Expiry follows log time.
-        machine.run("set other v")
-        #expect(machine.run("sismember k 3") == ":0\r\n" && machine.run("smismember k 3 3") == "*2\r\n:0\r\n:0\r\n")
-        machine.run("set k v")
-        #expect(machine.run("sismember k v").hasPrefix("-WRONGTYPE") && machine.run("smismember k v").hasPrefix("-WRONGTYPE"))
-        #expect(machine.run("sadd k v").hasPrefix("-WRONGTYPE") && machine.run("srem k v").hasPrefix("-WRONGTYPE"))
-        #expect(machine.run("hdel k v").hasPrefix("-WRONGTYPE") && machine.run("rpushx k v").hasPrefix("-WRONGTYPE"))
-        #expect(machine.run("lrem k 1 v").hasPrefix("-WRONGTYPE") && machine.run("get k") == "$1\r\nv\r\n")
+        machine.call("set other v")
+        #expect(machine.call("sismember k 3") == ":0\r\n" && machine.call("smismember k 3 3") == "*2\r\n:0\r\n:0\r\n")
+        machine.call("set k v")
+        #expect(machine.call("sismember k v").hasPrefix("-WRONGTYPE") && machine.call("smismember k v").hasPrefix("-WRONGTYPE"))
+        #expect(machine.call("sadd k v").hasPrefix("-WRONGTYPE") && machine.call("srem k v").hasPrefix("-WRONGTYPE"))
+        #expect(machine.call("hdel k v").hasPrefix("-WRONGTYPE") && machine.call("rpushx k v").hasPrefix("-WRONGTYPE"))
+        #expect(machine.call("lrem k 1 v").hasPrefix("-WRONGTYPE") && machine.call("get k") == "$1\r\nv\r\n")
     }
 
     /// SDIFF doesn't build a result set and SDIFFSTORE does. Compares them across all encodings and sizes.
     @Test(arguments: [UInt64(1), 2, 3]) func sdiffAgreesWithSdiffstore(seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         for _ in 0..<60 {
-            let machine = TestMachine()
+            let machine = LogDriver()
             var sets: [Set<String>] = []
             for key in 0..<4 {
                 var members: Set<String> = []
                 let (range, isText) = (1 + random.index(below: random.chance(1, in: 2) ? 20 : 900), random.chance(1, in: 2))
                 for _ in 0..<random.index(below: range) { members.insert((isText ? "m" : "") + "\(random.index(below: range))") }
-                if !members.isEmpty { machine.run(["sadd", "k\(key)"] + members.sorted()) }
+                if !members.isEmpty { machine.call(["sadd", "k\(key)"] + members.sorted()) }
                 sets.append(members)
             }
             for words in ["0 1", "1 0", "0 1 2 3", "3 2 1 0", "2", "1 1", "2 3 2", "0 9 1", "9 0"] {
@@ -193,8 +193,8 @@ import Testing
                 for number in numbers.dropFirst() where number < 4 { expected.subtract(sets[number]) }
                 let keys = numbers.map { "k\($0)" }
                 for reply in [
-                    machine.run(["sdiff"] + keys),
-                    machine.run(["sdiffstore", "d"] + keys).isEmpty ? "" : machine.run("smembers d"),
+                    machine.call(["sdiff"] + keys),
+                    machine.call(["sdiffstore", "d"] + keys).isEmpty ? "" : machine.call("smembers d"),
                 ] {
                     let lines = reply.split(separator: "\r\n")
                     #expect(lines.first == "*\(expected.count)")
@@ -210,19 +210,19 @@ import Testing
             ("sadd k a", "srem k a", "sadd k"), ("hset k a 1", "hdel k a", "hset k"), ("rpush k a", "lrem k 1 a", "rpush k"),
             ("rpush k a", "lrem k -1 a", "rpush k"), ("rpush k a a", "lrem k 0 a", "lpush k"), ("sadd k 5", "srem k 5", "sadd k"),
         ] {
-            let machine = TestMachine()
-            machine.run(make)
-            machine.run(large.split(separator: " ").map { $0 == "k" ? "big" : String($0) } + (0..<3_000).map { "x\($0)" })
+            let machine = LogDriver()
+            machine.call(make)
+            machine.call(large.split(separator: " ").map { $0 == "k" ? "big" : String($0) } + (0..<3_000).map { "x\($0)" })
             let twin = StateViewRun.twin(of: machine)
             let record = try #require(machine.machine.openView())
-            machine.run(take)
-            #expect(machine.run("exists k") == ":0\r\n", "\(take)")
+            machine.call(take)
+            #expect(machine.call("exists k") == ":0\r\n", "\(take)")
             for number in 0..<40 {
-                machine.run(take.replacing(" k ", with: " big ").replacing(" a", with: " x\(number * 2)"))
-                machine.run("\(large.replacing(" k", with: " big")) y\(number) z\(number)")
+                machine.call(take.replacing(" k ", with: " big ").replacing(" a", with: " x\(number * 2)"))
+                machine.call("\(large.replacing(" k", with: " big")) y\(number) z\(number)")
             }
-            machine.run(make)
-            machine.run(take)
+            machine.call(make)
+            machine.call(take)
             let output = ByteBuffer()
             while !record.encode(into: output, budgetBytes: 1_000) {}
             let loaded = try EncodedState.load(output.view.array).get()

@@ -8,7 +8,7 @@ import Testing
 // The replies in these tables are those of redis-server 7.0.15.
 @Suite struct KeyCommandTests {
     @Test func keysAreDeletedAndCounted() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func keysAreRenamed() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func keysAreCopied() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test func keysAreMoved() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test func databasesAreSwappedAndFlushed() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -116,7 +116,7 @@ import Testing
     }
 
     @Test func patternsSelectKeys() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -133,7 +133,7 @@ import Testing
     }
 
     @Test func errorsNameTheCommand() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test func expireHonoursItsConditions() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -202,17 +202,17 @@ import Testing
     }
 
     @Test func inspectingAKeyDoesNotResetItsIdleTime() {
-        let machine = TestMachine()
-        machine.run("SET a 1")
-        machine.advance(milliseconds: 5000)
+        let machine = LogDriver()
+        machine.call("SET a 1")
+        machine.pass(milliseconds: 5000)
         for command in ["EXISTS a", "TYPE a", "TTL a", "PTTL a", "EXPIRETIME a", "PEXPIRETIME a", "OBJECT ENCODING a"] {
-            machine.run(command)
-            #expect(machine.run("OBJECT IDLETIME a") == ":5\r\n", "\(command)")
+            machine.call(command)
+            #expect(machine.call("OBJECT IDLETIME a") == ":5\r\n", "\(command)")
         }
         for command in ["GET a", "TOUCH a"] {
-            machine.run(command)
-            #expect(machine.run("OBJECT IDLETIME a") == ":0\r\n", "\(command)")
-            machine.advance(milliseconds: 5000)
+            machine.call(command)
+            #expect(machine.call("OBJECT IDLETIME a") == ":0\r\n", "\(command)")
+            machine.pass(milliseconds: 5000)
         }
     }
 }

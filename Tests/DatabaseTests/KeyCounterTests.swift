@@ -10,7 +10,7 @@ import Testing
     func overwritingAnExpiredKeyCountsAsItsExpiry(command: String) {
         for (elapsed, expired) in [(Int64(9), UInt64(0)), (10, 1)] {
             let driver: LogDriver = LogDriver("set k v px 10", "set s v", "sadd t a")
-            driver.wrapped.advance(milliseconds: elapsed)
+            driver.pass(milliseconds: elapsed)
             driver.run(command)
             #expect(driver.execution.statistics.expiredKeys == expired)
         }

@@ -29,13 +29,13 @@ import Testing
     }
 
     @Test func keysInASlotAreCountedAndListed() {
-        let clients = TestMachine()
-        clients.run("mset {a}1 x {a}2 x {b}1 x")
-        #expect(clients.run("cluster countkeysinslot 15495") == ":2\r\n")
-        #expect(clients.run("cluster getkeysinslot 15495 1").hasPrefix("*1\r\n$4\r\n{a}"))
-        #expect(clients.run("cluster getkeysinslot 15495 0") == "*0\r\n")
-        #expect(clients.run("cluster countkeysinslot 0") == ":0\r\n")
-        for slot in ["-1", "16384"] { #expect(clients.run("cluster countkeysinslot \(slot)") == "-ERR Invalid slot\r\n") }
-        #expect(clients.run("cluster getkeysinslot 1 -1") == "-ERR Invalid number of keys\r\n")
+        let clients = LogDriver()
+        clients.call("mset {a}1 x {a}2 x {b}1 x")
+        #expect(clients.call("cluster countkeysinslot 15495") == ":2\r\n")
+        #expect(clients.call("cluster getkeysinslot 15495 1").hasPrefix("*1\r\n$4\r\n{a}"))
+        #expect(clients.call("cluster getkeysinslot 15495 0") == "*0\r\n")
+        #expect(clients.call("cluster countkeysinslot 0") == ":0\r\n")
+        for slot in ["-1", "16384"] { #expect(clients.call("cluster countkeysinslot \(slot)") == "-ERR Invalid slot\r\n") }
+        #expect(clients.call("cluster getkeysinslot 1 -1") == "-ERR Invalid number of keys\r\n")
     }
 }

@@ -144,7 +144,7 @@ import Testing
         for number in 0..<1024 { set(number, .at(1)) }
         same(driver.machine.nextExpiryTime, nil)
         set(1024, .at(1))
-        same(driver.machine.nextExpiryTime?.milliseconds, driver.wrapped.now.milliseconds + 100)
+        same(driver.machine.nextExpiryTime?.milliseconds, driver.now.milliseconds + 100)
     }
 
     @Test func freeingChargesEachSubtableAndKeyToTheBudget() {

@@ -9,18 +9,17 @@ import Testing
 @Suite struct KeyspaceEventTests {
     /// A machine with one client that subscribes to all events.
     private struct Listener {
-        let machine = TestMachine()
+        let machine = LogDriver()
 
         init(_ kinds: String) {
-            machine.machine.execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
-            machine.run("PSUBSCRIBE __key*")
-            machine.run("KV.SET-PARAMETER notify-keyspace-events \(kinds)")
+            machine.call("PSUBSCRIBE __key*")
+            machine.call("KV.SET-PARAMETER notify-keyspace-events \(kinds)")
             machine.machine.execution.deliveries.removeAll()
         }
 
         /// Runs a command and returns its events: the channel without its prefix, and the message.
         func events(_ command: String) -> [String] {
-            machine.run(command)
+            machine.call(command)
             return taken()
         }
 
@@ -53,10 +52,10 @@ import Testing
         #expect(listener.events("SET a 1") == [])
         #expect(listener.events("RPUSH l 1") == ["space@0__:l rpush"])
         #expect(listener.events("RPOP l") == ["space@0__:l rpop"])
-        listener.machine.run("KV.SET-PARAMETER notify-keyspace-events En")
+        listener.machine.call("KV.SET-PARAMETER notify-keyspace-events En")
         #expect(listener.events("SET a 1") == [])
         #expect(listener.events("SET b 1") == ["event@0__:new b"])
-        listener.machine.run("KV.SET-PARAMETER notify-keyspace-events A")
+        listener.machine.call("KV.SET-PARAMETER notify-keyspace-events A")
         #expect(listener.events("SET c 1") == [])
     }
 
@@ -70,17 +69,17 @@ import Testing
 
     @Test func lazyAndActiveExpiryPublishOneEvent() {
         let listener = Listener("Ex$")
-        listener.machine.run("SET a 1 PX 10")
-        listener.machine.run("SET b 1 PX 10")
-        listener.machine.run("DEBUG SET-ACTIVE-EXPIRE 0")
+        listener.machine.call("SET a 1 PX 10")
+        listener.machine.call("SET b 1 PX 10")
+        listener.machine.call("DEBUG SET-ACTIVE-EXPIRE 0")
         _ = listener.taken()
-        listener.machine.advance(milliseconds: 20)
+        listener.machine.pass(milliseconds: 20)
         #expect(listener.events("SET a 2") == ["event@0__:expired a", "event@0__:set a"])
         #expect(listener.events("APPEND b 2") == ["event@0__:expired b", "event@0__:append b"])
-        listener.machine.run("DEBUG SET-ACTIVE-EXPIRE 1")
-        listener.machine.run("SET c 1 PX 10")
+        listener.machine.call("DEBUG SET-ACTIVE-EXPIRE 1")
+        listener.machine.call("SET c 1 PX 10")
         _ = listener.taken()
-        listener.machine.advance(milliseconds: 20)
+        listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
         #expect(listener.taken() == ["event@0__:expired c"])
     }
@@ -91,8 +90,8 @@ import Testing
     ])
     func anExpiredDestinationPublishesItsEvent(command: String) {
         let listener = Listener("Ex")
-        for setup in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1", "SADD s 1", "SET b 1 PX 10"] { listener.machine.run(setup) }
-        listener.machine.advance(milliseconds: 20)
+        for setup in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1", "SADD s 1", "SET b 1 PX 10"] { listener.machine.call(setup) }
+        listener.machine.pass(milliseconds: 20)
         #expect(listener.events(command) == ["event@0__:expired b"])
     }
 
@@ -100,11 +99,11 @@ import Testing
         let listener = Listener("Ehg")
         #expect(listener.events("HSET h a 1 b 2") == ["event@0__:hset h"])
         #expect(listener.events("HPEXPIRE h 10 FIELDS 1 a") == ["event@0__:hexpire h"])
-        listener.machine.advance(milliseconds: 20)
+        listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
         #expect(listener.taken() == ["event@0__:hexpired h"])
         #expect(listener.events("HPEXPIRE h 10 FIELDS 1 b") == ["event@0__:hexpire h"])
-        listener.machine.advance(milliseconds: 20)
+        listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
         #expect(listener.taken() == ["event@0__:hexpired h", "event@0__:del h"])
     }
@@ -133,14 +132,14 @@ import Testing
             #expect(kinds?.text == shown, "\(given)")
         }
         #expect(Array("Kq".utf8).withView { KeyspaceEventKinds($0) } == nil)
-        let machine = TestMachine()
-        #expect(machine.run("KV.SET-PARAMETER notify-keyspace-events Kq").hasPrefix("-ERR Invalid event class character"))
+        let machine = LogDriver()
+        #expect(machine.call("KV.SET-PARAMETER notify-keyspace-events Kq").hasPrefix("-ERR Invalid event class character"))
     }
 
     @Test func eventSettingSurvivesAReload() throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let before = machine.machine.digest()
-        machine.run("KV.SET-PARAMETER notify-keyspace-events KEA")
+        machine.call("KV.SET-PARAMETER notify-keyspace-events KEA")
         #expect(machine.machine.digest() != before)
         let record = try #require(machine.machine.openView())
         let bytes = ByteBuffer()

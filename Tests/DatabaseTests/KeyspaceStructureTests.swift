@@ -37,18 +37,18 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func keysWithAdjacentHashesAreFound(isReversed: Bool) {
-        let store = TestMachine()
+        let store = LogDriver()
         let keyspace = store.machine.execution.keyspaces[0]
         let hashed = (0..<20_000).map { number in (Array("\(number)".utf8).withView { keyspace.hashOf($0) }, number) }
         let keys = hashed.sorted { $0 < $1 }[5000..<5600].map(\.1)
-        for key in isReversed ? keys.reversed() : keys where key % 2 == 0 { store.run("set \(key) v") }
-        for key in keys.reversed() { #expect(store.run("del \(key)") == ":\(1 - key % 2)\r\n") }
+        for key in isReversed ? keys.reversed() : keys where key % 2 == 0 { store.call("set \(key) v") }
+        for key in keys.reversed() { #expect(store.call("del \(key)") == ":\(1 - key % 2)\r\n") }
     }
 
     @Test func expiryQueriesAgreeWithAScan() {
         let driver: LogDriver = LogDriver("debug set-active-expire 0")
         var (random, times) = (RandomGenerator(seed: 1), [Int: Int64]())
-        let start: Int64 = driver.wrapped.now.milliseconds
+        let start: Int64 = driver.now.milliseconds
         for step in 0..<400 {
             let key: Int = random.index(below: 150)
             times[key] = random.chance(1, in: 5) ? nil : start + 1 + Int64(random.index(below: 100))
@@ -69,7 +69,7 @@ import Testing
 
     @Test func theLeaderLearnsTheNextExpiryTime() {
         let driver: LogDriver = LogDriver()
-        let start: Int64 = driver.wrapped.now.milliseconds
+        let start: Int64 = driver.now.milliseconds
         func next() -> Int64? { driver.machine.nextExpiryTime.map { $0.milliseconds - start } }
         let rows: KeyValuePairs<String, Int64?> = [
             "hset h f 1 g 2": nil, "set a 1 px 900": 900, "hpexpire h 800 fields 1 f": 800, "pexpire a 700": 700,
@@ -173,7 +173,7 @@ import Testing
             let driver: LogDriver = LogDriver("set other 1")
             driver.run(["sadd", "k"] + (0..<count).map { "m\($0)" })
             // Removing the key in the middle of an entry shows the queue before the entry's end frees a part of it.
-            let payload: [UInt8] = driver.wrapped.payload([driver.wrapped.segment([(0, LogDriver.words(removal))], first: 3)])
+            let payload: [UInt8] = driver.payload([driver.segment([(0, LogDriver.words(removal))], first: 3)])
             payload.withView { view in
                 driver.machine.begin(payload: view, index: driver.machine.appliedIndex.next, term: Term(1))
                 while driver.machine.nextItem() { driver.machine.execute(reply: ReplyWriter(ByteBuffer(), discards: true)) }

@@ -8,7 +8,7 @@ import Testing
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct ListCommandTests {
     @Test func bothEndsPushAndPop() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test func innerElementsCanBeChanged() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -115,7 +115,7 @@ import Testing
     }
 
     @Test func lposFindsPositions() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -137,7 +137,7 @@ import Testing
     }
 
     @Test func elementsMoveBetweenLists() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -159,7 +159,7 @@ import Testing
     }
 
     @Test func resp3HasOneNull() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -174,7 +174,7 @@ import Testing
     }
 
     @Test func outOfRangeListpackSizesAreClamped() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [

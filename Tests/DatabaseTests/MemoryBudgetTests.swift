@@ -6,7 +6,7 @@ import Testing
 
 /// Commands whose memory use can't be estimated from their arguments.
 @Suite struct MemoryBudgetTests {
-    private let machine = TestMachine()
+    private let machine = LogDriver()
     private var execution: Execution { machine.machine.execution }
     private let long = String(repeating: "x", count: 1000)
 
@@ -14,35 +14,35 @@ import Testing
     func aScanReplyIsLimitedByTheWorkBytes(scan: String) {
         for index in 0..<200 {
             for command in ["SET \(index)\(long) 1", "SADD set \(index)\(long)", "HSET hash \(index)\(long) 1"] {
-                machine.run(command)
+                machine.call(command)
             }
-            machine.run("ZADD sorted 1 \(index)\(long)")
+            machine.call("ZADD sorted 1 \(index)\(long)")
         }
         execution.budget.workBytes = 100 << 10
-        #expect(machine.run("\(scan) COUNT 1000").hasPrefix("-OOM the reply is larger than the 100 KiB"))
-        #expect(machine.run("\(scan) COUNT 5").hasPrefix("*2\r\n"))
+        #expect(machine.call("\(scan) COUNT 1000").hasPrefix("-OOM the reply is larger than the 100 KiB"))
+        #expect(machine.call("\(scan) COUNT 5").hasPrefix("*2\r\n"))
     }
 
     @Test func pfaddIsChargedForADenseValue() {
-        machine.run(["PFADD", "visitors"] + (0..<100).map(String.init))
+        machine.call(["PFADD", "visitors"] + (0..<100).map(String.init))
         var (index, growth, charged) = (100, 0, 0)
         // One of these commands converts the sparse value to a dense one.
         while growth < 8000 && index < 20_000 {
             let before = (length: length("visitors"), charged: execution.budget.charged)
-            machine.run(["PFADD", "visitors"] + (index..<index + 20).map(String.init))
+            machine.call(["PFADD", "visitors"] + (index..<index + 20).map(String.init))
             (growth, charged) = (length("visitors") - before.length, execution.budget.charged - before.charged)
             index += 20
         }
         #expect(growth >= 8000 && charged >= growth)
     }
 
-    private func length(_ key: String) -> Int { Int(machine.run("STRLEN \(key)").dropFirst().dropLast()) ?? -1 }
+    private func length(_ key: String) -> Int { Int(machine.call("STRLEN \(key)").dropFirst().dropLast()) ?? -1 }
 
     @Test(arguments: [("'EXISTS', 'key'", 20_000), ("'PUBLISH', 'channel', ARGV[1]", 2000)])
     func callsOfOneScriptAreLimitedByTheWorkBytes(call: String, count: Int) {
         execution.budget.workBytes = 1 << 20
         func run(_ count: Int) -> String {
-            machine.run(["EVAL", "for i = 1, \(count) do redis.call(\(call)) end return 1", "0", long])
+            machine.call(["EVAL", "for i = 1, \(count) do redis.call(\(call)) end return 1", "0", long])
         }
         #expect(run(count).hasPrefix("-OOM the command needs about"))
         for _ in 0..<3 { #expect(run(count / 4) == ":1\r\n", "each script starts from zero") }
@@ -51,19 +51,18 @@ import Testing
     @Test(arguments: ["'XAUTOCLAIM', 's', 'g', 'new', 0, 0, 'COUNT', 2000", "'XCLAIM', 's', 'g', 'new', 0, unpack(ARGV)"])
     func aClaimIsExecutedEvenIfItsReplyDoesNotFit(call: String) {
         let ids = (1...1200).map { "\($0)-0" }
-        for id in ids { machine.run("XADD s \(id) field \(long)") }
-        machine.run("XGROUP CREATE s g 0")
-        machine.run("XREADGROUP GROUP g old STREAMS s >")
+        for id in ids { machine.call("XADD s \(id) field \(long)") }
+        machine.call("XGROUP CREATE s g 0")
+        machine.call("XREADGROUP GROUP g old STREAMS s >")
         execution.budget.workBytes = 1 << 20
-        let reply = machine.run(["EVAL", "return redis.pcall(\(call))", "0"] + ids)
+        let reply = machine.call(["EVAL", "return redis.pcall(\(call))", "0"] + ids)
         #expect(reply.hasPrefix("-OOM the reply is larger") && reply.contains("the command was executed"))
-        #expect(machine.run("XPENDING s g").hasSuffix("$3\r\nnew\r\n$4\r\n1200\r\n"))
+        #expect(machine.call("XPENDING s g").hasSuffix("$3\r\nnew\r\n$4\r\n1200\r\n"))
     }
 
     @Test func aScriptLogsAtMostAThousandLines() {
-        execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
         for _ in 0..<2 {
-            #expect(machine.run(["EVAL", "for i = 1, 5000 do redis.log(0, ARGV[1]) end return 1", "0", long]) == ":1\r\n")
+            #expect(machine.call(["EVAL", "for i = 1, 5000 do redis.log(0, ARGV[1]) end return 1", "0", long]) == ":1\r\n")
             #expect(execution.deliveries.list.count == 1001)
             #expect(execution.deliveries.bytes.view.text.hasSuffix("the rest is dropped)"))
             execution.deliveries.removeAll()
@@ -76,7 +75,7 @@ import Testing
         parameters.scripts.instructions = 1_000_000
         execution.setParameters(parameters)
         let source = "local t = {} for i = 1, ARGV[2] do t[i] = ARGV[1] end redis.log(0, unpack(t)) return 1"
-        #expect(machine.run(["EVAL", source, "0", long, "950"]) == ":1\r\n")
-        #expect(machine.run(["EVAL", source, "0", long, "1000"]).contains("instructions"))
+        #expect(machine.call(["EVAL", source, "0", long, "950"]) == ":1\r\n")
+        #expect(machine.call(["EVAL", source, "0", long, "1000"]).contains("instructions"))
     }
 }

@@ -7,7 +7,7 @@ import Testing
 
 /// Small collections are stored as bare pages, and are opened as objects for commands.
 @Suite struct OpenValuesTests {
-    private func entry(_ machine: TestMachine, _ key: String) -> StoredKey? {
+    private func entry(_ machine: LogDriver, _ key: String) -> StoredKey? {
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0) }
     }
 
@@ -22,9 +22,9 @@ import Testing
     /// A small collection is a bare page again after each command that creates, changes or reads it.
     @Test func smallCollectionsAreBarePagesBetweenCommands() {
         for row in OpenValuesTests.small {
-            let machine = TestMachine()
+            let machine = LogDriver()
             for command in [row.make, row.more, row.read, "object encoding k", "expire k 100", "persist k", "rename k k"] {
-                machine.run(command)
+                machine.call(command)
                 #expect(entry(machine, "k")?.barePage != nil, "\(command)")
                 machine.checkInvariants()
             }
@@ -37,10 +37,10 @@ import Testing
             ("rpush k", 3000), ("sadd k x", 200), ("sadd k", 600), ("zadd k", 400), ("hset k", 1200),
         ]
         for (command, words) in large {
-            let machine = TestMachine()
-            machine.run(command.split(separator: " ").map(String.init) + (0..<words).map(String.init))
+            let machine = LogDriver()
+            machine.call(command.split(separator: " ").map(String.init) + (0..<words).map(String.init))
             for next in ["exists k", "expire k 100", "persist k", "rename k other", "rename other k", "move k 0", "copy k c"] {
-                machine.run(next)
+                machine.call(next)
                 guard let entry = entry(machine, "k") ?? entry(machine, "other") else {
                     Issue.record("the key is gone after \(next)")
                     continue
@@ -48,7 +48,7 @@ import Testing
                 #expect(entry.barePage == nil && entry.collection.entry?.pointer == entry.pointer, "\(command), \(next)")
                 machine.checkInvariants()
             }
-            machine.run("del k c")
+            machine.call("del k c")
             machine.checkInvariants()
         }
     }
@@ -57,16 +57,16 @@ import Testing
     @Test func copiesAreIndependent() {
         for row in OpenValuesTests.small {
             for changed in ["k", "copy"] {
-                let machine = TestMachine()
-                machine.run(row.make)
-                let before = machine.run(row.read)
-                machine.run("copy k copy")
+                let machine = LogDriver()
+                machine.call(row.make)
+                let before = machine.call(row.read)
+                machine.call("copy k copy")
                 let shared = entry(machine, "k")?.barePage?.start == entry(machine, "copy")?.barePage?.start
                 #expect(shared)
-                machine.run(row.more.replacing(" k ", with: " \(changed) "))
+                machine.call(row.more.replacing(" k ", with: " \(changed) "))
                 let untouched = changed == "k" ? "copy" : "k"
-                #expect(machine.run(row.read.replacing(" k", with: " \(untouched)")) == before, "\(row.more)")
-                #expect(machine.run(row.read.replacing(" k", with: " \(changed)")) != before, "\(row.more)")
+                #expect(machine.call(row.read.replacing(" k", with: " \(untouched)")) == before, "\(row.more)")
+                #expect(machine.call(row.read.replacing(" k", with: " \(changed)")) != before, "\(row.more)")
                 machine.checkInvariants()
             }
         }
@@ -74,9 +74,9 @@ import Testing
 
     /// An object that is retained after its command is emptied and never reused.
     @Test func retainedObjectIsNotReused() {
-        let machine = TestMachine()
-        machine.run("hset a f v")
-        machine.run("hset b f w")
+        let machine = LogDriver()
+        machine.call("hset a f v")
+        machine.call("hset b f w")
         let keyspace = machine.machine.execution.keyspaces[0]
         guard let first = entry(machine, "a"), let second = entry(machine, "b") else { return }
         let held = keyspace.open(first)
@@ -91,15 +91,15 @@ import Testing
     /// Runs many commands on a few keys. A machine that uses the large encodings gives the same replies, and memory accounting
     /// returns to zero.
     @Test(arguments: [UInt64(1), 2, 3]) func encodingsAgreeUnderRandomCommands(seed: UInt64) {
-        let small = TestMachine(seed: 5)
-        let large = TestMachine(seed: 5)
+        let small = LogDriver(seed: 5)
+        let large = LogDriver(seed: 5)
         for name in ["hash-max-listpack-entries", "zset-max-listpack-entries", "list-max-listpack-size"] {
-            large.run("kv.set-parameter \(name) 3")
+            large.call("kv.set-parameter \(name) 3")
         }
         var random = RandomGenerator(seed: seed)
         for step in 0..<4000 {
             let words = OpenValuesTests.command(&random)
-            #expect(small.run(words) == large.run(words), "\(words)")
+            #expect(small.call(words) == large.call(words), "\(words)")
             if step % 400 == 0 {
                 small.checkInvariants()
                 large.checkInvariants()
@@ -109,8 +109,8 @@ import Testing
         for machine in [small, large] {
             for database in 0..<2 {
                 machine.database = database
-                for key in machine.run("keys *").split(separator: "\r\n") where !key.hasPrefix("$") && !key.hasPrefix("*") {
-                    machine.run(["del", String(key)])
+                for key in machine.call("keys *").split(separator: "\r\n") where !key.hasPrefix("$") && !key.hasPrefix("*") {
+                    machine.call(["del", String(key)])
                 }
             }
             machine.checkInvariants()

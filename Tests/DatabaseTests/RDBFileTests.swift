@@ -33,7 +33,7 @@ import Testing
 
     /// Reads a file and loads its keys into a machine, as an import does.
     @discardableResult
-    private func load(_ file: [UInt8], into machine: TestMachine, now: Int64 = .min) throws -> Rest {
+    private func load(_ file: [UInt8], into machine: LogDriver, now: Int64 = .min) throws -> Rest {
         var rest = Rest()
         try file.withView { view in
             var reader = try RDBFileReader(view)
@@ -55,7 +55,7 @@ import Testing
                     DumpPayload.appendFooter(to: payload, version: key.type.version)
                     let time = Array("\(key.attributes.expiryTime ?? 0)".utf8)
                     let words = [Array("RESTORE".utf8), key.name.array, time, payload.view.array, Array("ABSTTL".utf8)]
-                    let reply = String(decoding: machine.run(bytes: words), as: UTF8.self)
+                    let reply = String(decoding: machine.call(bytes: words), as: UTF8.self)
                     #expect(reply == "+OK\r\n", "\(key.name.text): \(reply)")
                 }
             }
@@ -81,19 +81,19 @@ import Testing
     @Test func knownRDBVersionsAreAccepted() throws {
         typealias Files = RDBFileTests
         for version in 1...17 {
-            let machine = TestMachine()
+            let machine = LogDriver()
             let digits = "\(version)"
             let head = "REDIS" + String(repeating: "0", count: 4 - digits.count) + digits
             // Before version 5 there is no checksum after the end marker.
             let file = Files.file(
                 head, [[254, 0], Files.string("k", "v")], sum: version < 5 ? [] : [UInt8](repeating: 0, count: 8))
             #expect(try load(file, into: machine) == Rest())
-            #expect(machine.run("GET k") == "$1\r\nv\r\n", "\(version)")
+            #expect(machine.call("GET k") == "$1\r\nv\r\n", "\(version)")
         }
         for head in ["VALKEY080", "VALKEY081"] {
-            let machine = TestMachine()
+            let machine = LogDriver()
             try load(Files.file(head, [Files.string("k", "v")]), into: machine)
-            #expect(machine.run("GET k") == "$1\r\nv\r\n", "\(head)")
+            #expect(machine.call("GET k") == "$1\r\nv\r\n", "\(head)")
         }
         for (head, version) in [("REDIS0000", 0), ("REDIS0018", 18), ("REDIS0080", 80), ("VALKEY011", 11), ("VALKEY082", 82)] {
             #expect(error(Files.file(head, [])) == .unsupportedVersion(version))
@@ -109,7 +109,7 @@ import Testing
     /// Redis 2.4: hashes as zipmaps, expiry times in seconds, no auxiliary fields and no checksum.
     @Test func filesOfOldServersAreRead() throws {
         typealias Files = RDBFileTests
-        let machine = TestMachine()
+        let machine = LogDriver()
         // Two pairs. The second value is followed by three unused bytes.
         let zipmap: [UInt8] = [2, 1, 0x66, 2, 0, 0x31, 0x32, 1, 0x67, 1, 3, 0x78, 0, 0, 0, 0xFF]
         // "a", 5, -300.
@@ -164,7 +164,7 @@ import Testing
                 [107, 3, 121, 0x40, 0xFF], Files.string("c", "3"), [243, 1, 0x6B, 0x6D, 0x65, 0x74, 2, 7, 0],
                 Files.string("d", "4"),
             ])
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(
             try load(redis + Array("*1\r\n".utf8), into: machine)
                 == Rest(
@@ -175,7 +175,7 @@ import Testing
         // The same opcode means a different record in a Valkey file.
         let valkey = Files.file(
             "VALKEY080", [[244, 1, 1, 0, 243] + Files.text("job") + [2, 0, 9, 20, 0x40, 0x80], Files.string("a", "1")])
-        #expect(try load(valkey, into: TestMachine()).slotImports == 1)
+        #expect(try load(valkey, into: LogDriver()).slotImports == 1)
         #expect(error(Files.file("VALKEY080", [[107, 3]])) == .unknownRecord(107, offset: 9))
         #expect(error(Files.file("REDIS0012", [[254, 0], [200]])) == .unknownRecord(200, offset: 11))
         #expect(error(Files.file("REDIS0009", [Files.key(6, "m", [1])])) == .unknownRecord(6, offset: 9))
@@ -251,7 +251,7 @@ import Testing
         let valkey = Files.file(
             "VALKEY080",
             [Files.key(22, "valkey", [2] + pair + Files.integer(expiryTime) + other + Files.integer(-1))])
-        let machine = TestMachine()
+        let machine = LogDriver()
         try load(redis, into: machine)
         try load(valkey, into: machine)
         for key in ["candidate", "packedcandidate", "large", "small", "valkey"] {
@@ -277,7 +277,7 @@ import Testing
                 [242, 5] + names, Files.key(30, "packed", [UInt8(packed.count)] + packed),
                 Files.key(32, "strings", [5, 0xC0, 8] + Files.text("y")), Files.string("k", "v"),
             ])
-        let machine = TestMachine()
+        let machine = LogDriver()
         try load(file, into: machine)
         expect(
             machine,
@@ -298,7 +298,7 @@ import Testing
             payload.append(body)
             DumpPayload.appendFooter(to: payload, version: 15)
             let words = ["RESTORE", "h", "0", "REPLACE"].map { Array($0.utf8) }
-            #expect(machine.run(bytes: Array(words[0...2]) + [payload.view.array, words[3]]) == Array("+OK\r\n".utf8))
+            #expect(machine.call(bytes: Array(words[0...2]) + [payload.view.array, words[3]]) == Array("+OK\r\n".utf8))
             expect(machine, [("HGETALL h", reply)])
         }
     }
@@ -319,7 +319,7 @@ import Testing
             (soonest + 1000, "*1|$1|b", "*1|$1|7"),
         ]
         for (now, small, large) in rows {
-            let machine = TestMachine()
+            let machine = LogDriver()
             try load(file, into: machine, now: now)
             expect(machine, [("SORT small ALPHA", small), ("SORT large ALPHA", large), ("GET k", "$1|v")])
         }
@@ -345,9 +345,9 @@ import Testing
             let bytes = UInt32(entries.count + 7)
             let packed = withUnsafeBytes(of: bytes.littleEndian) { Array($0) } + [2, 0] + entries + [0xFF]
             let length = [0x80] + withUnsafeBytes(of: bytes.bigEndian) { Array($0) }
-            let machine = TestMachine()
+            let machine = LogDriver()
             try load(Files.file("REDIS0014", [Files.key(18, "l", [1, 2] + length + packed)]), into: machine)
-            #expect(machine.run("LINDEX l 0") == "$16378\r\n" + String(repeating: "x", count: 16_378) + "\r\n")
+            #expect(machine.call("LINDEX l 0") == "$16378\r\n" + String(repeating: "x", count: 16_378) + "\r\n")
             expect(machine, [("LLEN l", ":2"), ("LINDEX l 1", "$4|tail")])
         }
     }
@@ -368,7 +368,7 @@ import Testing
     @Test func storedStreamLengthIsNotTrusted() throws {
         typealias Files = RDBFileTests
         for length: UInt8 in [0, 1, 2, 3, 60] {
-            let machine = TestMachine()
+            let machine = LogDriver()
             let old = Files.key(15, "old", Files.stream(length: length, added: []) + [0])
             let new = Files.key(19, "new", Files.stream(length: length, added: [1, 0, 0, 0, 2]) + [0])
             try load(Files.file("REDIS0010", [old, new]), into: machine)
@@ -396,7 +396,7 @@ import Testing
         let ann = [1] + Files.text("ann") + time + time + [1] + Files.id(1, 0)
         let sent: [UInt8] = [60, 50, 1] + Files.text("producer") + [1] + Files.text("first") + [1, 0, 9, 3]
         let both = [1] + Files.text("ann") + time + time + [2] + Files.id(1, 0) + Files.id(2, 0)
-        let machine = TestMachine()
+        let machine = LogDriver()
         let file = Files.file(
             "REDIS0014",
             [
@@ -418,7 +418,7 @@ import Testing
             payload.append([27] + head + pending + ann + released + sent)
             DumpPayload.appendFooter(to: payload, version: 14)
             let words = ["RESTORE", "bad", "0"].map { Array($0.utf8) } + [payload.view.array]
-            #expect(machine.run(bytes: words) == Array("-ERR Bad data format\r\n".utf8))
+            #expect(machine.call(bytes: words) == Array("-ERR Bad data format\r\n".utf8))
         }
     }
 

@@ -28,22 +28,22 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func rebuiltStreamKeepsAllVisibleState(isEmptied: Bool) throws {
-        let machine = TestMachine()
-        for number in 1...250 { machine.run("xadd s \(number)-5 name \(number) text value:\(number)") }
-        machine.run("xadd s 251-1 other long \"\" \"\"")
-        machine.run("xdel s 3-5 150-5 251-1")
-        machine.run("xtrim s maxlen 240")
-        machine.run("xgroup create s empty $")
-        machine.run("xgroup create s g 0")
-        machine.run("xgroup createconsumer s g idle")
-        machine.run("xreadgroup group g 12 count 50 streams s >")
-        machine.run("xreadgroup group g bob count 7 streams s >")
-        machine.run("xclaim s g bob 0 20-5 21-5 retrycount 9")
-        machine.run("xadd s 252-1 last one")
-        machine.run("xclaim s g bob 0 252-1 force")
-        machine.run("xdel s 30-5 252-1")
-        machine.run("xtrim s minid 15")
-        if isEmptied { machine.run("xtrim s maxlen 0") }
+        let machine = LogDriver()
+        for number in 1...250 { machine.call("xadd s \(number)-5 name \(number) text value:\(number)") }
+        machine.call("xadd s 251-1 other long \"\" \"\"")
+        machine.call("xdel s 3-5 150-5 251-1")
+        machine.call("xtrim s maxlen 240")
+        machine.call("xgroup create s empty $")
+        machine.call("xgroup create s g 0")
+        machine.call("xgroup createconsumer s g idle")
+        machine.call("xreadgroup group g 12 count 50 streams s >")
+        machine.call("xreadgroup group g bob count 7 streams s >")
+        machine.call("xclaim s g bob 0 20-5 21-5 retrycount 9")
+        machine.call("xadd s 252-1 last one")
+        machine.call("xclaim s g bob 0 252-1 force")
+        machine.call("xdel s 30-5 252-1")
+        machine.call("xtrim s minid 15")
+        if isEmptied { machine.call("xtrim s maxlen 0") }
         guard let stream = Array("s".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
             Issue.record("expected a stream")
             return
@@ -56,7 +56,7 @@ import Testing
         let commands = commands(buffer)
         #expect(commands.count == written)
         for command in commands {
-            let reply = String(decoding: machine.run(bytes: command), as: UTF8.self)
+            let reply = String(decoding: machine.call(bytes: command), as: UTF8.self)
             #expect(!reply.hasPrefix("-"), "\(reply)")
         }
         let asked = [
@@ -64,11 +64,11 @@ import Testing
             "xlen KEY",
         ]
         for command in asked {
-            let replies = ["s", "copy"].map { machine.run(command.replacing("KEY", with: $0)) }
+            let replies = ["s", "copy"].map { machine.call(command.replacing("KEY", with: $0)) }
             #expect(replies[0] == replies[1], "\(command)")
         }
         let facts = ["s", "copy"].map { key in
-            let lines = machine.run("xinfo stream \(key)").split(separator: "\r\n").map(String.init)
+            let lines = machine.call("xinfo stream \(key)").split(separator: "\r\n").map(String.init)
             return ["last-generated-id", "max-deleted-entry-id", "entries-added", "recorded-first-entry-id"].map { name in
                 lines.firstIndex(of: name).map { lines[$0 + 1] + lines[$0 + 2] } ?? name
             }
@@ -82,11 +82,11 @@ import Testing
         ("hset", "hlen KEY", 2),
     ])
     func largeCollectionsAreSplitIntoSeveralCommands(maker: String, question: String, each: Int) throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let words = (0..<20_000).flatMap {
             each == 1 ? ["e\($0)"] : maker == "zadd" ? ["\($0)", "m\($0)"] : ["f\($0)", "v\($0)"]
         }
-        machine.run([maker, "k"] + words)
+        machine.call([maker, "k"] + words)
         guard let value = Array("k".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
             Issue.record("expected a value")
             return
@@ -95,8 +95,8 @@ import Testing
         Array("copy".utf8).withView { RDBRebuild.write(.collection(value), key: $0, to: CommandWriter(buffer)) {} }
         let commands = commands(buffer)
         #expect(commands.count == 20_000 * each / 8192 + 1)
-        for command in commands { machine.run(bytes: command) }
-        #expect(machine.run("DEBUG DIGEST-VALUE k") == machine.run("DEBUG DIGEST-VALUE copy"))
-        #expect(machine.run(question.replacing("KEY", with: "k")) == machine.run(question.replacing("KEY", with: "copy")))
+        for command in commands { machine.call(bytes: command) }
+        #expect(machine.call("DEBUG DIGEST-VALUE k") == machine.call("DEBUG DIGEST-VALUE copy"))
+        #expect(machine.call(question.replacing("KEY", with: "k")) == machine.call(question.replacing("KEY", with: "copy")))
     }
 }

@@ -44,13 +44,15 @@ import Testing
     }
 
     /// A builder that is discarded half-way leaks nothing (the leak check of the test run would report it).
-    @Test func discardedBuilderFreesItsPages() {
-        for count in [0, 1, 5000] {
-            var builder = KeyedTreeBuilder(hasValues: true)
-            let long = [UInt8](repeating: 1, count: 400)
-            for index in 0..<count { long.withView { builder.append(UInt64(index), KeyedElement($0), value: $0) } }
-            builder.discard()
-        }
+    /// All entries share one blob, which has a single owner again only if every leaf was freed.
+    @Test(arguments: [1, 50_000]) func discardedBuilderFreesItsPages(count: Int) {
+        let blob: Page = [UInt8](repeating: 1, count: 400).withView(Page.blob)
+        defer { blob.release() }
+        var builder = KeyedTreeBuilder(hasValues: false)
+        for index in 0..<count { builder.append(UInt64(index), KeyedElement(blob.blobBytes, blob: blob)) }
+        #expect(!blob.isUnique)
+        builder.discard()
+        #expect(blob.isUnique)
     }
 
     @Test func positionsAreSortedByHash() {

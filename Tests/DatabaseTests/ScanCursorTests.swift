@@ -9,20 +9,20 @@ import Testing
     static let commands: [String] = ["SCAN", "HSCAN h", "SSCAN s", "ZSCAN z"]
 
     /// 600 keys, of which three are collections of 600 members.
-    private func filled(version: ClusterVersion) -> TestMachine {
-        let machine = TestMachine(version: version)
+    private func filled(version: ClusterVersion) -> LogDriver {
+        let machine = LogDriver(version: version)
         let script: String = """
             for i = 1, 600 do
                 if i > 3 then redis.call('set', 'm' .. i, 1) end
                 redis.call('hset', 'h', 'm' .. i, 1) redis.call('sadd', 's', 'm' .. i) redis.call('zadd', 'z', 1, 'm' .. i)
             end
             """
-        machine.run(["EVAL", script, "0"])
+        machine.call(["EVAL", script, "0"])
         return machine
     }
 
-    private func page(_ machine: TestMachine, _ command: String, _ cursor: String) -> (cursor: String, members: [Substring]) {
-        let lines: [Substring] = machine.run("\(command) \(cursor) COUNT 20").split(separator: "\r\n")
+    private func page(_ machine: LogDriver, _ command: String, _ cursor: String) -> (cursor: String, members: [Substring]) {
+        let lines: [Substring] = machine.call("\(command) \(cursor) COUNT 20").split(separator: "\r\n")
         return (String(lines[2]), lines.dropFirst(4).filter { $0.first?.isLetter == true })
     }
 
@@ -38,8 +38,8 @@ import Testing
             return seen
             """
         let words: [String] = ["EVAL", script, "0"] + command.split(separator: " ").map(String.init)
-        #expect(filled(version: .fourth).run(words).contains("invalid cursor"))
-        #expect(filled(version: .fifth).run(words) == (["SCAN", "SSCAN s"].contains(command) ? ":600\r\n" : ":1200\r\n"))
+        #expect(filled(version: .fourth).call(words).contains("invalid cursor"))
+        #expect(filled(version: .fifth).call(words) == (["SCAN", "SSCAN s"].contains(command) ? ":600\r\n" : ":1200\r\n"))
     }
 
     /// The version is raised at a cursor of 14 digits, or of 15.
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test func membersBetweenTwoAlignedPositionsShareAPage() throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let keyspace: Keyspace = machine.machine.execution.keyspace
         // Finds two names whose hashes differ only below the alignment.
         var names: [UInt64: String] = [:]
@@ -72,13 +72,13 @@ import Testing
             if let other = names.updateValue(name, forKey: place) { pair = [other, name] }
         }
         try #require(pair.count == 2)
-        machine.run("KV.SET-PARAMETER set-max-listpack-entries 0")
-        for name in pair { machine.run(["SET", name, "v"]) }
+        machine.call("KV.SET-PARAMETER set-max-listpack-entries 0")
+        for name in pair { machine.call(["SET", name, "v"]) }
         func firstPage(_ command: String) -> Set<String> {
-            Set(machine.run("\(command) 0 COUNT 1").split(separator: "\r\n").filter { $0.first == "m" }.map(String.init))
+            Set(machine.call("\(command) 0 COUNT 1").split(separator: "\r\n").filter { $0.first == "m" }.map(String.init))
         }
         #expect(firstPage("SCAN") == Set(pair))
-        machine.run(["SADD", "s"] + pair)
-        #expect(machine.run("OBJECT ENCODING s").contains("hashtable") && firstPage("SSCAN s") == Set(pair))
+        machine.call(["SADD", "s"] + pair)
+        #expect(machine.call("OBJECT ENCODING s").contains("hashtable") && firstPage("SSCAN s") == Set(pair))
     }
 }

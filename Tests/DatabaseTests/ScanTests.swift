@@ -7,19 +7,19 @@ import Testing
 
 @Suite struct ScanTests {
     /// Runs one SCAN call, and returns the next cursor and the keys.
-    func step(_ machine: TestMachine, _ cursor: String, count: Int) -> (cursor: String, keys: [String]) {
-        let parts = machine.run(["SCAN", cursor, "COUNT", "\(count)"]).split(separator: "\r\n").map(String.init)
+    func step(_ machine: LogDriver, _ cursor: String, count: Int) -> (cursor: String, keys: [String]) {
+        let parts = machine.call(["SCAN", cursor, "COUNT", "\(count)"]).split(separator: "\r\n").map(String.init)
         return (parts[2], stride(from: 5, to: parts.count, by: 2).map { parts[$0] })
     }
 
     /// Redis's guarantee: a key that exists throughout the scan is returned, even if the table grows and shrinks.
     @Test(.long, arguments: [1, 2, 3, 4] as [UInt64])
     func everyKeyPresentThroughoutIsReturned(seed: UInt64) {
-        let machine = TestMachine(seed: seed)
+        let machine = LogDriver(seed: seed)
         var random = RandomGenerator(seed: seed)
         let lasting = (0..<700).map { "lasting:\($0)" }
-        for key in lasting { machine.run(["SET", key, "v"]) }
-        for number in 0..<3000 where seed % 2 == 0 { machine.run(["SET", "passing:\(number)", "v"]) }
+        for key in lasting { machine.call(["SET", key, "v"]) }
+        for number in 0..<3000 where seed % 2 == 0 { machine.call(["SET", "passing:\(number)", "v"]) }
         var seen: [String] = []
         var cursor = "0"
         var next = 0
@@ -29,9 +29,9 @@ import Testing
             cursor = following
             for _ in 0..<60 {
                 if seed % 2 == 0 {
-                    machine.run(["DEL", "passing:\(next)"])
+                    machine.call(["DEL", "passing:\(next)"])
                 } else {
-                    machine.run(["SET", "passing:\(next)", "v"])
+                    machine.call(["SET", "passing:\(next)", "v"])
                 }
                 next += 1
             }
@@ -44,15 +44,15 @@ import Testing
 
     /// A cursor means the same on a node whose table has another layout.
     @Test func cursorIsValidOnAnotherTableLayout() {
-        let small = TestMachine(seed: 3)
-        let large = TestMachine(seed: 3)
-        for number in 0..<20_000 { large.run(["SET", "passing:\(number)", "v"]) }
+        let small = LogDriver(seed: 3)
+        let large = LogDriver(seed: 3)
+        for number in 0..<20_000 { large.call(["SET", "passing:\(number)", "v"]) }
         for number in 0..<500 {
-            small.run(["SET", "key:\(number)", "v"])
-            large.run(["SET", "key:\(number)", "v"])
+            small.call(["SET", "key:\(number)", "v"])
+            large.call(["SET", "key:\(number)", "v"])
         }
-        for number in 300..<20_000 { large.run(["DEL", "passing:\(number)"]) }
-        for number in 0..<300 { small.run(["SET", "passing:\(number)", "v"]) }
+        for number in 300..<20_000 { large.call(["DEL", "passing:\(number)"]) }
+        for number in 0..<300 { small.call(["SET", "passing:\(number)", "v"]) }
         var seen: [String] = []
         var cursor = "0"
         var turn = 0
@@ -66,12 +66,12 @@ import Testing
             cursor = chosen.cursor
         } while cursor != "0"
         #expect(Set(seen).count == 800 && seen.count == 800)
-        #expect(small.run("KEYS *") == large.run("KEYS *"))
+        #expect(small.call("KEYS *") == large.call("KEYS *"))
     }
 
     @Test func cursorsFitADouble() {
-        let machine = TestMachine()
-        for number in 0..<1000 { machine.run(["SET", "key:\(number)", "v"]) }
+        let machine = LogDriver()
+        for number in 0..<1000 { machine.call(["SET", "key:\(number)", "v"]) }
         var cursor = "0"
         repeat {
             cursor = step(machine, cursor, count: 10).cursor
@@ -80,8 +80,8 @@ import Testing
     }
 
     @Test func optionsAndErrorsMatchRedis() {
-        let machine = TestMachine()
-        machine.run("MSET a 1 b 2 ab 3")
+        let machine = LogDriver()
+        machine.call("MSET a 1 b 2 ab 3")
         expect(
             machine,
             [
@@ -101,14 +101,14 @@ import Testing
     }
 
     @Test func randomKeyReachesAllAndSkipsExpired() {
-        let machine = TestMachine()
-        #expect(machine.run("RANDOMKEY") == "$-1\r\n")
-        machine.run("MSET a 1 b 2 c 3")
-        machine.run("SET gone x PXAT 1")
+        let machine = LogDriver()
+        #expect(machine.call("RANDOMKEY") == "$-1\r\n")
+        machine.call("MSET a 1 b 2 c 3")
+        machine.call("SET gone x PXAT 1")
         var seen: Set<String> = []
         for _ in 0..<200 {
-            seen.insert(machine.run("RANDOMKEY"))
-            machine.run("INCR a")
+            seen.insert(machine.call("RANDOMKEY"))
+            machine.call("INCR a")
         }
         #expect(seen == ["$1\r\na\r\n", "$1\r\nb\r\n", "$1\r\nc\r\n"])
     }

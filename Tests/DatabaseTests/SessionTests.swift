@@ -11,7 +11,7 @@ import Testing
     }
 
     @Test func onlyTheNextNumberIsExecuted() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         func apply(first: UInt64, count: Int) -> [UInt64] {
             machine.apply(machine.payload([machine.segment(increments(count), first: first, owner: 2)]))
         }
@@ -20,13 +20,13 @@ import Testing
         #expect(apply(first: 2, count: 4) == [4, 5], "only the new items after the duplicates are executed")
         #expect(apply(first: 7, count: 2) == [], "out of order: 6 is missing")
         #expect(apply(first: 6, count: 2) == [6, 7])
-        #expect(machine.run("GET n") == "$1\r\n7\r\n")
+        #expect(machine.call("GET n") == "$1\r\n7\r\n")
         #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 7)
         #expect(machine.machine.lastApplied(of: NodeID(3)) == nil)
     }
 
     @Test func newerIncarnationReplacesTheOlder() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         func apply(_ incarnation: UInt64, first: UInt64, count: Int) -> [UInt64] {
             machine.apply(
                 machine.payload([machine.segment(increments(count), first: first, owner: 2, incarnation: incarnation)]))
@@ -37,11 +37,11 @@ import Testing
         #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 0)
         #expect(apply(1, first: 3, count: 5) == [], "the older incarnation has ended")
         #expect(apply(3, first: 1, count: 2) == [1, 2])
-        #expect(machine.run("GET n") == "$1\r\n4\r\n")
+        #expect(machine.call("GET n") == "$1\r\n4\r\n")
     }
 
     @Test func batchesOfSeveralNodesShareAnEntry() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let payload = machine.payload([
             machine.segment(increments(2), first: 1, owner: 3), machine.segment([], first: 1, owner: 4),
             machine.segment(increments(1), first: 1, owner: 2), machine.segment(increments(2), first: 2, owner: 2),
@@ -51,23 +51,22 @@ import Testing
     }
 
     @Test func timeDoesNotGoBack() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.tick()
         let before = machine.machine.time
         machine.advance(milliseconds: -5000)
-        machine.tick()
         #expect(machine.machine.time == before)
     }
 
     @Test func emptyEntriesAdvanceTheAppliedIndex() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.machine.applyEmpty(index: LogIndex(1), term: Term(1))
         machine.tick()
         #expect(machine.machine.appliedIndex == LogIndex(2))
     }
 
     @Test func unknownCommandInTheLogRepliesWithAnError() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let output = ByteBuffer()
         let words: [[UInt8]] = [Array("NEWER".utf8), Array("x".utf8)]
         machine.apply(machine.payload([machine.segment([(0, words)], first: 1)]), reply: ReplyWriter(output))
@@ -77,7 +76,7 @@ import Testing
 
 @Suite struct CommandBatchTests {
     @Test func truncatedOrOverlongSegmentIsRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let items: [(database: Int, words: [[UInt8]])] = [
             (0, [Array("SET".utf8), Array("key".utf8), [UInt8](repeating: 7, count: 300)]), (15, [Array("PING".utf8)]),
         ]
@@ -88,7 +87,7 @@ import Testing
     }
 
     @Test func corruptSegmentsNeverTrap() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let segment = machine.segment([(3, [Array("SET".utf8), Array("key".utf8), Array("value".utf8)])], first: 1)
         var random = RandomGenerator(seed: 1)
         for _ in 0..<20_000 {

@@ -8,7 +8,7 @@ import Testing
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct SetCommandTests {
     @Test func membersAreAddedAndRemoved() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -82,7 +82,7 @@ import Testing
     }
 
     @Test func setsAreCombined() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -115,7 +115,7 @@ import Testing
     }
 
     @Test func resp3HasSets() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -136,7 +136,7 @@ import Testing
     }
 
     @Test func sscanReturnsMatchingMembers() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [

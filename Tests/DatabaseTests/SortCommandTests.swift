@@ -9,9 +9,9 @@ import Testing
 @Suite struct SortCommandTests {
     /// Without STORE nothing goes through the log: any node answers from its own state.
     @Test func commandsWithoutStoreAreReads() {
-        let machine = TestMachine()
-        machine.run("rpush l 2 1")
-        machine.run("geoadd g 13.3 38.1 a")
+        let machine = LogDriver()
+        machine.call("rpush l 2 1")
+        machine.call("geoadd g 13.3 38.1 a")
         let entries = machine.log.count
         expect(
             machine,
@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func sortsNumericallyAndAlphabetically() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test func sortByUsesOtherKeysAsWeights() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test func nosortKeepsTheOrder() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test func resultsAreStored() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -133,11 +133,11 @@ import Testing
     }
 
     @Test func numbersAreParsedAsInC() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         func sorted(_ elements: [String]) -> String {
-            machine.run(["DEL", "l"])
-            machine.run(["RPUSH", "l"] + elements)
-            return machine.run(["SORT", "l"])
+            machine.call(["DEL", "l"])
+            machine.call(["RPUSH", "l"] + elements)
+            return machine.call(["SORT", "l"])
         }
         #expect(sorted([" 2", "1", ""]) == "*3\r\n$0\r\n\r\n$1\r\n1\r\n$2\r\n 2\r\n")
         #expect(sorted(["inf", "-inf", "0x10", "1e1"]) == "*4\r\n$4\r\n-inf\r\n$3\r\n1e1\r\n$4\r\n0x10\r\n$3\r\ninf\r\n")
@@ -148,13 +148,13 @@ import Testing
     }
 
     @Test func largeListAndSetSortIdentically() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let elements = (0..<1000).map { String(($0 * 7919) % 1009) }
-        machine.run(["RPUSH", "l"] + elements)
-        machine.run(["SADD", "s"] + elements)
+        machine.call(["RPUSH", "l"] + elements)
+        machine.call(["SADD", "s"] + elements)
         let expected = elements.compactMap { Int($0) }.sorted().map { "$\(String($0).utf8.count)\r\n\($0)\r\n" }.joined()
-        #expect(machine.run("SORT l") == "*1000\r\n" + expected)
-        #expect(machine.run("SORT s") == "*1000\r\n" + expected)
-        #expect(machine.run("SORT_RO l LIMIT 999 1") == "*1\r\n" + "$4\r\n1008\r\n")
+        #expect(machine.call("SORT l") == "*1000\r\n" + expected)
+        #expect(machine.call("SORT s") == "*1000\r\n" + expected)
+        #expect(machine.call("SORT_RO l LIMIT 999 1") == "*1\r\n" + "$4\r\n1008\r\n")
     }
 }

@@ -8,7 +8,7 @@ import Testing
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct SortedSetCommandTests {
     @Test func membersHaveScores() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func zaddHonoursItsOptions() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test func rangesSelectByRankScoreAndLex() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -121,7 +121,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -183,7 +183,7 @@ import Testing
     }
 
     @Test func rangesAreRemovedAndPopped() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -210,7 +210,7 @@ import Testing
     }
 
     @Test func sortedSetsAreCombined() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -253,7 +253,7 @@ import Testing
     }
 
     @Test func resp3HasDoublesAndPairs() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -284,7 +284,7 @@ import Testing
     }
 
     @Test func scanReturnsMembersWithScores() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -298,12 +298,12 @@ import Testing
     /// For a range of a single member, ZREMRANGEBYLEX removes as many members as ZLEXCOUNT counts, whatever the scores.
     @Test func zremrangebylexAgreesWithZlexcountForOneMember() {
         for scores in [1, 2, 300] {
-            let machine = TestMachine()
-            for number in 0..<300 { machine.run("zadd z \(number * 7 % scores) m\(number)") }
+            let machine = LogDriver()
+            for number in 0..<300 { machine.call("zadd z \(number * 7 % scores) m\(number)") }
             for number in stride(from: 0, to: 320, by: 3) {
-                let counted = machine.run("zlexcount z [m\(number) [m\(number)")
-                #expect(machine.run("zremrangebylex z [m\(number) [m\(number)") == counted, "\(scores) scores, m\(number)")
-                if counted == ":1\r\n" { #expect(machine.run("zscore z m\(number)") == "$-1\r\n") }
+                let counted = machine.call("zlexcount z [m\(number) [m\(number)")
+                #expect(machine.call("zremrangebylex z [m\(number) [m\(number)") == counted, "\(scores) scores, m\(number)")
+                if counted == ":1\r\n" { #expect(machine.call("zscore z m\(number)") == "$-1\r\n") }
             }
             machine.checkInvariants()
         }

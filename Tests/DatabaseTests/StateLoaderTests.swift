@@ -7,8 +7,8 @@ import Testing
 
 struct StateLoaderTests {
     /// Encodes a small state with every type and encoding.
-    static func recorded() throws -> (bytes: [UInt8], machine: TestMachine) {
-        let machine = TestMachine(seed: 5)
+    static func recorded() throws -> (bytes: [UInt8], machine: LogDriver) {
+        let machine = LogDriver(seed: 5)
         for command in [
             "SET a 1", "SET b text PX 100000", "APPEND c raw", "RPUSH l a 1 b", "SADD i 1 2 70000", "SADD t a b",
             "ZADD z 1 a 2.5 b",
@@ -18,9 +18,9 @@ struct StateLoaderTests {
             "RPUSH chunks a b c", "SADD table a b c", "KV.SET-PARAMETER zset-max-listpack-entries 1 hash-max-listpack-entries 1",
             "ZADD ztable 1 a 2 b 3 c", "HSET htable a b c d", "HPEXPIRE htable 5000 FIELDS 1 a",
         ] {
-            machine.run(command)
+            machine.call(command)
         }
-        return (try encoded(machine.machine), machine)
+        return (try EncodedState.bytes(of: machine.machine), machine)
     }
 
     @Test func stateLoadsWithAnyChunkSize() throws {
@@ -33,8 +33,8 @@ struct StateLoaderTests {
     }
 
     @Test func anElementThatDoesNotFitIsVerifiedByItsBlocksAlone() throws {
-        let machine = TestMachine()
-        for key in ["a", "b"] { machine.run(["rpush", key, String(repeating: "x", count: 3 << 20)]) }
+        let machine = LogDriver()
+        for key in ["a", "b"] { machine.call(["rpush", key, String(repeating: "x", count: 3 << 20)]) }
         var bytes = try EncodedState.bytes(of: machine.machine)
         let small = MemoryAccount(limitBytes: 4 << 20)
         #expect(try EncodedState.load(bytes, piece: 100_000).get().digest() == machine.machine.digest())
@@ -151,8 +151,8 @@ struct StateLoaderTests {
                 for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
                 var commands = RandomCommands(seed: random.next())
                 commands.longEvery = 0
-                let driver = TestMachine(machine, like: TestMachine())
-                for _ in 0..<5 { driver.run(commands.next().words) }
+                let driver = LogDriver(machine, like: LogDriver())
+                for _ in 0..<5 { driver.call(commands.next().words) }
             }
         }
     }

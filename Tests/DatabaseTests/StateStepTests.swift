@@ -159,7 +159,7 @@ import Testing
         driver.execution.suspend()
         same(corrupts(), false)
         machine.dropSuspended()
-        driver.wrapped.payload([]).withView {
+        driver.payload([]).withView {
             machine.begin(payload: $0, index: LogIndex(2), term: Term(1))
             same(corrupts(), false)
             machine.end()

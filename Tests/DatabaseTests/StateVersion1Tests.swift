@@ -8,7 +8,7 @@ import Testing
 struct StateVersion1Tests {
     /// Rewrites an encoded state as version 1 wrote it: each list lacks the top `missing` nodes on the path to its first element.
     private static func version1(
-        _ bytes: [UInt8], of machine: TestMachine, _ lists: [(key: String, missing: Int)], blockBytes: Int
+        _ bytes: [UInt8], of machine: LogDriver, _ lists: [(key: String, missing: Int)], blockBytes: Int
     ) throws -> [UInt8] {
         var items: [UInt8] = []
         bytes.withView { view in
@@ -45,28 +45,28 @@ struct StateVersion1Tests {
     }
 
     /// A machine with lists of `shape` among keys of every other kind, in several databases.
-    private static func machine(_ shape: Shape, seed: UInt64) -> (machine: TestMachine, lists: [(key: String, missing: Int)]) {
+    private static func machine(_ shape: Shape, seed: UInt64) -> (machine: LogDriver, lists: [(key: String, missing: Int)]) {
         var random = RandomGenerator(seed: seed)
-        let machine = TestMachine(seed: seed)
+        let machine = LogDriver(seed: seed)
         var lists: [(key: String, missing: Int)] = []
         for number in 0..<3 {
             let key = "list-\(seed)-\(number)"
             machine.database = [0, 3, 9][random.index(below: 3)]
-            machine.run(["RPUSH", key, String(repeating: "L", count: 8200 + random.index(below: 9000))])
-            machine.run(["RPUSH", key] + shape.elements(&random))
-            if random.chance(1, in: 3) { machine.run(["LSET", key, "0", "\(random.index(below: 9000))"]) }
+            machine.call(["RPUSH", key, String(repeating: "L", count: 8200 + random.index(below: 9000))])
+            machine.call(["RPUSH", key] + shape.elements(&random))
+            if random.chance(1, in: 3) { machine.call(["LSET", key, "0", "\(random.index(below: 9000))"]) }
             // If the list's head was popped, its tree may have lost the nodes below the root.
             let missing = random.chance(1, in: 4) ? 1 : 9
-            if machine.run("OBJECT ENCODING \(key)").contains("quicklist") { lists.append((key, missing)) }
+            if machine.call("OBJECT ENCODING \(key)").contains("quicklist") { lists.append((key, missing)) }
             for other in 0..<random.index(below: 12) {
                 machine.database = [0, 2, 3, 5, 9, 14][random.index(below: 6)]
                 switch random.index(below: 6) {
-                case 0: machine.run(["SET", "s\(other)", "text", "PX", "\(1 + random.index(below: 9000))"])
-                case 1: machine.run(["RPUSH", "l\(other)"] + (0..<random.index(below: 300) + 1).map { "\($0)" })
-                case 2: machine.run("SADD t\(other) a b c \(other)")
-                case 3: machine.run("ZADD z\(other) 1 a 2 b 3.5 c")
-                case 4: machine.run("HSET h\(other) a 1 b 2")
-                default: machine.run("XADD x\(other) * field value")
+                case 0: machine.call(["SET", "s\(other)", "text", "PX", "\(1 + random.index(below: 9000))"])
+                case 1: machine.call(["RPUSH", "l\(other)"] + (0..<random.index(below: 300) + 1).map { "\($0)" })
+                case 2: machine.call("SADD t\(other) a b c \(other)")
+                case 3: machine.call("ZADD z\(other) 1 a 2 b 3.5 c")
+                case 4: machine.call("HSET h\(other) a 1 b 2")
+                default: machine.call("XADD x\(other) * field value")
                 }
             }
         }

@@ -28,30 +28,30 @@ struct StateViewTests {
     }
 
     /// A machine with one large value of each type: multi-level trees, and elements that are encoded in chunks.
-    static func large() -> TestMachine {
-        let machine = TestMachine(seed: 9)
-        machine.run("KV.SET-PARAMETER list-max-listpack-size 3 stream-node-max-entries 5")
+    static func large() -> LogDriver {
+        let machine = LogDriver(seed: 9)
+        machine.call("KV.SET-PARAMETER list-max-listpack-size 3 stream-node-max-entries 5")
         let long = String(repeating: "x", count: 150_000)
-        machine.run(["SET", "s", String(repeating: "s", count: 400_000)])
-        machine.run(["SET", "deadline", String(repeating: "d", count: 100_000), "PX", "1000000"])
+        machine.call(["SET", "s", String(repeating: "s", count: 400_000)])
+        machine.call(["SET", "deadline", String(repeating: "d", count: 100_000), "PX", "1000000"])
         for part in 0..<12 {
             let numbers = (0..<150).map { "\(part * 150 + $0)" }
-            machine.run(["RPUSH", "l"] + numbers)
-            machine.run(["SADD", "t"] + numbers.map { "member-\($0)" })
-            machine.run(["SADD", "i"] + numbers)
-            machine.run(["ZADD", "z"] + numbers.flatMap { [$0, "member-\($0)"] })
-            machine.run(["HSET", "h"] + numbers.flatMap { ["field-\($0)", "value-\($0)"] })
-            machine.run(["HPEXPIRE", "h", "90000", "FIELDS", "2", "field-\(part)", "field-\(part + 20)"])
-            for _ in 0..<20 { machine.run(["XADD", "x", "*", "f", "\(part)"]) }
+            machine.call(["RPUSH", "l"] + numbers)
+            machine.call(["SADD", "t"] + numbers.map { "member-\($0)" })
+            machine.call(["SADD", "i"] + numbers)
+            machine.call(["ZADD", "z"] + numbers.flatMap { [$0, "member-\($0)"] })
+            machine.call(["HSET", "h"] + numbers.flatMap { ["field-\($0)", "value-\($0)"] })
+            machine.call(["HPEXPIRE", "h", "90000", "FIELDS", "2", "field-\(part)", "field-\(part + 20)"])
+            for _ in 0..<20 { machine.call(["XADD", "x", "*", "f", "\(part)"]) }
         }
-        machine.run(["RPUSH", "l", long, "behind"])
-        machine.run(["SADD", "t", long])
-        machine.run(["ZADD", "z", "5", long])
-        machine.run(["HSET", "h", long, long])
-        machine.run(["XADD", "x", "*", long, long])
-        machine.run(["XGROUP", "CREATE", "x", "g", "0"])
-        for number in 0..<200 { machine.run(["XREADGROUP", "GROUP", "g", "c\(number)", "COUNT", "1", "STREAMS", "x", ">"]) }
-        machine.run(["KV.SET-PARAMETER", "list-max-listpack-size", "-2"])
+        machine.call(["RPUSH", "l", long, "behind"])
+        machine.call(["SADD", "t", long])
+        machine.call(["ZADD", "z", "5", long])
+        machine.call(["HSET", "h", long, long])
+        machine.call(["XADD", "x", "*", long, long])
+        machine.call(["XGROUP", "CREATE", "x", "g", "0"])
+        for number in 0..<200 { machine.call(["XREADGROUP", "GROUP", "g", "c\(number)", "COUNT", "1", "STREAMS", "x", ">"]) }
+        machine.call(["KV.SET-PARAMETER", "list-max-listpack-size", "-2"])
         return machine
     }
 
@@ -81,9 +81,8 @@ struct StateViewTests {
             var left = way[...]
             while true {
                 // Applies the changes one by one, starting at different points of the encoding.
-                if slices >= moment * moment, let command = left.popFirst() { machine.run(command) }
+                if slices >= moment * moment, let command = left.popFirst() { machine.call(command) }
                 machine.advance(milliseconds: 3)
-                machine.tick()
                 slices += 1
                 let before = output.count
                 let isComplete = record.encode(into: output, budgetBytes: budget)
@@ -91,7 +90,7 @@ struct StateViewTests {
                 if isComplete { break }
             }
             #expect(slices > 2)
-            let loaded = TestMachine(try StateViewRun.load(output.view, random: &random), like: twin)
+            let loaded = LogDriver(try StateViewRun.load(output.view, random: &random), like: twin)
             try StateViewRun(seed: 1).expectSame(loaded, twin)
             machine.checkInvariants()
         }
@@ -103,8 +102,8 @@ struct StateViewTests {
         while let record = machine.machine.openView() { records.append(record) }
         #expect(records.count == StateMachine.viewsMax)
         let used = machine.machine.usedMemory
-        machine.run("FLUSHALL")
-        machine.run("SET s new")
+        machine.call("FLUSHALL")
+        machine.call("SET s new")
         #expect(machine.machine.usedMemory > 1_000_000, "memory retained by views is counted")
         // Ends views half-way or before they start, by cancelling or releasing them.
         _ = records[0].encode(into: ByteBuffer(), budgetBytes: 50_000)
@@ -119,10 +118,10 @@ struct StateViewTests {
     }
 
     @Test func viewOutlivesItsMachine() throws {
-        var machine: TestMachine? = StateViewTests.large()
+        var machine: LogDriver? = StateViewTests.large()
         let digest = machine?.machine.digest()
         let record = try #require(machine?.machine.openView())
-        machine?.run("DEL s")
+        machine?.call("DEL s")
         machine = nil
         let output = ByteBuffer()
         while !record.encode(into: output, budgetBytes: 10_000) {}
@@ -132,11 +131,11 @@ struct StateViewTests {
     @Test("If a write bypasses copy-on-write, the view's key count check stops the process")
     func missedCopyOnWriteHookIsDetected() async {
         await #expect(processExitsWith: .failure) {
-            let machine = TestMachine()
-            for number in 0..<50 { machine.run("SET k\(number) v") }
+            let machine = LogDriver()
+            for number in 0..<50 { machine.call("SET k\(number) v") }
             let record = machine.machine.openView()
             machine.machine.execution.keyspaces[0].viewVersion = 0
-            machine.run("SET k7 changed")
+            machine.call("SET k7 changed")
             while record?.encode(into: ByteBuffer(), budgetBytes: 100) == false {}
         }
     }

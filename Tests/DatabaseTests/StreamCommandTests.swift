@@ -8,7 +8,7 @@ import Testing
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct StreamCommandTests {
     @Test func entriesAreAddedInTheOrderOfTheirIDs() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -39,14 +39,14 @@ import Testing
     }
 
     @Test func generatedIDsUseLogTime() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
                 ("xadd s * a 1", "$15|1700000000000-0"),
                 ("xadd s * a 1", "$15|1700000000000-1"),
             ])
-        machine.advance(milliseconds: 5)
+        machine.pass(milliseconds: 5)
         expect(
             machine,
             [
@@ -65,11 +65,11 @@ import Testing
     }
 
     @Test func rangesHonourBoundsAndDirection() {
-        let machine = TestMachine()
-        for number in 1...5 { machine.run("xadd s \(number)-0 n \(number)") }
-        machine.run("xadd s 5-7 n x")
+        let machine = LogDriver()
+        for number in 1...5 { machine.call("xadd s \(number)-0 n \(number)") }
+        machine.call("xadd s 5-7 n x")
         func ids(_ command: String) -> [String] {
-            machine.run(command).split(separator: "\r\n").map(String.init).filter { $0.contains("-") && !$0.hasPrefix("-") }
+            machine.call(command).split(separator: "\r\n").map(String.init).filter { $0.contains("-") && !$0.hasPrefix("-") }
         }
         #expect(ids("xrange s 2 4") == ["2-0", "3-0", "4-0"])
         #expect(ids("xrange s (2 4") == ["3-0", "4-0"])
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test func invalidXaddArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -147,8 +147,8 @@ import Testing
     }
 
     @Test func trimmingRemovesFromTheFront() {
-        let machine = TestMachine()
-        for number in 1...10 { machine.run("xadd s \(number) n \(number)") }
+        let machine = LogDriver()
+        for number in 1...10 { machine.call("xadd s \(number) n \(number)") }
         expect(
             machine,
             [
@@ -178,8 +178,8 @@ import Testing
     }
 
     @Test func approximateTrimmingRemovesWholeNodes() {
-        let machine = TestMachine()
-        for number in 1...1050 { machine.run("xadd s \(number) n v") }
+        let machine = LogDriver()
+        for number in 1...1050 { machine.call("xadd s \(number) n v") }
         expect(
             machine,
             [
@@ -195,8 +195,8 @@ import Testing
     }
 
     @Test func xdelRemovesEntries() {
-        let machine = TestMachine()
-        for number in 1...4 { machine.run("xadd s \(number) n \(number)") }
+        let machine = LogDriver()
+        for number in 1...4 { machine.call("xadd s \(number) n \(number)") }
         expect(
             machine,
             [
@@ -215,14 +215,14 @@ import Testing
     }
 
     @Test func fieldsAreBinarySafe() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let words: [[UInt8]] = [
             Array("xadd".utf8), Array("s".utf8), Array("1-1".utf8), [], [0, 255, 13, 10], Array("007".utf8), [],
         ]
-        _ = machine.run(bytes: words)
+        _ = machine.call(bytes: words)
         let big = [UInt8](repeating: 7, count: 100_000)
-        _ = machine.run(bytes: [Array("xadd".utf8), Array("s".utf8), Array("1-2".utf8), big, big])
-        let reply = machine.run(bytes: ["xrange", "s", "-", "+"].map { Array($0.utf8) })
+        _ = machine.call(bytes: [Array("xadd".utf8), Array("s".utf8), Array("1-2".utf8), big, big])
+        let reply = machine.call(bytes: ["xrange", "s", "-", "+"].map { Array($0.utf8) })
         var expected = Array("*2\r\n*2\r\n$3\r\n1-1\r\n*4\r\n$0\r\n\r\n$4\r\n".utf8) + [0, 255, 13, 10]
         expected += Array("\r\n$3\r\n007\r\n$0\r\n\r\n*2\r\n$3\r\n1-2\r\n*2\r\n".utf8)
         for _ in 0..<2 { expected += Array("$100000\r\n".utf8) + big + Array("\r\n".utf8) }
@@ -231,7 +231,7 @@ import Testing
     }
 
     @Test func genericKeyCommandsWorkOnStreams() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -253,25 +253,24 @@ import Testing
                 ("scan 0 type stream", "*2|$1|0|*1|$1|t"),
             ])
         machine.advance(milliseconds: 20)
-        machine.tick()
         expect(machine, [("exists t", ":0"), ("xlen t", ":0")])
         machine.database = 3
         expect(machine, [("xlen u", ":2"), ("del u", ":1")])
     }
 
     @Test func onlyEntryChangesUpdateTheKeyVersion() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         func version() -> UInt64? {
             Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.version }
         }
-        machine.run("xadd s 1-1 a 1")
+        machine.call("xadd s 1-1 a 1")
         let before = version()
-        machine.run("xgroup create s g 0")
-        machine.run("xreadgroup group g c streams s >")
-        machine.run("xack s g 1-1")
-        machine.run("xsetid s 5-0")
+        machine.call("xgroup create s g 0")
+        machine.call("xreadgroup group g c streams s >")
+        machine.call("xack s g 1-1")
+        machine.call("xsetid s 5-0")
         #expect(version() == before)
-        machine.run("xdel s 1-1")
+        machine.call("xdel s 1-1")
         #expect(version() != before)
     }
 

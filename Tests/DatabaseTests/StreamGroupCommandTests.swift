@@ -7,9 +7,9 @@ import Testing
 
 /// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct StreamGroupCommandTests {
-    private func machine(entries: Int) -> TestMachine {
-        let machine = TestMachine()
-        for number in 1...entries { machine.run("xadd s \(number) n \(number)") }
+    private func machine(entries: Int) -> LogDriver {
+        let machine = LogDriver()
+        for number in 1...entries { machine.call("xadd s \(number) n \(number)") }
         return machine
     }
 
@@ -98,8 +98,8 @@ import Testing
                 ("set str v", "+OK"),
                 ("xgroup create str g $", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
             ])
-        #expect(machine.run("xgroup help").hasPrefix("*13\r\n+XGROUP <subcommand>"))
-        #expect(machine.run("xinfo help").hasPrefix("*9\r\n+XINFO <subcommand>"))
+        #expect(machine.call("xgroup help").hasPrefix("*13\r\n+XGROUP <subcommand>"))
+        #expect(machine.call("xinfo help").hasPrefix("*9\r\n+XINFO <subcommand>"))
     }
 
     @Test func groupDistributesEntriesAndTracksPendingOnes() {
@@ -167,9 +167,9 @@ import Testing
 
     @Test func xclaimTransfersPendingEntries() {
         let machine = machine(entries: 4)
-        machine.run("xgroup create s g 0")
-        machine.run("xreadgroup group g a count 3 streams s >")
-        machine.advance(milliseconds: 100)
+        machine.call("xgroup create s g 0")
+        machine.call("xreadgroup group g a count 3 streams s >")
+        machine.pass(milliseconds: 100)
         expect(
             machine,
             [
@@ -212,9 +212,9 @@ import Testing
 
     @Test func xautoclaimScansPendingEntries() {
         let machine = machine(entries: 5)
-        machine.run("xgroup create s g 0")
-        machine.run("xreadgroup group g a streams s >")
-        machine.advance(milliseconds: 50)
+        machine.call("xgroup create s g 0")
+        machine.call("xreadgroup group g a streams s >")
+        machine.pass(milliseconds: 50)
         expect(
             machine,
             [
@@ -236,11 +236,11 @@ import Testing
 
     @Test func xinfoDescribesStreamsGroupsAndConsumers() {
         let machine = machine(entries: 3)
-        machine.run("xgroup create s g 0")
-        machine.run("xreadgroup group g a count 2 streams s >")
-        machine.run("xack s g 1")
-        machine.run("xgroup createconsumer s g b")
-        machine.advance(milliseconds: 7)
+        machine.call("xgroup create s g 0")
+        machine.call("xreadgroup group g a count 2 streams s >")
+        machine.call("xack s g 1")
+        machine.call("xgroup createconsumer s g b")
+        machine.pass(milliseconds: 7)
         let facts =
             "$6|length|:3|$15|radix-tree-keys|:1|$16|radix-tree-nodes|:2|$17|last-generated-id|$3|3-0|$20|max-deleted-entry-id|$3|0-0"
             + "|$13|entries-added|:3|$23|recorded-first-entry-id|$3|1-0"
@@ -277,30 +277,30 @@ import Testing
                 ("xinfo consumers s", "-ERR wrong number of arguments for 'xinfo|consumers' command"),
             ])
         machine.version = .three
-        #expect(machine.run("xinfo stream s").hasPrefix("%10\r\n"))
-        #expect(machine.run("xinfo groups s").hasPrefix("*1\r\n%6\r\n"))
+        #expect(machine.call("xinfo stream s").hasPrefix("%10\r\n"))
+        #expect(machine.call("xinfo groups s").hasPrefix("*1\r\n%6\r\n"))
     }
 
     @Test func lagIsReportedWhenItCanBeComputed() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         func progress() -> String {
-            let lines = machine.run("xinfo groups s").split(separator: "\r\n").map(String.init)
+            let lines = machine.call("xinfo groups s").split(separator: "\r\n").map(String.init)
             return lines[(lines.firstIndex(of: "entries-read") ?? 0) + 1] + lines[(lines.firstIndex(of: "lag") ?? 0) + 1]
         }
-        machine.run("xgroup create s g $ mkstream")
+        machine.call("xgroup create s g $ mkstream")
         #expect(progress() == "$-1:0")
-        for number in 1...5 { machine.run("xadd s \(number) n 1") }
+        for number in 1...5 { machine.call("xadd s \(number) n 1") }
         #expect(progress() == "$-1:5")
-        machine.run("xreadgroup group g c count 1 streams s >")
+        machine.call("xreadgroup group g c count 1 streams s >")
         #expect(progress() == ":1:4")
-        machine.run("xdel s 3")
+        machine.call("xdel s 3")
         // The deleted entry is after the group's position.
         #expect(progress() == ":1$-1")
-        machine.run("xreadgroup group g c count 1 streams s >")
+        machine.call("xreadgroup group g c count 1 streams s >")
         #expect(progress() == "$-1$-1")
-        machine.run("xreadgroup group g c streams s >")
+        machine.call("xreadgroup group g c streams s >")
         #expect(progress() == ":5:0")
-        machine.run("xadd s 6 n 1")
+        machine.call("xadd s 6 n 1")
         #expect(progress() == ":5:1")
     }
 
@@ -329,10 +329,10 @@ import Testing
             (0, "xgroup create s g 0 mkstream entriesread 3", ":0", ":0"),
         ]
         for (entries, commands, entriesRead, lag) in rows {
-            let machine = TestMachine()
-            for number in 0..<entries { machine.run("xadd s \(number + 1) a 1") }
-            for command in commands.split(separator: "|") { machine.run(String(command)) }
-            let lines = machine.run("xinfo groups s").split(separator: "\r\n").map(String.init)
+            let machine = LogDriver()
+            for number in 0..<entries { machine.call("xadd s \(number + 1) a 1") }
+            for command in commands.split(separator: "|") { machine.call(String(command)) }
+            let lines = machine.call("xinfo groups s").split(separator: "\r\n").map(String.init)
             let progress = ["entries-read", "lag"].map { name in lines[(lines.firstIndex(of: name) ?? 0) + 1] }
             #expect(progress == [entriesRead, lag], "\(entries) entries, \(commands)")
         }
@@ -364,7 +364,7 @@ import Testing
     }
 
     @Test func getkeysFindsKeysAfterTheStreamsKeyword() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [

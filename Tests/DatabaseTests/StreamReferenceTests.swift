@@ -6,22 +6,22 @@ import Testing
 
 /// XDELEX, XACKDEL, and trimming with KEEPREF, DELREF and ACKED.
 @Suite struct StreamReferenceTests {
-    private let machine = TestMachine()
+    private let machine = LogDriver()
     private let wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value"
     private let syntaxError = "-ERR syntax error"
 
     /// Entries 1 to 9 in nodes of three. Group `g` has read 1 to 7 and group `h` 1 to 6, and nothing is acknowledged.
     init() {
-        machine.run("KV.SET-PARAMETER stream-node-max-entries 3")
-        for id in 1...9 { machine.run("XADD s \(id) f v") }
+        machine.call("KV.SET-PARAMETER stream-node-max-entries 3")
+        for id in 1...9 { machine.call("XADD s \(id) f v") }
         for (group, count) in [("g", 7), ("h", 6)] {
-            machine.run("XGROUP CREATE s \(group) 0")
-            machine.run("XREADGROUP GROUP \(group) c COUNT \(count) STREAMS s >")
+            machine.call("XGROUP CREATE s \(group) 0")
+            machine.call("XREADGROUP GROUP \(group) c COUNT \(count) STREAMS s >")
         }
     }
 
     private func ids(_ command: String) -> [Int] {
-        machine.run(command).split(separator: "\r\n").filter { $0.hasSuffix("-0") }.compactMap { Int($0.dropLast(2)) }
+        machine.call(command).split(separator: "\r\n").filter { $0.hasSuffix("-0") }.compactMap { Int($0.dropLast(2)) }
     }
 
     private var entries: [Int] { ids("XRANGE s - +") }
@@ -73,20 +73,20 @@ import Testing
     }
 
     @Test func ackedTrimmingSkipsReferencedEntries() {
-        machine.run("XACK s g 2 3 4 5 6 7")
-        machine.run("XACK s h 1 2 4 5 6")
+        machine.call("XACK s g 2 3 4 5 6 7")
+        machine.call("XACK s h 1 2 4 5 6")
         expect(machine, [("XTRIM s MAXLEN ~ 0 LIMIT 3 ACKED", ":1"), ("XTRIM s MINID 5 ACKED", ":1")])
         #expect(entries == [1, 3, 5, 6, 7, 8, 9])
         expect(machine, [("XTRIM s MAXLEN 6 ACKED", ":1"), ("XADD s ACKED MAXLEN 0 10 f v", "$4|10-0")])
         #expect(entries == [1, 3, 7, 8, 9, 10])
-        for group in ["g", "h"] { machine.run("XGROUP DESTROY s \(group)") }
+        for group in ["g", "h"] { machine.call("XGROUP DESTROY s \(group)") }
         expect(machine, [("XTRIM s MAXLEN 0 ACKED", ":6"), ("XLEN s", ":0")])
     }
 
     @Test(arguments: [(10, 999, 1), (10, 1000, 0), (1500, 1499, 1), (1500, 1500, 0), (0, 1500, 1)])
     func limitBoundsTheEntriesThatAckedTrimmingSkips(limit: Int, pending: Int, removed: Int) {
-        for id in 1...pending + 1 { machine.run("XADD t \(id) f v") }
-        for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] { machine.run(setup) }
+        for id in 1...pending + 1 { machine.call("XADD t \(id) f v") }
+        for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] { machine.call(setup) }
         expect(
             machine, [("XTRIM t MAXLEN ~ 0 LIMIT \(limit) ACKED", ":\(removed)"), ("XTRIM t MAXLEN 0 ACKED", ":\(1 - removed)")])
     }
@@ -100,7 +100,7 @@ import Testing
         "XACKDEL s g ACKED IDS 1 1", "XDELEX s DELREF IDS 1 2", "XTRIM s MAXLEN 4 DELREF", "XTRIM s MAXLEN 0 ACKED",
     ])
     func anOpenViewKeepsTheEarlierStream(command: String) throws {
-        for setup in ["XDEL s 2", "XACK s g 5", "XACK s h 5"] { machine.run(setup) }
+        for setup in ["XDEL s 2", "XACK s g 5", "XACK s h 5"] { machine.call(setup) }
         func load(_ encode: (ByteBuffer) -> Bool) throws -> StateMachine {
             let bytes = ByteBuffer()
             while !encode(bytes) {}
@@ -109,7 +109,7 @@ import Testing
         let before = machine.machine.digest()
         let earlier = try #require(machine.machine.openView())
         let contents = (entries, pending("g"))
-        machine.run(command)
+        machine.call(command)
         #expect(contents != (entries, pending("g")))
         #expect(try load { earlier.encode(into: $0, budgetBytes: 1 << 20) }.digest() == before)
         let later = try #require(machine.machine.openView())

@@ -27,7 +27,7 @@ private struct StreamModel {
 }
 
 @Suite struct StreamValueTests {
-    private func value(_ machine: TestMachine, _ key: String = "s") -> StreamValue? {
+    private func value(_ machine: LogDriver, _ key: String = "s") -> StreamValue? {
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
     }
 
@@ -37,13 +37,13 @@ private struct StreamModel {
     }
 
     @Test(.long, arguments: [1, 2, 3, 4]) func randomChangesMatchTheModel(seed: Int) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         // Small nodes, so that there are many node boundaries.
-        machine.run("kv.set-parameter stream-node-max-entries \([3, 10, 100, 0][seed - 1])")
+        machine.call("kv.set-parameter stream-node-max-entries \([3, 10, 100, 0][seed - 1])")
         var random = RandomGenerator(seed: UInt64(seed))
         var model = StreamModel()
         for name in ["g", "h"] {
-            machine.run("xgroup create s \(name) 0 mkstream")
+            machine.call("xgroup create s \(name) 0 mkstream")
             model.groups[name] = StreamModel.Group()
         }
         for step in 0..<2500 {
@@ -53,7 +53,7 @@ private struct StreamModel {
         compare(machine, model, &random)
     }
 
-    private func change(_ machine: TestMachine, _ model: inout StreamModel, _ random: inout RandomGenerator) {
+    private func change(_ machine: LogDriver, _ model: inout StreamModel, _ random: inout RandomGenerator) {
         let group = ["g", "h"][random.index(below: 2)]
         let consumer = "c\(random.index(below: 3))"
         let near = UInt64(random.index(below: Int(model.last) + 3))
@@ -62,39 +62,39 @@ private struct StreamModel {
             model.last += UInt64(1 + random.index(below: 3))
             var fields: [String] = []
             for field in 0...random.index(below: 3) { fields += ["f\(field)", "\(random.index(below: 1000))"] }
-            #expect(machine.run("xadd s \(model.last) " + fields.joined(separator: " ")).contains("\(model.last)-0"))
+            #expect(machine.call("xadd s \(model.last) " + fields.joined(separator: " ")).contains("\(model.last)-0"))
             model.entries.append((model.last, fields))
         case 9..<12:
             let isThere = model.entries.contains { $0.id == near }
-            #expect(machine.run("xdel s \(near)") == ":\(isThere ? 1 : 0)\r\n")
+            #expect(machine.call("xdel s \(near)") == ":\(isThere ? 1 : 0)\r\n")
             model.entries.removeAll { $0.id == near }
         case 12:
             let kept = max(0, model.entries.count - random.index(below: 20))
-            #expect(machine.run("xtrim s maxlen \(kept)") == ":\(model.entries.count - kept)\r\n")
+            #expect(machine.call("xtrim s maxlen \(kept)") == ":\(model.entries.count - kept)\r\n")
             model.entries.removeFirst(model.entries.count - kept)
         case 13:
             let least = (model.entries.first?.id ?? 0) + UInt64(random.index(below: 20))
             let gone = model.entries.prefix { $0.id < least }.count
-            #expect(machine.run("xtrim s minid \(least)") == ":\(gone)\r\n")
+            #expect(machine.call("xtrim s minid \(least)") == ":\(gone)\r\n")
             model.entries.removeFirst(gone)
         case 14..<16:
             let count = 1 + random.index(below: 8)
-            let reply = machine.run("xreadgroup group \(group) \(consumer) count \(count) streams s >")
+            let reply = machine.call("xreadgroup group \(group) \(consumer) count \(count) streams s >")
             #expect(ids(reply) == model.deliver(group, consumer, count))
         case 16..<18:
             let pending = model.groups[group]?.pending.keys.sorted() ?? []
             let id = pending.isEmpty ? near : pending[random.index(below: pending.count)]
             let isPending = model.groups[group]?.pending.removeValue(forKey: id) != nil
-            #expect(machine.run("xack s \(group) \(id)") == ":\(isPending ? 1 : 0)\r\n")
+            #expect(machine.call("xack s \(group) \(id)") == ":\(isPending ? 1 : 0)\r\n")
         default:
             claim(machine, &model, group, consumer, random.index(below: 5) == 0, near)
         }
     }
 
     private func claim(
-        _ machine: TestMachine, _ model: inout StreamModel, _ group: String, _ consumer: String, _ forces: Bool, _ id: UInt64
+        _ machine: LogDriver, _ model: inout StreamModel, _ group: String, _ consumer: String, _ forces: Bool, _ id: UInt64
     ) {
-        let reply = machine.run("xclaim s \(group) \(consumer) 0 \(id) justid" + (forces ? " force" : ""))
+        let reply = machine.call("xclaim s \(group) \(consumer) 0 \(id) justid" + (forces ? " force" : ""))
         guard var changed = model.groups[group] else { return }
         let old = changed.pending[id]
         let isThere = model.entries.contains { $0.id == id }
@@ -105,7 +105,7 @@ private struct StreamModel {
         model.groups[group] = changed
     }
 
-    private func compare(_ machine: TestMachine, _ model: StreamModel, _ random: inout RandomGenerator) {
+    private func compare(_ machine: LogDriver, _ model: StreamModel, _ random: inout RandomGenerator) {
         guard let value = value(machine) else {
             Issue.record("the stream must exist")
             return
@@ -123,8 +123,8 @@ private struct StreamModel {
         #expect(seen.map(\.1) == model.entries.map(\.fields))
         let (a, b) = (UInt64(random.index(below: Int(model.last) + 2)), UInt64(random.index(below: Int(model.last) + 2)))
         let between = model.entries.map(\.id).filter { $0 >= a && $0 <= b }
-        #expect(ids(machine.run("xrange s \(a) \(b)")) == between)
-        #expect(ids(machine.run("xrevrange s \(b) \(a)")) == between.reversed())
+        #expect(ids(machine.call("xrange s \(a) \(b)")) == between)
+        #expect(ids(machine.call("xrevrange s \(b) \(a)")) == between.reversed())
         for (name, group) in model.groups {
             var pending: [UInt64] = []
             value.group(Array(name.utf8))?.forEachPending { id, pendingEntry in
@@ -135,7 +135,7 @@ private struct StreamModel {
             #expect(pending == group.pending.keys.sorted())
             for consumer in ["c0", "c1", "c2"] {
                 let own = group.pending.filter { $0.value.consumer == consumer }.keys.sorted()
-                #expect(ids(machine.run("xpending s \(name) - + 10000 \(consumer)")) == own)
+                #expect(ids(machine.call("xpending s \(name) - + 10000 \(consumer)")) == own)
             }
         }
     }
@@ -143,13 +143,13 @@ private struct StreamModel {
     // MARK: copies, digests, freeing
 
     /// A stream of many nodes with two groups.
-    private func filled(_ entries: Int, groups: Int = 2) -> TestMachine {
-        let machine = TestMachine()
-        for number in 1...entries { machine.run("xadd s \(number) field value:\(number) other \(number)") }
+    private func filled(_ entries: Int, groups: Int = 2) -> LogDriver {
+        let machine = LogDriver()
+        for number in 1...entries { machine.call("xadd s \(number) field value:\(number) other \(number)") }
         for group in 0..<groups {
-            machine.run("xgroup create s group:\(group) 0")
-            machine.run("xreadgroup group group:\(group) alice count \(entries / 2) streams s >")
-            machine.run("xreadgroup group group:\(group) bob count \(entries / 4) streams s >")
+            machine.call("xgroup create s group:\(group) 0")
+            machine.call("xreadgroup group group:\(group) alice count \(entries / 2) streams s >")
+            machine.call("xreadgroup group group:\(group) bob count \(entries / 4) streams s >")
         }
         return machine
     }
@@ -168,7 +168,7 @@ private struct StreamModel {
         ]
         for change in changes {
             let now = value.digest(seed: 1)
-            #expect(!machine.run(change).hasPrefix("-"), "\(change)")
+            #expect(!machine.call(change).hasPrefix("-"), "\(change)")
             #expect(value.digest(seed: 1) != now, "\(change)")
             #expect(copy.digest(seed: 1) == before, "\(change)")
             value._checkInvariants()
@@ -183,12 +183,12 @@ private struct StreamModel {
             Issue.record("the stream must exist")
             return
         }
-        machine.run("copy s t")
+        machine.call("copy s t")
         let before = value.digest(seed: 1)
         for change in [
             "xadd t 2000 a 1", "xdel t 5", "xtrim t maxlen 300", "xack t group:0 200", "xgroup destroy t group:1", "del t",
         ] {
-            machine.run(change)
+            machine.call(change)
             #expect(value.digest(seed: 1) == before, "\(change)")
         }
         value._checkInvariants()
@@ -197,11 +197,11 @@ private struct StreamModel {
 
     @Test func theSameLogGivesTheSameDigest() {
         let machine = filled(700)
-        machine.advance(milliseconds: 50)
+        machine.pass(milliseconds: 50)
         for words in [
             "xadd s * a 1", "xadd s maxlen ~ 300 * a 1", "xtrim s minid ~ 650", "xautoclaim s group:1 carol 20 - count 30",
             "xgroup delconsumer s group:0 bob",
-        ] { machine.run(words) }
+        ] { machine.call(words) }
         let other = StateMachine(seed: 1)
         for payload in machine.log {
             payload.withView { view in
@@ -218,7 +218,7 @@ private struct StreamModel {
         for change in ["xdel s 3", "xsetid s 50", "xack s group:0 2", "xgroup setid s group:0 0", "xclaim s group:0 bob 0 1"] {
             let other = filled(10, groups: 1)
             #expect(other.machine.contentDigest() == base.machine.contentDigest())
-            other.run(change)
+            other.call(change)
             #expect(other.machine.contentDigest() != base.machine.contentDigest(), "\(change)")
         }
     }
@@ -241,8 +241,8 @@ private struct StreamModel {
 
     @Test func aDestroyedGroupIsFreedInSteps() {
         let machine = filled(5000, groups: 1)
-        machine.run("xgroup destroy s group:0")
-        #expect(machine.run("xinfo groups s") == "*0\r\n")
+        machine.call("xgroup destroy s group:0")
+        #expect(machine.call("xinfo groups s") == "*0\r\n")
         for _ in 0..<10 { machine.tick() }
         #expect(machine.machine.execution.lazyFreeQueue.isEmpty)
         machine.checkInvariants()
@@ -256,17 +256,17 @@ private struct StreamModel {
         }
         let full = value.memoryBytes
         #expect(full > 3000 * 20)
-        machine.run("xtrim s maxlen 10")
+        machine.call("xtrim s maxlen 10")
         let trimmed = value.memoryBytes
         #expect(trimmed < full)
-        machine.run("xgroup destroy s group:0")
-        machine.run("xgroup destroy s group:1")
+        machine.call("xgroup destroy s group:0")
+        machine.call("xgroup destroy s group:1")
         #expect(value.memoryBytes < 8192)
         value._checkInvariants()
     }
 
     @Test func groupAndConsumerNamesAreBinarySafe() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         var random = RandomGenerator(seed: 7)
         var names: Set<[UInt8]> = []
         // Names that share their first bytes, zero bytes among them, and long ones.
@@ -281,9 +281,9 @@ private struct StreamModel {
             let words = [
                 Array("xgroup".utf8), Array("create".utf8), Array("s".utf8), name, Array("0".utf8), Array("mkstream".utf8),
             ]
-            #expect(machine.run(bytes: words) == Array("+OK\r\n".utf8))
+            #expect(machine.call(bytes: words) == Array("+OK\r\n".utf8))
             let consumer = [Array("xgroup".utf8), Array("createconsumer".utf8), Array("s".utf8), sorted[0], name]
-            if name != sorted[0] { _ = machine.run(bytes: consumer) }
+            if name != sorted[0] { _ = machine.call(bytes: consumer) }
         }
         guard let value = value(machine) else {
             Issue.record("the stream must exist")
@@ -296,7 +296,7 @@ private struct StreamModel {
         for name in names {
             #expect(name.withView { value.group($0) != nil })
             let words = [Array("xgroup".utf8), Array("destroy".utf8), Array("s".utf8), name]
-            #expect(machine.run(bytes: words) == Array(":1\r\n".utf8))
+            #expect(machine.call(bytes: words) == Array(":1\r\n".utf8))
         }
         value._checkInvariants()
         machine.checkInvariants()
@@ -304,7 +304,7 @@ private struct StreamModel {
 
     @Test func streamCanBeRebuiltFromItsIterators() {
         let machine = filled(350)
-        machine.run("xdel s 7 8 200")
+        machine.call("xdel s 7 8 200")
         guard let value = value(machine) else {
             Issue.record("the stream must exist")
             return
@@ -350,19 +350,19 @@ private struct StreamModel {
 
     @Test func invariantChecksDetectCorruption() async {
         await #expect(processExitsWith: .failure) {
-            let machine = TestMachine()
-            machine.run("xadd s 1 a 1")
-            machine.run("xadd s 2 a 1")
+            let machine = LogDriver()
+            machine.call("xadd s 1 a 1")
+            machine.call("xadd s 2 a 1")
             let value = Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
             // The count is one too high.
             value?.forEachNode { $0.page.count += 1 }
             value?._checkInvariants()
         }
         await #expect(processExitsWith: .failure) {
-            let machine = TestMachine()
-            machine.run("xadd s 1 a 1")
-            machine.run("xgroup create s g 0")
-            machine.run("xreadgroup group g c streams s >")
+            let machine = LogDriver()
+            machine.call("xadd s 1 a 1")
+            machine.call("xgroup create s g 0")
+            machine.call("xreadgroup group g c streams s >")
             let value = Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
             // The pending entry's consumer doesn't exist.
             let nobody = StreamPending(consumer: 99, deliveryTime: 0, deliveryCount: 1)

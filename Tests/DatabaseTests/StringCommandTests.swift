@@ -8,7 +8,7 @@ import Testing
 // The replies in these tables are those of redis-server 7.0.15.
 @Suite struct StringCommandTests {
     @Test func setObeysItsOptions() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test func missingKeyIsNullInRESP3() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test func msetAndMsetnxSetSeveralKeys() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -87,7 +87,7 @@ import Testing
     }
 
     @Test func getexChangesTheTTL() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -108,7 +108,7 @@ import Testing
     }
 
     @Test func substringsAreReadAndWritten() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -142,7 +142,7 @@ import Testing
     }
 
     @Test func integersAreIncrementedAndDecremented() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -170,7 +170,7 @@ import Testing
     }
 
     @Test func objectEncodingMatchesRedis() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -196,7 +196,7 @@ import Testing
     }
 
     @Test func lcsFindsTheLongestCommonSubsequence() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -217,7 +217,7 @@ import Testing
 
     /// Compares with the full dynamic programming table, at lengths around multiples of the 64-bit word size.
     @Test func lcsMatchesTheReferenceAlgorithm() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         var random = RandomGenerator(seed: 11)
         for (m, n) in [
             (1, 1), (1, 64), (64, 1), (63, 65), (65, 63), (64, 64), (128, 127), (30, 200), (200, 30), (129, 191), (100, 320),
@@ -226,12 +226,12 @@ import Testing
                 let a = (0..<m).map { _ in UInt8(random.index(below: letters)) }
                 let b = (0..<n).map { _ in UInt8(random.index(below: letters)) }
                 let expected = reference(a, b)
-                machine.run(bytes: [Array("SET".utf8), Array("a".utf8), a])
-                machine.run(bytes: [Array("SET".utf8), Array("b".utf8), b])
-                #expect(machine.run("LCS a b LEN") == ":\(expected.count)\r\n")
-                let found = machine.run(bytes: ["LCS", "a", "b"].map { Array($0.utf8) })
+                machine.call(bytes: [Array("SET".utf8), Array("a".utf8), a])
+                machine.call(bytes: [Array("SET".utf8), Array("b".utf8), b])
+                #expect(machine.call("LCS a b LEN") == ":\(expected.count)\r\n")
+                let found = machine.call(bytes: ["LCS", "a", "b"].map { Array($0.utf8) })
                 #expect(found == Array("$\(expected.count)\r\n".utf8) + expected + Array("\r\n".utf8), "\(a) and \(b)")
-                #expect(machine.run("LCS a b IDX").hasSuffix("$3\r\nlen\r\n:\(expected.count)\r\n"))
+                #expect(machine.call("LCS a b IDX").hasSuffix("$3\r\nlen\r\n:\(expected.count)\r\n"))
             }
         }
     }
@@ -260,21 +260,21 @@ import Testing
     }
 
     @Test func lcsRejectsOversizedInput() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let error = "-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n"
-        machine.run("SETRANGE a 8190 x")
-        machine.run("SETRANGE b 16383 x")
+        machine.call("SETRANGE a 8190 x")
+        machine.call("SETRANGE b 16383 x")
         // 8192 times 16385 pairs are over 2^27; 8191 times 16385 are not.
-        #expect(machine.run("LCS a b LEN") == error)
-        #expect(machine.run("LCS a b") == error)
-        machine.run("SETRANGE b 0 y")
-        machine.run("SET a z")
-        machine.run("SETRANGE a 8189 x")
-        #expect(machine.run("LCS a b LEN") == ":8189\r\n")
+        #expect(machine.call("LCS a b LEN") == error)
+        #expect(machine.call("LCS a b") == error)
+        machine.call("SETRANGE b 0 y")
+        machine.call("SET a z")
+        machine.call("SETRANGE a 8189 x")
+        #expect(machine.call("LCS a b LEN") == ":8189\r\n")
     }
 
     @Test func lcsRepliesWithAMapInRESP3() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.version = .three
         expect(
             machine,
@@ -286,14 +286,14 @@ import Testing
 
     /// A write into a string counts as one change, whether or not it reallocates.
     @Test func writingIntoAStringIsOneChange() {
-        let machine = TestMachine()
-        machine.run("set s x")
-        machine.run("set n 12")
+        let machine = LogDriver()
+        machine.call("set s x")
+        machine.call("set n 12")
         for command in [
             "append s y", "append s \(String(repeating: "z", count: 5000))", "setrange s 3 abc", "append n 3", "setbit new 7 1",
         ] {
             let before = machine.machine.changes
-            machine.run(command)
+            machine.call(command)
             #expect(machine.machine.changes == before + 1, "\(command)")
         }
         machine.checkInvariants()

@@ -23,8 +23,8 @@ import Testing
     /// A state with system keys of every kind that it can have.
     ///
     /// - Parameter shard: its number among three shards; nil for an unsharded cluster.
-    private static func clients(shard: UInt64?) throws -> WaitingClients {
-        let clients = WaitingClients(version: shard == nil ? .third : .first)
+    private static func clients(shard: UInt64?) throws -> LogDriver {
+        let clients = LogDriver(version: shard == nil ? .third : .first)
         if let shard {
             clients.tell(.shardCreated, shard, 3, 77, 0)
             for other: UInt64 in 0..<3 where other != shard { report(shard: other, index: 5, clients) }
@@ -33,56 +33,56 @@ import Testing
         let name: (UInt64) -> [[UInt8]] = { client in
             [withUnsafeBytes(of: client.littleEndian) { [UInt8]($0) }, Array((client == 10 ? "other" : "name").utf8)]
         }
-        clients.run(1, "blpop q r 0")
-        clients.run(2, "kv.once waits brpop q 5")
-        clients.run(3, "xgroup create x g 0 mkstream")
-        clients.run(3, "xreadgroup group g c block 0 streams x >")
-        clients.run(101, "blpop mine 0")
-        clients.run(4, "rpush mine a b")
-        clients.run(4, "rpush left 1 2")
-        clients.run(5, "blmove left right left right 0")
-        clients.run(5, "zadd set 1 a")
-        clients.run(6, "bzpopmax set 0")
-        clients.run(7, "watch w v")
-        clients.run(8, "watch w")
-        clients.run(8, "set w 2")
-        for (node, client) in [(UInt32(1), UInt64(9)), (1, 10), (2, 102)] {
+        clients.run("blpop q r 0", client: 1)
+        clients.run("kv.once waits brpop q 5", client: 2)
+        clients.run("xgroup create x g 0 mkstream", client: 3)
+        clients.run("xreadgroup group g c block 0 streams x >", client: 3)
+        clients.run("blpop mine 0", client: 101)
+        clients.run("rpush mine a b", client: 4)
+        clients.run("rpush left 1 2", client: 4)
+        clients.run("blmove left right left right 0", client: 5)
+        clients.run("zadd set 1 a", client: 5)
+        clients.run("bzpopmax set 0", client: 6)
+        clients.run("watch w v", client: 7)
+        clients.run("watch w", client: 8)
+        clients.run("set w 2", client: 8)
+        for (node, client) in [(UInt64(1), UInt64(9)), (1, 10), (2, 102)] {
             clients.tell(.subscriberNamed, node: node, words: name(client))
-            clients.run(client, "subscribe c d")
+            clients.run("subscribe c d", client: client)
         }
-        clients.run(11, "psubscribe c*")
-        clients.run(12, "ssubscribe s")
-        for number in 0..<5 { clients.run(4, "publish c \(number)") }
-        clients.run(4, "spublish s 1")
+        clients.run("psubscribe c*", client: 11)
+        clients.run("ssubscribe s", client: 12)
+        for number in 0..<5 { clients.run("publish c \(number)", client: 4) }
+        clients.run("spublish s 1", client: 4)
         clients.tell(.clientDisconnected, node: 1, 9, 30)
         clients.tell(.clientDisconnected, node: 1, 10, 30)
         clients.tell(.contactLost, 2, 1, 30)
-        clients.run(4, "kv.once id incr n")
+        clients.run("kv.once id incr n", client: 4)
         clients.version = .three
-        clients.run(4, "kv.once id3 hgetall none")
-        clients.run(4, "eval return{1,{2}} 0")
-        clients.run(4, "script load return(1)")
-        clients.run(4, "kv.set-parameter volatile-channels fast* sentinel-master-names orders")
-        clients.run(4, "acl setuser app on nopass ~a* +@read (+set %W~b*)")
+        clients.run("kv.once id3 hgetall none", client: 4)
+        clients.run("eval return{1,{2}} 0", client: 4)
+        clients.run("script load return(1)", client: 4)
+        clients.run("kv.set-parameter volatile-channels fast* sentinel-master-names orders", client: 4)
+        clients.run("acl setuser app on nopass ~a* +@read (+set %W~b*)", client: 4)
         clients.tell(.clusterVersion, 4)
-        clients.run(4, "kv.once id4 incr n")
-        clients.absent(2, through: 1)
+        clients.run("kv.once id4 incr n", client: 4)
+        clients.reportAbsent(2, through: 1)
         if let shard { clients.tell(.messagesAcknowledged, shard == 0 ? 1 : 0, 2) }
         return clients
     }
 
-    private static func report(shard: UInt64, index: UInt64, _ clients: WaitingClients) {
+    private static func report(shard: UInt64, index: UInt64, _ clients: LogDriver) {
         let members: Wire = Wire().byte(UInt8(shard)).u64(100 + shard, index).u32(UInt32(shard) * 10_000 + 1).text("host:7000")
         clients.tell(.shardMembers, words: [members.bytes])
     }
 
     /// Only the id of shard 0's messages may change a setting in every shard.
-    private static func changeSetting(_ command: String, _ clients: WaitingClients) {
-        clients.tell(.changeSetting, node: ShardID.first.sender.rawValue, words: LogDriver.words(command))
+    private static func changeSetting(_ command: String, _ clients: LogDriver) {
+        clients.tell(.changeSetting, node: UInt64(ShardID.first.sender.rawValue), words: LogDriver.words(command))
     }
 
     /// Uses the shard's record, directory and outboxes as a node does.
-    private static func exercise(_ shard: ShardState, _ clients: WaitingClients) {
+    private static func exercise(_ shard: ShardState, _ clients: LogDriver) {
         changeSetting("acl setuser new", clients)
         for other in shard.record.slots.shards {
             report(shard: UInt64(other.rawValue), index: 6, clients)
@@ -123,8 +123,7 @@ import Testing
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }
             #expect((count == 0) == absent.contains(kind), "the state has \(count) system keys of kind \(kind)")
         }
-        let recorded = try clients.recorded()
-        let bytes = recorded.view.array
+        let bytes = try EncodedState.bytes(of: clients.machine)
         var random = RandomGenerator(seed: 1)
         var loads = 0
         for _ in 0..<4_000 {
@@ -132,15 +131,16 @@ import Testing
             let mutated = StateMutation.mutated(bytes, &random)
             guard mutated.withView({ try? loader.load($0) }) != nil, let machine = try? loader.finish() else { continue }
             loads += 1
-            let clients = WaitingClients(machine)
+            let clients = LogDriver(machine)
+            machine.configure(clients.settings)
             for _ in 0..<12 {
                 let client = UInt64(1 + random.index(below: 12) + (random.chance(1, in: 4) ? 100 : 0))
                 let reference = ClientReference(
                     owner: NodeID(client > 99 ? 2 : 1), incarnation: Incarnation(1), connection: client)
                 if clients.machine.isWaiting(reference) {
-                    clients.close(client)
+                    clients.disconnect(client)
                 } else {
-                    clients.run(client, SystemKeyTests.words[random.index(below: SystemKeyTests.words.count)])
+                    clients.run(SystemKeyTests.words[random.index(below: SystemKeyTests.words.count)], client: client)
                 }
                 if random.chance(1, in: 8) { clients.advance(milliseconds: 2_000) }
             }

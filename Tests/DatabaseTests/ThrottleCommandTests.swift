@@ -8,7 +8,7 @@ import Testing
 /// CL.THROTTLE limits rates as the redis-cell module does, using log time.
 @Suite struct ThrottleCommandTests {
     @Test func allowsABurstAndThenTheRate() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         // A burst of fifteen after the first request, then thirty per minute.
         expect(
             machine,
@@ -18,19 +18,18 @@ import Testing
                 ("cl.throttle user 15 30 60 0", "*5|:0|:16|:0|:-1|:32"), ("cl.throttle user 15 30 60 17", "*5|:1|:16|:0|:-1|:32"),
                 ("type user", "+string"), ("ttl user", ":32"), ("get user", "$19|1700000032000000000"),
             ])
-        machine.advance(milliseconds: 1500)
-        #expect(machine.run("cl.throttle user 15 30 60") == "*5\r\n:1\r\n:16\r\n:0\r\n:1\r\n:31\r\n")
-        machine.advance(milliseconds: 500)
-        #expect(machine.run("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:0\r\n:-1\r\n:32\r\n")
+        machine.pass(milliseconds: 1500)
+        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:1\r\n:16\r\n:0\r\n:1\r\n:31\r\n")
+        machine.pass(milliseconds: 500)
+        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:0\r\n:-1\r\n:32\r\n")
         machine.advance(milliseconds: 32_000)
-        machine.tick()
-        #expect(machine.run("exists user") == ":0\r\n")
-        #expect(machine.run("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:15\r\n:-1\r\n:2\r\n")
+        #expect(machine.call("exists user") == ":0\r\n")
+        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:15\r\n:-1\r\n:2\r\n")
     }
 
     /// The table of redis-cell's own test: a burst of five, then one per second.
     @Test func limitsMatchRedisCell() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let rows: [(time: Int64, quantity: Int, remaining: Int, reset: Int64, retry: Int64, limited: Bool)] = [
             (0, 6, 5, 0, -1, true), (0, 1, 4, 1000, -1, false), (0, 1, 3, 2000, -1, false), (0, 1, 2, 3000, -1, false),
             (0, 1, 1, 4000, -1, false), (0, 1, 0, 5000, -1, false), (0, 1, 0, 5000, 1000, true),
@@ -48,7 +47,7 @@ import Testing
     }
 
     @Test func invalidArgumentsAreRejected() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -74,15 +73,15 @@ import Testing
 
     /// After the rate rises from ten to a thousand per minute, the client doesn't wait out the old debt.
     @Test func higherRateTakesEffectImmediately() {
-        let machine = TestMachine()
-        for _ in 0..<8 { machine.run("cl.throttle plan 15 10 60") }
+        let machine = LogDriver()
+        for _ in 0..<8 { machine.call("cl.throttle plan 15 10 60") }
         // Eight of sixteen tokens were used, a debt of 48 s. A full bucket at the new rate is 0.96 s.
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1"), ("get plan", "$19|1700000000960000000")])
-        machine.advance(milliseconds: 59)
+        machine.pass(milliseconds: 59)
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1")])
-        machine.advance(milliseconds: 1)
+        machine.pass(milliseconds: 1)
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:0|:16|:0|:-1|:1")])
-        machine.advance(milliseconds: 960)
+        machine.pass(milliseconds: 960)
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:0|:16|:15|:-1|:1")])
     }
 
@@ -102,15 +101,15 @@ import Testing
             ("9 1 60", 10, "9 1 1 3", "*5|:1|:10|:0|:3|:10"),
         ]
         for (before, requests, after, reply) in rows {
-            let machine = TestMachine()
-            for _ in 0..<requests { #expect(machine.run("cl.throttle k \(before)").hasPrefix("*5\r\n:0\r\n")) }
+            let machine = LogDriver()
+            for _ in 0..<requests { #expect(machine.call("cl.throttle k \(before)").hasPrefix("*5\r\n:0\r\n")) }
             expect(machine, [("cl.throttle k \(after)", reply)])
         }
         // After a request for zero tokens, the bucket also drains at the new rate.
-        let machine = TestMachine()
-        for _ in 0..<10 { machine.run("cl.throttle k 9 1 60") }
-        machine.run("cl.throttle k 9 1 1 0")
-        machine.advance(milliseconds: 3000)
+        let machine = LogDriver()
+        for _ in 0..<10 { machine.call("cl.throttle k 9 1 60") }
+        machine.call("cl.throttle k 9 1 1 0")
+        machine.pass(milliseconds: 3000)
         expect(machine, [("cl.throttle k 9 1 1 3", "*5|:0|:10|:0|:-1|:10")])
     }
 }

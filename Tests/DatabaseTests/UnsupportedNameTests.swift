@@ -1,12 +1,13 @@
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// From cluster version 5, ACL rules may name Redis commands that Coracle doesn't have.
 @Suite struct UnsupportedNameTests {
     @Test(arguments: ["-restore-asking", "-cluster|reset", "+sentinel|failover", "+json.get", "-hotkeys|start", "+@search"])
     func theRuleIsStoredAndHasNoEffect(rule: String) throws {
-        let clients = ClientsMachine(version: .fourth)
+        let clients = LogDriver(version: .fourth)
         let command: String = "ACL SETUSER u allkeys +get \(rule.uppercased()) (\(rule))"
         #expect(clients.run(command).hasSuffix("Unknown command or category name in ACL"))
         clients.tell(.clusterVersion, 5)
@@ -18,6 +19,6 @@ import Testing
 
     @Test(arguments: ["-flushal", "-cluster|rest", "+json.", "+@jsn", "+@json|x", "-cluster|reset|x"])
     func misspelledNamesAreStillErrors(rule: String) {
-        #expect(ClientsMachine().run("ACL SETUSER u \(rule)").hasPrefix("-ERR"))
+        #expect(LogDriver().run("ACL SETUSER u \(rule)").hasPrefix("-ERR"))
     }
 }

@@ -1,6 +1,7 @@
 import Base
-import RESP
 import Testing
+
+@testable import RESP
 
 @Suite struct ReplyTests {
     /// A writer call, its output in RESP2 and RESP3, and the reply that the RESP3 output parses to.
@@ -28,11 +29,14 @@ import Testing
 
     /// A writer that discards may outlive the buffer it was made for.
     @Test func discardingWriterWritesNothing() {
-        let writer = ReplyWriter(ByteBuffer(capacity: 8), discards: true)
+        let output = ByteBuffer(capacity: 8)
+        let writer = ReplyWriter(output, discards: true)
         let array = writer.beginArray()
         for index in 0..<100 { writer.bulk(decimal: Int64(index)) }
         writer.end(array, count: 100)
         writer.simple("OK")
+        #expect(output.isEmpty)
+        #expect(writer.buffer.count == 0, "the buffer that all discarding writers share")
     }
 
     static func bulk(_ text: String) -> Reply { .bulk(Array(text.utf8)) }

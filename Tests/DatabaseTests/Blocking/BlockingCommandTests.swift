@@ -3,150 +3,154 @@ import Database
 import RESP
 import Testing
 
+@testable import TestSupport
+
 /// Blocked clients are served in arrival order, identically on all replicas.
 struct BlockingCommandTests {
     @Test func blockedClientsAreServedInArrivalOrder() {
-        let clients = WaitingClients()
-        #expect(clients.run(1, "blpop l 0") == "")
-        #expect(clients.run(2, "brpop k l 0") == "")
-        #expect(clients.run(3, "blmpop 0 1 l left count 2") == "")
-        #expect(clients.run(4, "blpop l 0") == "")
+        let clients = LogDriver()
+        #expect(clients.run("blpop l 0", client: 1) == "")
+        #expect(clients.run("brpop k l 0", client: 2) == "")
+        #expect(clients.run("blmpop 0 1 l left count 2", client: 3) == "")
+        #expect(clients.run("blpop l 0", client: 4) == "")
         #expect(clients.machine.waitingCommands == 4)
         #expect(clients.machine.blockingKeyCount == 2)
-        #expect(clients.run(9, "rpush l a b c d") == ":4")
-        #expect(clients.read(1) == "*2|$1|l|$1|a")
-        #expect(clients.read(2) == "*2|$1|l|$1|d")
-        #expect(clients.read(3) == "*2|$1|l|*2|$1|b|$1|c")
-        #expect(clients.read(4) == "")
-        #expect(clients.run(9, "exists l") == ":0")
-        #expect(clients.run(9, "lpush l e") == ":1")
-        #expect(clients.read(4) == "*2|$1|l|$1|e")
+        #expect(clients.run("rpush l a b c d", client: 9) == ":4")
+        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|a")
+        #expect(clients.takeReplies(of: 2) == "*2|$1|l|$1|d")
+        #expect(clients.takeReplies(of: 3) == "*2|$1|l|*2|$1|b|$1|c")
+        #expect(clients.takeReplies(of: 4) == "")
+        #expect(clients.run("exists l", client: 9) == ":0")
+        #expect(clients.run("lpush l e", client: 9) == ":1")
+        #expect(clients.takeReplies(of: 4) == "*2|$1|l|$1|e")
         #expect(clients.machine.waitingCommands == 0)
         #expect(clients.machine.blockingKeyCount == 0)
     }
 
     @Test func servingBlmoveWakesClientsBlockedOnItsDestination() {
-        let clients = WaitingClients()
-        clients.run(1, "blmove a b left right 0")
-        clients.run(2, "brpoplpush b c 0")
-        clients.run(3, "blpop c c c 0")
-        clients.run(9, "rpush a x")
-        #expect(clients.read(1) == "$1|x")
-        #expect(clients.read(2) == "$1|x")
-        #expect(clients.read(3) == "*2|$1|c|$1|x")
+        let clients = LogDriver()
+        clients.run("blmove a b left right 0", client: 1)
+        clients.run("brpoplpush b c 0", client: 2)
+        clients.run("blpop c c c 0", client: 3)
+        clients.run("rpush a x", client: 9)
+        #expect(clients.takeReplies(of: 1) == "$1|x")
+        #expect(clients.takeReplies(of: 2) == "$1|x")
+        #expect(clients.takeReplies(of: 3) == "*2|$1|c|$1|x")
         // In a cycle, each client is served once.
-        clients.run(1, "blmove a b left right 0")
-        clients.run(2, "blmove b a left right 0")
-        clients.run(9, "rpush a x")
-        #expect(clients.read(1) + clients.read(2) == "$1|x$1|x")
-        #expect(clients.run(9, "lrange a 0 -1") == "*1|$1|x")
+        clients.run("blmove a b left right 0", client: 1)
+        clients.run("blmove b a left right 0", client: 2)
+        clients.run("rpush a x", client: 9)
+        #expect(clients.takeReplies(of: 1) + clients.takeReplies(of: 2) == "$1|x$1|x")
+        #expect(clients.run("lrange a 0 -1", client: 9) == "*1|$1|x")
     }
 
     @Test func onlyAKeyOfTheRightTypeWakesAClient() {
-        let clients = WaitingClients()
-        clients.run(1, "blpop k 0")
-        clients.run(2, "bzpopmin k 0")
-        clients.run(3, "bzmpop 0 1 k max count 2")
-        clients.run(9, "set k v")
-        clients.run(9, "del k")
-        clients.run(9, "zadd k 1 a 2.5 b 3 c")
-        #expect(clients.read(1) == "")
-        #expect(clients.read(2) == "*3|$1|k|$1|a|$1|1")
-        #expect(clients.read(3) == "*2|$1|k|*2|*2|$1|c|$1|3|*2|$1|b|$3|2.5")
-        clients.run(9, "rpush m x")
-        clients.run(9, "rename m k")
-        #expect(clients.read(1) == "*2|$1|k|$1|x")
+        let clients = LogDriver()
+        clients.run("blpop k 0", client: 1)
+        clients.run("bzpopmin k 0", client: 2)
+        clients.run("bzmpop 0 1 k max count 2", client: 3)
+        clients.run("set k v", client: 9)
+        clients.run("del k", client: 9)
+        clients.run("zadd k 1 a 2.5 b 3 c", client: 9)
+        #expect(clients.takeReplies(of: 1) == "")
+        #expect(clients.takeReplies(of: 2) == "*3|$1|k|$1|a|$1|1")
+        #expect(clients.takeReplies(of: 3) == "*2|$1|k|*2|*2|$1|c|$1|3|*2|$1|b|$3|2.5")
+        clients.run("rpush m x", client: 9)
+        clients.run("rename m k", client: 9)
+        #expect(clients.takeReplies(of: 1) == "*2|$1|k|$1|x")
         // If one client can't be served, the others in the queue still are.
-        clients.run(9, "set t v")
-        clients.run(1, "blmove l t left left 0")
-        clients.run(2, "blmove l u left left 0")
-        clients.run(9, "rpush l x")
-        #expect(clients.read(1).hasPrefix("-WRONGTYPE"))
-        #expect(clients.read(2) == "$1|x")
+        clients.run("set t v", client: 9)
+        clients.run("blmove l t left left 0", client: 1)
+        clients.run("blmove l u left left 0", client: 2)
+        clients.run("rpush l x", client: 9)
+        #expect(clients.takeReplies(of: 1).hasPrefix("-WRONGTYPE"))
+        #expect(clients.takeReplies(of: 2) == "$1|x")
     }
 
     @Test func swapdbWakesBlockedClients() {
-        let clients = WaitingClients()
-        clients.run(1, "blpop l 0", database: 1)
-        clients.run(9, "rpush l x")
-        #expect(clients.read(1) == "")
-        clients.run(9, "swapdb 0 1")
-        #expect(clients.read(1) == "*2|$1|l|$1|x")
+        let clients = LogDriver()
+        clients.database = 1
+        clients.run("blpop l 0", client: 1)
+        clients.database = 0
+        clients.run("rpush l x", client: 9)
+        #expect(clients.takeReplies(of: 1) == "")
+        clients.run("swapdb 0 1", client: 9)
+        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x")
     }
 
     @Test func timeoutsAreParsedAsInRedis() {
-        let clients = WaitingClients()
+        let clients = LogDriver()
         for (text, reply) in [
             ("1e400", "-ERR timeout is out of range"), ("inf", "-ERR timeout is out of range"),
             ("1e16", "-ERR timeout is out of range"), ("-1e400", "-ERR timeout is negative"),
             ("1e5000", "-ERR timeout is not a float or out of range"), ("nan", "-ERR timeout is not a float or out of range"),
             ("1e-400", ""),
-        ] { #expect(clients.run(1, "blpop l \(text)") == reply, "\(text)") }
+        ] { #expect(clients.run("blpop l \(text)", client: 1) == reply, "\(text)") }
         clients.advance(milliseconds: 1)
-        #expect(clients.read(1) == "*-1")
+        #expect(clients.takeReplies(of: 1) == "*-1")
     }
 
     @Test func timeoutsFollowLogTime() {
-        let clients = WaitingClients()
+        let clients = LogDriver()
         clients.version = .three
-        clients.run(1, "blpop l 0.0101")
-        clients.run(2, "blpop l 0")
+        clients.run("blpop l 0.0101", client: 1)
+        clients.run("blpop l 0", client: 2)
         clients.advance(milliseconds: 10)
-        #expect(clients.read(1) == "")
+        #expect(clients.takeReplies(of: 1) == "")
         #expect(clients.machine.nextExpiryTime == WallTime(microseconds: 1_700_000_000_011_000))
         // Data pushed by the entry that reaches the timeout goes to the next client.
         clients.now.microseconds += 1000
-        clients.run(9, "rpush l x")
-        #expect(clients.read(1) == "_")
-        #expect(clients.read(2) == "*2|$1|l|$1|x")
-        clients.run(1, "xread block 5 streams s $")
-        clients.run(9, "debug set-active-expire 0")
+        clients.run("rpush l x", client: 9)
+        #expect(clients.takeReplies(of: 1) == "_")
+        #expect(clients.takeReplies(of: 2) == "*2|$1|l|$1|x")
+        clients.run("xread block 5 streams s $", client: 1)
+        clients.run("debug set-active-expire 0", client: 9)
         clients.advance(milliseconds: 5)
-        #expect(clients.read(1) == "_")
+        #expect(clients.takeReplies(of: 1) == "_")
         #expect(clients.machine.waitingCommands == 0)
     }
 
     @Test func streamReadersBlockUntilNewEntriesArrive() {
-        let clients = WaitingClients()
-        clients.run(9, "xadd s 1-1 a 1")
-        clients.run(9, "xgroup create s g $")
-        clients.run(1, "xread block 0 streams s t $ 0")
-        clients.run(2, "xread block 0 streams s 1-1")
-        clients.run(3, "xreadgroup group g ann block 0 streams s >")
-        clients.run(4, "xreadgroup group g bob block 0 streams s >")
-        #expect(clients.run(9, "xadd s 1-2 a 2") == "$3|1-2")
+        let clients = LogDriver()
+        clients.run("xadd s 1-1 a 1", client: 9)
+        clients.run("xgroup create s g $", client: 9)
+        clients.run("xread block 0 streams s t $ 0", client: 1)
+        clients.run("xread block 0 streams s 1-1", client: 2)
+        clients.run("xreadgroup group g ann block 0 streams s >", client: 3)
+        clients.run("xreadgroup group g bob block 0 streams s >", client: 4)
+        #expect(clients.run("xadd s 1-2 a 2", client: 9) == "$3|1-2")
         let entry = "*1|*2|$1|s|*1|*2|$3|1-2|*2|$1|a|$1|2"
-        #expect([1, 2, 3, 4].map { clients.read($0) } == [entry, entry, entry, ""])
-        clients.run(9, "xgroup destroy s g")
-        #expect(clients.read(4).hasPrefix("-NOGROUP"))
-        clients.run(9, "xgroup create s g $")
-        clients.run(4, "xreadgroup group g bob block 0 streams s >")
-        clients.run(1, "xread block 0 streams s $")
-        clients.run(9, "del s")
-        #expect(clients.read(4).hasPrefix("-NOGROUP"))
-        #expect(clients.read(1) == "")
+        #expect([1, 2, 3, 4].map { clients.takeReplies(of: $0) } == [entry, entry, entry, ""])
+        clients.run("xgroup destroy s g", client: 9)
+        #expect(clients.takeReplies(of: 4).hasPrefix("-NOGROUP"))
+        clients.run("xgroup create s g $", client: 9)
+        clients.run("xreadgroup group g bob block 0 streams s >", client: 4)
+        clients.run("xread block 0 streams s $", client: 1)
+        clients.run("del s", client: 9)
+        #expect(clients.takeReplies(of: 4).hasPrefix("-NOGROUP"))
+        #expect(clients.takeReplies(of: 1) == "")
     }
 
     /// A new entry goes to the first reader of each group, without a scan of all blocked readers.
     @Test func xaddDoesNotScanIdleGroupReaders() throws {
-        let clients = WaitingClients()
-        for group in ["g", "h"] { clients.run(99, "xgroup create s \(group) $ mkstream") }
+        let clients = LogDriver()
+        for group in ["g", "h"] { clients.run("xgroup create s \(group) $ mkstream", client: 99) }
         for client in 1...40 as ClosedRange<UInt64> {
-            clients.run(client, "xreadgroup count 1 group \(client % 2 == 0 ? "g" : "h") \(client) noack block 0 streams s >")
+            clients.run("xreadgroup count 1 group \(client % 2 == 0 ? "g" : "h") \(client) noack block 0 streams s >", client: client)
         }
-        clients.run(41, "xread block 0 streams s $")
+        clients.run("xread block 0 streams s $", client: 41)
         #expect(clients.machine.blockingKeyCount == 1 && clients.machine.unblockOnDeleteKeyCount == 1)
-        func served() -> [UInt64] { (1...41).filter { clients.read($0) != "" } }
-        clients.run(99, "xadd s 1 a b")
+        func served() -> [UInt64] { (1...41).filter { clients.takeReplies(of: $0) != "" } }
+        clients.run("xadd s 1 a b", client: 99)
         #expect(served() == [1, 2, 41])
         #expect(
             clients.machine.execution.statistics.waitersTried == 5, "includes the next reader of each group, which finds no entry"
         )
-        clients.close(4)
+        clients.disconnect(4)
         try clients.reload()
-        clients.run(99, "eval redis.call('xadd',KEYS[1],2,'a','b')redis.call('xadd',KEYS[1],3,'a','b') 1 s")
+        clients.run("eval redis.call('xadd',KEYS[1],2,'a','b')redis.call('xadd',KEYS[1],3,'a','b') 1 s", client: 99)
         #expect(served() == [3, 5, 6, 8])
-        clients.run(99, "xgroup destroy s g")
+        clients.run("xgroup destroy s g", client: 99)
         #expect(served() == Array(stride(from: 10, through: 40, by: 2)))
     }
 
@@ -155,58 +159,58 @@ struct BlockingCommandTests {
         for (pop, push, value) in [
             ("blpop a b 0", "rpush", "x"), ("blmpop 0 2 a b left", "rpush", "x"), ("bzpopmin a b 0", "zadd", "1 x"),
         ] {
-            let clients = WaitingClients()
-            clients.run(1, pop)
+            let clients = LogDriver()
+            clients.run(pop, client: 1)
             let words = value.split(separator: " ").map { "'\($0)'" }.joined(separator: ",")
-            clients.run(9, "eval redis.call('\(push)','b',\(words))redis.call('\(push)','a',\(words)) 0")
-            #expect(clients.read(1).contains("$1|a"), "\(pop)")
-            #expect(clients.run(9, "exists a b") == ":1")
+            clients.run("eval redis.call('\(push)','b',\(words))redis.call('\(push)','a',\(words)) 0", client: 9)
+            #expect(clients.takeReplies(of: 1).contains("$1|a"), "\(pop)")
+            #expect(clients.run("exists a b", client: 9) == ":1")
         }
     }
 
     @Test func clientUnblockWakesAClient() {
-        let clients = WaitingClients()
-        clients.run(1, "blpop l 0")
-        clients.run(101, "blpop l 0")
-        #expect(clients.run(9, "client unblock 2") == ":0")
-        #expect(clients.run(9, "client unblock 101") == ":0", "the client belongs to another node")
-        #expect(clients.run(9, "client unblock 1 error") == ":1")
-        #expect(clients.read(1) == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
-        clients.run(1, "blpop l 0")
-        #expect(clients.run(9, "client unblock 1") == ":1")
-        #expect(clients.read(1) == "*-1")
+        let clients = LogDriver()
+        clients.run("blpop l 0", client: 1)
+        clients.run("blpop l 0", client: 101)
+        #expect(clients.run("client unblock 2", client: 9) == ":0")
+        #expect(clients.run("client unblock 101", client: 9) == ":0", "the client belongs to another node")
+        #expect(clients.run("client unblock 1 error", client: 9) == ":1")
+        #expect(clients.takeReplies(of: 1) == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
+        clients.run("blpop l 0", client: 1)
+        #expect(clients.run("client unblock 1", client: 9) == ":1")
+        #expect(clients.takeReplies(of: 1) == "*-1")
     }
 
     @Test func blockedClientsSurviveAReload() throws {
-        let clients = WaitingClients()
-        clients.run(1, "blpop l k 0")
-        clients.run(2, "blpop k 5")
-        clients.run(3, "xread block 0 streams s $")
-        clients.run(101, "blpop k 0")
-        clients.run(9, "rpush other x")
-        clients.run(4, "blpop other 0")
-        clients.absent(2, through: 0)
+        let clients = LogDriver()
+        clients.run("blpop l k 0", client: 1)
+        clients.run("blpop k 5", client: 2)
+        clients.run("xread block 0 streams s $", client: 3)
+        clients.run("blpop k 0", client: 101)
+        clients.run("rpush other x", client: 9)
+        clients.run("blpop other 0", client: 4)
+        clients.reportAbsent(2, through: 0)
         try clients.reload()
         #expect(clients.machine.waitingCommands == 4)
         #expect(clients.machine.isAbsent(NodeID(2)))
-        clients.run(9, "rpush k x y z")
-        #expect(clients.read(1) == "*2|$1|k|$1|x")
-        #expect(clients.read(2) == "*2|$1|k|$1|y")
-        #expect(clients.run(9, "lrange k 0 -1") == "*1|$1|z")
-        clients.run(9, "xadd s 1 a b")
-        #expect(clients.read(3).hasPrefix("*1|*2|$1|s"))
-        clients.close(4)
-        #expect(clients.run(9, "lrange other 0 -1") == "*1|$1|x", "pending deliveries survive too")
+        clients.run("rpush k x y z", client: 9)
+        #expect(clients.takeReplies(of: 1) == "*2|$1|k|$1|x")
+        #expect(clients.takeReplies(of: 2) == "*2|$1|k|$1|y")
+        #expect(clients.run("lrange k 0 -1", client: 9) == "*1|$1|z")
+        clients.run("xadd s 1 a b", client: 9)
+        #expect(clients.takeReplies(of: 3).hasPrefix("*1|*2|$1|s"))
+        clients.disconnect(4)
+        #expect(clients.run("lrange other 0 -1", client: 9) == "*1|$1|x", "pending deliveries survive too")
     }
 
     @Test func keyCountAndTimeoutAreCheckedBeforeBlocking() {
-        let clients = WaitingClients()
+        let clients = LogDriver()
         let keys = (0...Execution.keysPerWaiterMax).map { "k\($0)" }.joined(separator: " ")
-        #expect(clients.run(1, "blpop \(keys) 0") == "-ERR a command may wait for 4096 keys at most, not for 4097")
-        #expect(clients.run(1, "blpop l \(Int64.max)") == "-ERR timeout is out of range")
-        #expect(clients.run(1, "blpop l inf") == "-ERR timeout is out of range")
-        #expect(clients.run(1, "blpop l -0.001") == "-ERR timeout is negative")
-        #expect(clients.run(1, "blpop l x") == "-ERR timeout is not a float or out of range")
+        #expect(clients.run("blpop \(keys) 0", client: 1) == "-ERR a command may wait for 4096 keys at most, not for 4097")
+        #expect(clients.run("blpop l \(Int64.max)", client: 1) == "-ERR timeout is out of range")
+        #expect(clients.run("blpop l inf", client: 1) == "-ERR timeout is out of range")
+        #expect(clients.run("blpop l -0.001", client: 1) == "-ERR timeout is negative")
+        #expect(clients.run("blpop l x", client: 1) == "-ERR timeout is not a float or out of range")
         #expect(clients.machine.waitingCommands == 0)
     }
 }

@@ -215,7 +215,7 @@ import Testing
                 TransactionSummary.Sent(
                     from: ShardID(2), to: ShardID($2), number: 1, message: TransactionMessage(kind: $0, id: $1))
             })
-        TestMachine(shard.machine, like: TestMachine()).apply(payload)
+        shard.driver.apply(payload)
         #expect(steps == "locked locked locked done")
         #expect(shard.machine.keyCount(0) == 1)
         #expect(cluster.isIdle)

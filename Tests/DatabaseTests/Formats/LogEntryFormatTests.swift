@@ -152,7 +152,7 @@ import Testing
             list(payload(batch(start, middle)), payload(batch(middle, end, first: 2))) == [
                 "fragment: 5 bytes", "fragment: 4 bytes", "fragment: 4 bytes (repeat)", "set key value",
             ])
-        let begun: TestMachine = TestMachine()
+        let begun: LogDriver = LogDriver()
         begun.apply(payload(batch(start, middle)).bytes)
         #expect(begun.machine.hasFragments(of: NodeID(1)) && !begun.machine.hasFragments(of: NodeID(2)))
         #expect(begun.machine.usedMemory == StateMachine(seed: 1).usedMemory + whole.count)
@@ -175,7 +175,7 @@ import Testing
             (batch(start, firstFragment(whole[..<5], of: (640 << 20) + 1), middle, end), false),
         ]
         for (index, (batch, isExecuted)) in rows.enumerated() {
-            let machine: TestMachine = TestMachine()
+            let machine: LogDriver = LogDriver()
             #expect(machine.apply(payload(batch).bytes).count == (isExecuted ? 1 : 0), "\(index)")
             #expect(
                 machine.machine.keyCount(0) == (isExecuted ? 1 : 0) && !machine.machine.hasFragments(of: NodeID(1)), "\(index)")

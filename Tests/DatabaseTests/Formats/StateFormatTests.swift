@@ -210,8 +210,8 @@ import Testing
                 let blocks: [Wire] = stride(from: 0, to: state.bytes.count, by: size).map {
                     Wire(bytes: Array(state.bytes[$0...].prefix(size)))
                 }
-                let machine: TestMachine = TestMachine(try load(file(blocks)), like: TestMachine())
-                let lines: [Substring] = (machine.run("object encoding k") + machine.run(command)).split(separator: "\r\n")
+                let machine: LogDriver = LogDriver(try load(file(blocks)), like: LogDriver())
+                let lines: [Substring] = (machine.call("object encoding k") + machine.call(command)).split(separator: "\r\n")
                 #expect(lines.filter { $0.first != "*" && $0.first != "$" }.joined(separator: " ") == expected)
                 machine.checkInvariants()
             }

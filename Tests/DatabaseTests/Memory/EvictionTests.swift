@@ -17,7 +17,7 @@ import Testing
         var random: RandomGenerator = RandomGenerator(seed: 1)
         let output: ByteBuffer = ByteBuffer()
         pool.choose(
-            bytes: bytes, countMax: countMax, from: driver.execution, at: driver.wrapped.now, random: &random, into: output)
+            bytes: bytes, countMax: countMax, from: driver.execution, at: driver.now, random: &random, into: output)
         return output.view.array
     }
 
@@ -163,9 +163,9 @@ import Testing
         ("allkeys-lru", "idletime 1000", "idletime", 1000), ("noeviction", "idletime 99999999", "idletime", 0xFF_FEFF),
     ])
     func restoreSetsTheUsageThatThePolicyReads(policy: String, option: String, field: String, expected: Int) {
-        let source: TestMachine = TestMachine()
-        source.run("set k v")
-        let dump: [UInt8] = source.run(bytes: LogDriver.words("dump k")).drop { $0 != 0x0A }.dropFirst().dropLast(2).map { $0 }
+        let source: LogDriver = LogDriver()
+        source.call("set k v")
+        let dump: [UInt8] = source.call(bytes: LogDriver.words("dump k")).drop { $0 != 0x0A }.dropFirst().dropLast(2).map { $0 }
         let driver: LogDriver = driver(policy)
         #expect(driver.send(LogDriver.words("restore k 0") + [dump] + LogDriver.words(option)) == "+OK")
         #expect(driver.read("object \(field) k") == ":\(expected)")
@@ -179,7 +179,7 @@ import Testing
             return bytes
         }
         func merge(_ bytes: [UInt8]) -> Bool {
-            bytes.withView { peer.execution.usage.merge($0, into: peer.execution, at: peer.wrapped.now) }
+            bytes.withView { peer.execution.usage.merge($0, into: peer.execution, at: peer.now) }
         }
         func usage() -> String { peer.read(policy == "volatile-lfu" ? "object freq k" : "object idletime k") }
         for driver in [reader, peer] {

@@ -33,17 +33,9 @@ import Testing
 
     /// Applies the commands in one entry. Returns "data", "small" or "refused" for each.
     private func outcomes(_ commands: [String], _ driver: LogDriver) -> [String] {
-        let (items, batch, output) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
-        for command in commands {
-            withArguments(LogDriver.words(command)) {
-                CommandBatch.appendItem(database: 0, connection: 1, arguments: $0, to: items)
-            }
-        }
-        CommandBatch.appendBatchHeader(
-            owner: NodeID(1), incarnation: Incarnation(1), first: (driver.machine.lastApplied(of: NodeID(1))?.number ?? 0) + 1,
-            count: commands.count, byteCount: items.count, to: batch)
-        batch.append(items.view)
-        driver.wrapped.apply(driver.wrapped.payload([batch.view.array]), reply: ReplyWriter(output))
+        let items: [[UInt8]] = commands.map { LogDriver.item(.command, LogDriver.words($0), connection: 1) }
+        let output = ByteBuffer()
+        output.append(driver.apply(items, of: NodeID(1)))
         var (outcomes, scanner) = ([String](), ReplyScanner())
         while case .reply(let count, _) = scanner.next(in: output.view) {
             let reply = output.view.slice(0, count).text

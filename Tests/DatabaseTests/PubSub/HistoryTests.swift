@@ -13,13 +13,10 @@ import Testing
     }
 
     /// Returns a channel's retained messages, starting at an offset.
-    private func kept(_ machine: TestMachine, _ channel: String, from offset: UInt64 = 0) -> [String] {
+    private func kept(_ machine: LogDriver, _ channel: String, from offset: UInt64 = 0) -> [String] {
         let execution = machine.machine.execution
-        execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
-        defer {
-            execution.deliveries.localIncarnation = nil
-            execution.deliveries.removeAll()
-        }
+        machine.machine.configure(machine.settings)
+        machine.takeDeliveries()
         return Array(channel.utf8).withView { name in
             guard let place = execution.missed(of: name, from: offset) else { return ["?"] }
             if let missed = place.missed { execution.send([missed], to: client(7)) }
@@ -31,42 +28,35 @@ import Testing
         }
     }
 
-    private func copy(_ machine: TestMachine) throws -> TestMachine {
-        let record = try #require(machine.machine.openView())
-        let bytes = ByteBuffer()
-        while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
-        let loader = StateLoader()
-        try loader.load(bytes.view)
-        return TestMachine(try loader.finish(), like: machine)
-    }
+    private func copy(_ machine: LogDriver) throws -> LogDriver { LogDriver(try machine.machine.readBack().machine, like: machine) }
 
     @Test func historyIsLimitedPerChannel() {
-        let machine = TestMachine()
-        machine.run("kv.set-parameter pubsub-history-messages 3 pubsub-history-bytes 100")
-        for number in 1...5 { machine.run("publish a \(number)") }
+        let machine = LogDriver()
+        machine.call("kv.set-parameter pubsub-history-messages 3 pubsub-history-bytes 100")
+        for number in 1...5 { machine.call("publish a \(number)") }
         #expect(kept(machine, "a") == ["3", "4", "5"])
         #expect(
             kept(machine, "a", from: 4) == ["4", "5"] && kept(machine, "a", from: 6).isEmpty
                 && kept(machine, "a", from: 7) == ["?"])
         #expect(kept(machine, "a", from: 2) == ["3 a", "3", "4", "5"])
         // This message is too long to retain, but it still takes an offset.
-        machine.run("publish a \(String(repeating: "x", count: 100))")
-        machine.run("publish a 7")
+        machine.call("publish a \(String(repeating: "x", count: 100))")
+        machine.call("publish a 7")
         #expect(kept(machine, "a", from: 5) == ["5", "7 a", "7"])
-        machine.run("publish a \(String(repeating: "y", count: 60))")
+        machine.call("publish a \(String(repeating: "y", count: 60))")
         #expect(kept(machine, "a").count == 1)
     }
 
     /// A publish removes expired messages. Offsets keep increasing.
     @Test func oldMessagesExpire() {
-        let machine = TestMachine()
-        machine.run("publish a 1")
-        machine.run("publish a 2")
-        machine.advance(milliseconds: 301_000)
-        machine.run("publish b 1")
+        let machine = LogDriver()
+        machine.call("publish a 1")
+        machine.call("publish a 2")
+        machine.pass(milliseconds: 301_000)
+        machine.call("publish b 1")
         #expect(kept(machine, "a", from: 3).isEmpty && kept(machine, "a", from: 2) == ["3 a"])
         #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 1)
-        machine.run("publish a 3")
+        machine.call("publish a 3")
         #expect(kept(machine, "a", from: 3) == ["3"] && kept(machine, "a", from: 1) == ["3 a", "3"])
         #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 0)
     }
@@ -74,40 +64,40 @@ import Testing
     /// An unreachable node may still be running. It later gets the events that its clients missed from a state file.
     @Test(arguments: [(TopicKind.channel, "__keyevent@0__:set"), (.pattern, "__key*t")])
     func eventsAreRetainedForUnreachableNodes(_ kind: TopicKind, _ topic: String) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let (execution, events) = (machine.machine.execution, "__keyevent@0__:set")
-        machine.run("kv.set-parameter notify-keyspace-events KEA")
+        machine.call("kv.set-parameter notify-keyspace-events KEA")
         execution.setAbsent(NodeID(2), true)
-        machine.run("set a 1")
+        machine.call("set a 1")
         #expect(kept(machine, events).isEmpty, "there are no subscribers")
         Array(topic.utf8).withView { #expect(execution.addSubscription(kind, $0, client(owner: 2, 8))) }
-        machine.run("set b 1")
-        machine.run("del b")
+        machine.call("set b 1")
+        machine.call("del b")
         #expect(kept(machine, events) == ["b"] && kept(machine, "__keyevent@0__:del").isEmpty)
     }
 
     @Test func historyCanBeDisabledAndEnabled() {
-        let machine = TestMachine()
-        machine.run("publish a 1")
-        machine.run("kv.set-parameter pubsub-history-seconds 0")
-        machine.run("publish a 2")
+        let machine = LogDriver()
+        machine.call("publish a 1")
+        machine.call("kv.set-parameter pubsub-history-seconds 0")
+        machine.call("publish a 2")
         #expect(kept(machine, "a").isEmpty)
         #expect(
-            machine.run("kv.subscribe a") == "-ERR no messages are kept, so they have no offsets (pubsub-history-messages)\r\n")
-        machine.run("kv.set-parameter pubsub-history-seconds 10")
-        machine.run("publish a 3")
+            machine.call("kv.subscribe a") == "-ERR no messages are kept, so they have no offsets (pubsub-history-messages)\r\n")
+        machine.call("kv.set-parameter pubsub-history-seconds 10")
+        machine.call("publish a 3")
         #expect(kept(machine, "a", from: 1).count == 2 && kept(machine, "a") == ["3"])
     }
 
     /// Replicas stay equal, whether they applied every entry or loaded a state in between.
     @Test(arguments: [UInt64(1), 2, 3, 4]) func reloadedReplicasStayEqual(_ seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
-        var machines = [TestMachine()]
-        func run(_ command: String) { for machine in machines { machine.run(command) } }
+        var machines = [LogDriver()]
+        func run(_ command: String) { for machine in machines { machine.call(command) } }
         run("kv.set-parameter pubsub-history-messages 5 pubsub-history-bytes 400 pubsub-history-seconds 2")
         for step in 0..<1500 {
             let milliseconds = Int64(random.next() % 40)
-            for machine in machines { machine.advance(milliseconds: milliseconds) }
+            for machine in machines { machine.pass(milliseconds: milliseconds) }
             let channel = random.next() % 3 == 0 ? random.next() % 200 : random.next() % 4
             switch random.next() % 20 {
             case 0: run("subscribe c\(channel)")
@@ -129,13 +119,13 @@ import Testing
 
     /// A node's own report of its delivery progress overrides other nodes' estimates, and progress never decreases.
     @Test func deliveryProgressIsTrackedPerIncarnation() {
-        let machine = TestMachine()
-        machine.run("publish a 0")
+        let machine = LogDriver()
+        machine.call("publish a 0")
         let execution = machine.machine.execution
         Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client(7), execution) }
         let start = execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence ?? .max
         #expect(start <= execution.changes)
-        for number in 1...5 { machine.run("publish a \(number)") }
+        for number in 1...5 { machine.call("publish a \(number)") }
         execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(2), start + 4, execution)
         execution.indexes.namedSubscribers.nodeDelivered(NodeID(2), Incarnation(1), start + 4, execution)
         #expect(
@@ -154,8 +144,8 @@ import Testing
     /// An unreachable node may still be running. Its client is sent the messages that the previous connection missed, and so is
     /// the next connection.
     @Test func clientOfAnUnreachableNodeIsSentMissedMessages() {
-        let machine = TestMachine()
-        machine.run("publish a 0")
+        let machine = LogDriver()
+        machine.call("publish a 0")
         let execution = machine.machine.execution
         func listen(_ client: ClientReference) {
             Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
@@ -164,14 +154,11 @@ import Testing
         let (first, second) = (client(7), client(owner: 2, 8))
         listen(first)
         let last = execution.changes
-        machine.run("publish a 1")
+        machine.call("publish a 1")
         listen(second)
         execution.indexes.namedSubscribers.nodeUnreachable(NodeID(2), Incarnation(1), after: last, execution)
-        execution.deliveries.localIncarnation = (NodeID(2), Incarnation(1))
-        defer {
-            execution.deliveries.localIncarnation = nil
-            execution.deliveries.removeAll()
-        }
+        machine.takeDeliveries()
+        machine.settings = LocalSettings(owner: NodeID(2), incarnation: Incarnation(1))
         execution.indexes.namedSubscribers.clientDisconnected(first, after: last, execution)
         #expect(execution.indexes.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
     }
@@ -179,8 +166,8 @@ import Testing
     /// A client reconnects before its old node notices, and disconnects again while that node is unreachable. The next connection
     /// resumes from the first connection's position, not from where the second one started.
     @Test func resumeUsesThePositionOfTheUnreachableConnection() {
-        let machine = TestMachine()
-        machine.run("publish a 0")
+        let machine = LogDriver()
+        machine.call("publish a 0")
         let execution = machine.machine.execution
         func comeBack(_ client: ClientReference) -> UInt64? {
             Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
@@ -191,7 +178,7 @@ import Testing
         }
         #expect(comeBack(client(7)) == nil)
         let last = execution.changes
-        machine.run("publish a 1")
+        machine.call("publish a 1")
         #expect(comeBack(client(owner: 2, 8)) == nil)
         execution.setAbsent(NodeID(1), true)
         execution.indexes.namedSubscribers.clientDisconnected(client(owner: 2, 8), after: execution.changes, execution)
@@ -201,9 +188,9 @@ import Testing
 
     /// Subscriber names, disconnects and unreachable incarnations survive a reload, and expire in time.
     @Test func resumeStateSurvivesAReload() throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let execution = machine.machine.execution
-        machine.run("publish a 0")
+        machine.call("publish a 0")
         for connection in [UInt64(7), 8] {
             Array("reader\(connection)".utf8).withView {
                 execution.indexes.namedSubscribers.setName($0, of: client(connection), execution)
@@ -212,7 +199,7 @@ import Testing
         }
         machine.machine.clientDisconnected(client(7), after: execution.changes)
         execution.indexes.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: execution.changes, execution)
-        machine.run("publish a 1")
+        machine.call("publish a 1")
         let copy = try copy(machine)
         let other = copy.machine.execution
         #expect(
@@ -224,7 +211,6 @@ import Testing
         #expect(copy.machine.digest() == machine.machine.digest())
         for one in [machine, copy] {
             one.advance(milliseconds: 3_601_000)
-            one.tick()
             #expect(one.machine.execution.indexes.namedSubscribers.departureCount == 0)
         }
         #expect(copy.machine.digest() == machine.machine.digest())

@@ -5,14 +5,14 @@ import Testing
 @testable import Database
 @testable import TestSupport
 
-/// Pub/sub in the state machine. Messages are delivered to the incarnation of node 1 that `TestMachine` represents.
+/// Pub/sub in the state machine. Messages are delivered to the clients of node 1.
 @Suite struct SubscriptionTests {
     private func listener(owner: UInt32 = 1, incarnation: UInt64 = 1, _ connection: UInt64) -> ClientReference {
         ClientReference(owner: NodeID(owner), incarnation: Incarnation(incarnation), connection: connection)
     }
 
     /// Returns the deliveries since the last call: the connections and the message, with `|` for CRLF.
-    private func delivered(_ machine: TestMachine) -> [String] {
+    private func delivered(_ machine: LogDriver) -> [String] {
         let deliveries = machine.machine.execution.deliveries
         defer { deliveries.removeAll() }
         return deliveries.list.map { delivery in
@@ -24,20 +24,14 @@ import Testing
     }
 
     /// The number of subscriptions in the state.
-    private func records(_ machine: TestMachine) -> Int {
+    private func records(_ machine: LogDriver) -> Int {
         var count = 0
         machine.machine.execution.forEachSystemKey(.subscription) { _, _, _ in count += 1 }
         return count
     }
 
-    private func machine() -> TestMachine {
-        let machine = TestMachine()
-        machine.machine.execution.deliveries.localIncarnation = (NodeID(1), Incarnation(1))
-        return machine
-    }
-
     @Test func repliesReportSubscriptionCounts() {
-        let machine = machine()
+        let machine = LogDriver()
         expect(
             machine,
             [
@@ -63,23 +57,23 @@ import Testing
 
     /// Subscribers of other nodes and incarnations are counted, but their own nodes deliver to them.
     @Test func messagesAreDeliveredOnlyToLocalSubscribers() {
-        let machine = machine()
-        machine.run("subscribe a")
+        let machine = LogDriver()
+        machine.call("subscribe a")
         let execution = machine.machine.execution
         for client in [listener(9), listener(8), listener(owner: 2, 7), listener(incarnation: 2, 7)] {
             Array("a".utf8).withView { #expect(execution.addSubscription(.channel, $0, client)) }
         }
         Array("?".utf8).withView { #expect(execution.addSubscription(.pattern, $0, listener(9))) }
-        #expect(machine.run("publish a hello") == ":6\r\n")
+        #expect(machine.call("publish a hello") == ":6\r\n")
         #expect(delivered(machine) == ["[7, 8, 9] *3|$7|message|$1|a|$5|hello", "[9] *4|$8|pmessage|$1|?|$1|a|$5|hello"])
-        machine.run("publish b bye")
+        machine.call("publish b bye")
         #expect(delivered(machine) == ["[9] *4|$8|pmessage|$1|?|$1|b|$3|bye"])
-        machine.run("publish bb bye")
+        machine.call("publish bb bye")
         #expect(delivered(machine).isEmpty)
     }
 
     @Test func subscriptionsEndWithTheirConnectionOrIncarnation() {
-        let machine = machine()
+        let machine = LogDriver()
         let execution = machine.machine.execution
         let clients = [listener(7), listener(8), listener(owner: 2, 7), listener(owner: 2, incarnation: 2, 7)]
         for client in clients {
@@ -89,39 +83,39 @@ import Testing
         }
         #expect(records(machine) == 16)
         machine.machine.clientDisconnected(clients[0])
-        #expect(machine.run("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:3\r\n")
+        #expect(machine.call("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:3\r\n")
         machine.tick()
         machine.machine.incarnationsEnded(of: NodeID(2), before: Incarnation(2))
-        #expect(machine.run("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:2\r\n")
+        #expect(machine.call("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:2\r\n")
         #expect(records(machine) == 8 && execution.subscriptions.count == 8)
         machine.checkInvariants()
     }
 
     /// The rebuilt index gives the same answers.
     @Test func indexIsRebuiltFromSystemKeys() {
-        let machine = machine()
-        machine.run("subscribe a b \"\"")
-        machine.run("psubscribe *")
-        machine.run("ssubscribe c")
+        let machine = LogDriver()
+        machine.call("subscribe a b \"\"")
+        machine.call("psubscribe *")
+        machine.call("ssubscribe c")
         machine.machine.indexSystemKeys()
-        #expect(machine.run("pubsub channels") == "*3\r\n$0\r\n\r\n$1\r\na\r\n$1\r\nb\r\n")
+        #expect(machine.call("pubsub channels") == "*3\r\n$0\r\n\r\n$1\r\na\r\n$1\r\nb\r\n")
         #expect(machine.machine.subscriptionCounts(of: listener(7)) == machine.machine.topicCounts)
-        #expect(machine.run("publish a x") == ":2\r\n" && machine.run("spublish c x") == ":1\r\n")
+        #expect(machine.call("publish a x") == ":2\r\n" && machine.call("spublish c x") == ":1\r\n")
         machine.tick()
         machine.machine.clientDisconnected(listener(7))
         #expect(records(machine) == 0)
     }
 
     @Test func errorsNameTheLimit() {
-        let machine = machine()
+        let machine = LogDriver()
         let long = String(repeating: "x", count: Execution.topicBytesMax + 1)
         #expect(
-            machine.run("subscribe a \(long)")
+            machine.call("subscribe a \(long)")
                 == "-ERR a channel or pattern to listen to has 4097 bytes, over the limit of 4096\r\n")
         let many = (0..<Execution.subscriptionsOfClientMax).map { String($0) }
-        machine.run(["subscribe"] + many)
-        #expect(machine.run("subscribe 1") == "*3\r\n$9\r\nsubscribe\r\n$1\r\n1\r\n:100000\r\n")
-        #expect(machine.run("subscribe 1 a") == "-ERR a client may have 100000 subscriptions, and this one has 100000\r\n")
-        #expect(machine.run("publish a x") == ":0\r\n")
+        machine.call(["subscribe"] + many)
+        #expect(machine.call("subscribe 1") == "*3\r\n$9\r\nsubscribe\r\n$1\r\n1\r\n:100000\r\n")
+        #expect(machine.call("subscribe 1 a") == "-ERR a client may have 100000 subscriptions, and this one has 100000\r\n")
+        #expect(machine.call("publish a x") == ":0\r\n")
     }
 }

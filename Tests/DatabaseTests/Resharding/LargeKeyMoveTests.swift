@@ -25,8 +25,7 @@ import Testing
 
         /// Applies one entry.
         func apply(_ items: [[UInt8]]) {
-            let node: NodeID = first.id.node(1)
-            for replica in all { replica.apply(items, of: node, first: (replica.machine.lastApplied(of: node)?.number ?? 0) + 1) }
+            for replica in all { _ = replica.driver.apply(items, of: first.id.node(1)) }
         }
 
         func run(_ commands: String...) { apply(commands.map { LargeKeyMoveTests.item(.command, LogDriver.words($0)) }) }
@@ -66,11 +65,7 @@ import Testing
         // Only a client's items are bounced: at the freeze, and if they change a parameter outside shard 0.
         let isSetting: Bool = words[0].withView { $0.equalsIgnoringCase("kv.set-parameter") }
         let connection: UInt64 = kind == .internalCommand || isSetting ? 0 : 1
-        return ByteBuffer.bytes { item in
-            withArguments(words) {
-                CommandBatch.appendItem(kind, database: database, connection: connection, arguments: $0, to: item)
-            }
-        }
+        return LogDriver.item(kind, words, database: database, connection: connection)
     }
 
     private func begin() {

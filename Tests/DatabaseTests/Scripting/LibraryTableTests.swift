@@ -5,16 +5,16 @@ import Testing
 
 /// Finding functions by name while libraries are added, replaced and removed.
 @Suite struct LibraryTableTests {
-    private let machine: TestMachine = TestMachine()
+    private let machine: LogDriver = LogDriver()
 
     /// Each function returns the library's name.
-    @discardableResult private func load(_ name: String, _ functions: String..., into other: TestMachine? = nil) -> String {
+    @discardableResult private func load(_ name: String, _ functions: String..., into other: LogDriver? = nil) -> String {
         let lines: [String] = functions.map { "redis.register_function('\($0)', function() return '\(name)' end)" }
-        return (other ?? machine).run(["FUNCTION", "LOAD", "REPLACE", (["#!lua name=\(name)"] + lines).joined(separator: "\n")])
+        return (other ?? machine).call(["FUNCTION", "LOAD", "REPLACE", (["#!lua name=\(name)"] + lines).joined(separator: "\n")])
     }
 
     private func owners(_ functions: String...) -> [Substring] {
-        functions.map { machine.run("FCALL \($0) 0").split(separator: "\r\n").last ?? "" }
+        functions.map { machine.call("FCALL \($0) 0").split(separator: "\r\n").last ?? "" }
     }
 
     @Test func aNameBelongsToOneLibrary() {
@@ -25,20 +25,20 @@ import Testing
         #expect(owners("f") == ["-ERR Function not found"])
         load("b", "F")
         #expect(owners("f", "g") == ["b", "a"])
-        #expect(machine.run("FUNCTION DELETE a") == "+OK\r\n")
+        #expect(machine.call("FUNCTION DELETE a") == "+OK\r\n")
         #expect(owners("g") == ["-ERR Function not found"])
-        #expect(machine.run("FUNCTION STATS").hasSuffix("libraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"))
+        #expect(machine.call("FUNCTION STATS").hasSuffix("libraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"))
     }
 
     @Test func restoredLibrariesMaySwapNames() {
-        let other: TestMachine = TestMachine()
+        let other: LogDriver = LogDriver()
         load("a", "g", into: other)
         load("b", "f", into: other)
-        let dump: [UInt8] = other.run(bytes: ["FUNCTION", "DUMP"].map { Array($0.utf8) })
+        let dump: [UInt8] = other.call(bytes: ["FUNCTION", "DUMP"].map { Array($0.utf8) })
         let payload: [UInt8] = Array(dump.drop { $0 != 0x0A }.dropFirst().dropLast(2))
         load("a", "f")
         load("b", "g")
-        _ = machine.run(bytes: [Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
+        _ = machine.call(bytes: [Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
         #expect(owners("f", "g") == ["b", "a"])
     }
 

@@ -14,25 +14,25 @@ import Testing
         ("return (('c ;' .. s .. ';d'):gsub('(.-) *;', function(w) return #w .. ',' end))", "$8|1,1103,d"),
         ("return s:match('^(.-) *x') == nil", ":1"),
     ]) func aPausedMatchContinuesWithItsCaptures(script: String, reply: String) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.scriptSlice = 500_000
-        let got: String = machine.run(["EVAL", "local s = ' a' .. (' '):rep(1100) .. 'b ' " + script, "0"])
+        let got: String = machine.call(["EVAL", "local s = ' a' .. (' '):rep(1100) .. 'b ' " + script, "0"])
         #expect(got.split(separator: "\r\n").joined(separator: "|") == reply)
         #expect(machine.suspensions > 0)
     }
 
     @Test(.long) func trimmingALargeValueNeedsVersion5() {
         let command: [String] = ["EVAL", "return #('a'):rep(3000000):match('^%s*(.-)%s*$')", "0"]
-        #expect(TestMachine(version: .fourth).run(command).contains("pattern too complex"))
-        let machine = TestMachine()
+        #expect(LogDriver(version: .fourth).call(command).contains("pattern too complex"))
+        let machine = LogDriver()
         machine.scriptSlice = 1_000_000
-        #expect(machine.run(command) == ":3000000\r\n" && machine.suspensions >= 10)
+        #expect(machine.call(command) == ":3000000\r\n" && machine.suspensions >= 10)
     }
 
     @Test func anExponentialMatchStopsAtTheInstructionLimit() {
-        let machine = TestMachine()
-        machine.run("KV.SET-PARAMETER script-max-instructions 2500000")
+        let machine = LogDriver()
+        machine.call("KV.SET-PARAMETER script-max-instructions 2500000")
         let script: String = "return pcall(string.match, ('a'):rep(60), ('a*'):rep(30) .. 'b')"
-        #expect(machine.run(["EVAL", script, "0"]).hasPrefix("-ERR the script was stopped after 2500000 instructions"))
+        #expect(machine.call(["EVAL", script, "0"]).hasPrefix("-ERR the script was stopped after 2500000 instructions"))
     }
 }

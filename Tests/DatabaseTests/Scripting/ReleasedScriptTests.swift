@@ -22,15 +22,15 @@ import Testing
         path: "released-scripts.expected"
     ).standardized
 
-    private let machines = [TestMachine(version: .first), TestMachine(version: .second)]
+    private let machines = [LogDriver(version: .first), LogDriver(version: .second)]
 
     /// A checksum for each released version.
     private func answers(_ name: String) -> String {
         machines.map { machine in
-            machine.run("FLUSHALL")
+            machine.call("FLUSHALL")
             let words = [ReleasedScriptTests.script, "0"] + name.split(separator: "|").map(String.init)
             // In the release, PFCOUNT's reply depended on what the node had executed before.
-            let replies = (name == "pfcount" ? "" : machine.run(["EVAL_RO"] + words)) + machine.run(["EVAL"] + words)
+            let replies = (name == "pfcount" ? "" : machine.call(["EVAL_RO"] + words)) + machine.call(["EVAL"] + words)
             return Array(replies.utf8).withView { String(decoding: SHA1.digits(of: SHA1.hash($0)).prefix(8), as: UTF8.self) }
         }.joined(separator: " ")
     }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// From cluster version 5, scripts that EVAL cached are evicted in the order of their last use.
 @Suite struct ScriptEvictionTests {
@@ -13,7 +14,7 @@ import Testing
     @Test(arguments: [ClusterVersion.fourth, .fifth], [false, true])
     func evictionOrder(version: ClusterVersion, reloads: Bool) throws {
         let order: [Int] = version == .fourth ? [0, 1, 2, 3] : [1, 3, 2, 0]
-        let clients = ClientsMachine(version: version)
+        let clients = LogDriver(version: version)
         for number in 0..<4 { clients.run("EVAL return(\(number)) 0") }
         for command in ["EVALSHA \(hash(0)) 0", "EVAL return(2) 0", "EVALSHA \(hash(0)) 0"] { clients.run(command) }
         for number in 4..<ScriptCache.evaluatedMax { clients.run("EVAL return(\(number)) 0") }
@@ -28,7 +29,7 @@ import Testing
 
     /// A node that has just loaded its state has no compiled scripts, and rebuilds the order from the stored keys.
     @Test func aReloadedNodeStoresTheSameUses() throws {
-        let (warm, cold) = (ClientsMachine(), ClientsMachine())
+        let (warm, cold) = (LogDriver(), LogDriver())
         var random = RandomGenerator(seed: 1)
         for _ in 0..<150 {
             let number: Int = random.index(below: 5)

@@ -36,7 +36,7 @@ import Testing
     /// Calls `body` while the first script of entry 1 is suspended, with a quota of 100.
     private func whileSuspended(_ body: () -> Void) {
         machine.requireScriptDecisions(afterEach: 100)
-        driver.wrapped.payload([]).withView {
+        driver.payload([]).withView {
             machine.begin(payload: $0, index: LogIndex(1), term: Term(1))
             execution.scripting.quota.scriptBegins(.newest)
             execution.suspend()
@@ -75,7 +75,7 @@ import Testing
         let (one, two, later) = (Wire().u64(1).bytes, Wire().u64(2).bytes, LogDriver())
         func outcome(_ words: [[UInt8]], kind: CommandBatch.ItemKind = .internalCommand) -> ScriptQuota.Outcome {
             later.send(words, kind: kind)
-            later.wrapped.log.last?.withView(machine.scanForScriptDecisions)
+            later.log.last?.withView(machine.scanForScriptDecisions)
             execution.scripting.quota.awaitsDecision = true
             return execution.scripting.quota.follow(used: 200, hasWritten: false, entry: LogIndex(1))
         }
@@ -175,8 +175,8 @@ import Testing
         let (source, host) = (LogDriver("acl setuser default -get"), Host())
         source.exec("nonsense", "get a", "eval for\ti=1,999\tdo\tend 0", "select 15", "select 16", "select -1", "ping")
         execution.scripting.setRunner(nil)
-        driver.wrapped.apply(source.wrapped.log[0])
-        source.wrapped.log[1].withView { payload in
+        driver.apply(source.log[0])
+        source.log[1].withView { payload in
             machine.begin(payload: payload, index: LogIndex(2), term: Term(1))
             machine.scriptSlice = slice
             same(machine.nextItem(), true)

@@ -43,7 +43,7 @@ import Testing
 
     /// Applies an entry with these scripts, and supplies the next directive whenever a script pauses.
     private func play(_ scripts: [String], arguments: [String]? = nil, slice: Int, _ orders: [[UInt8]]) -> Outcome {
-        let test = TestMachine()
+        let test = LogDriver()
         let machine = test.machine
         machine.requireScriptDecisions(afterEach: ScriptQuotaTests.stretch)
         let output = ByteBuffer()

@@ -13,42 +13,42 @@ import Testing
     }
 
     @Test(arguments: [ClusterVersion.second, .third]) func repliesDoNotDependOnEarlierScripts(version: ClusterVersion) {
-        let machine = TestMachine(version: version)
+        let machine = LogDriver(version: version)
         let script = "return {redis.pcall('\\0' .. ARGV[1], 'k'), redis.pcall(ARGV[1], 'k'), redis.pcall(ARGV[1], 'k', 1)}"
         for command in CommandTable.standard.commands {
-            let cold = machine.run(["EVAL_RO", script, "0", command.name])
-            #expect(machine.run(["EVAL_RO", script, "0", command.name]) == cold, "\(command.name)")
+            let cold = machine.call(["EVAL_RO", script, "0", command.name])
+            #expect(machine.call(["EVAL_RO", script, "0", command.name]) == cold, "\(command.name)")
         }
     }
 
     @Test func sourceLimitsDependOnReplicatedState() {
-        let machine = TestMachine(version: .second)
+        let machine = LogDriver(version: .second)
         let padding = "local t = {" + String(repeating: "1e20,", count: 4097) + "} "
         let (kept, compiled) = (padding + "return 1", "#!lua\n" + padding + "return 2")
-        #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run(["EVAL_RO", compiled, "0"]).contains("write flag"))
-        #expect(machine.run(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
+        #expect(machine.call(["EVAL", kept, "0"]) == ":1\r\n" && machine.call(["EVAL_RO", compiled, "0"]).contains("write flag"))
+        #expect(machine.call(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
         machine.machine.raiseVersion(to: 3)
         for _ in ["warm", "cold"] {
-            #expect(machine.run(["EVAL", compiled, "0"]).contains("more than 4096 very long"))
-            #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run("FCALL a 0") == ":1\r\n")
+            #expect(machine.call(["EVAL", compiled, "0"]).contains("more than 4096 very long"))
+            #expect(machine.call(["EVAL", kept, "0"]) == ":1\r\n" && machine.call("FCALL a 0") == ":1\r\n")
             machine.machine.execution.scripting.setRunner(nil)
         }
-        #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
-        #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
-        #expect(machine.run(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
+        #expect(machine.call(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
+        #expect(machine.call(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
+        #expect(machine.call(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
         // A source length that earlier releases accepted is still accepted.
-        #expect(machine.run(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")
+        #expect(machine.call(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")
         func many(_ name: String) -> [String] {
             [
                 "FUNCTION", "LOAD",
                 library(name, "local f = function() end for i = 1, 5000 do redis.register_function('\(name)' .. i, f) end"),
             ]
         }
-        #expect(machine.run(many("c")) == "$1\r\nc\r\n" && machine.run(many("d")).contains("more than 10000 functions"))
+        #expect(machine.call(many("c")) == "$1\r\nc\r\n" && machine.call(many("d")).contains("more than 10000 functions"))
     }
 
     @Test func version3MatchesRedis() {
-        let (old, new) = (TestMachine(version: .second), TestMachine())
+        let (old, new) = (LogDriver(version: .second), LogDriver())
         for (script, before, now) in [
             ("return redis.call('echo', 0.1)", "\n0.10000000000000001\r", "\n0.1\r"),
             ("return redis.call('echo', 1e-7)", "9.9999999999999995e-08", "\n1e-7\r"),
@@ -61,23 +61,23 @@ import Testing
             ("return redis.pcall('sentinel', 'masters')", "Unknown Redis command", "its own answer"),
             ("return redis.pcall('readonly')", "its own answer", "+OK"),
         ] {
-            #expect(old.run(["EVAL_RO", script, "0"]).utf8.firstRange(of: before.utf8) != nil, "\(script)")
-            #expect(new.run(["EVAL_RO", script, "0"]).utf8.firstRange(of: now.utf8) != nil, "\(script)")
+            #expect(old.call(["EVAL_RO", script, "0"]).utf8.firstRange(of: before.utf8) != nil, "\(script)")
+            #expect(new.call(["EVAL_RO", script, "0"]).utf8.firstRange(of: now.utf8) != nil, "\(script)")
         }
     }
 
     @Test func setReplHasNoEffectFromVersion5() {
         let command: [String] = ["EVAL", "redis.set_repl(redis.REPL_NONE) return redis.call('incr', 'n')", "0"]
-        #expect(TestMachine(version: .fourth).run(command).contains("is on every node here"))
-        let machine = TestMachine()
-        #expect(machine.run(command) == ":1\r\n" && machine.run("GET n") == "$1\r\n1\r\n")
-        #expect(machine.run(["EVAL", "redis.set_repl(4)", "0"]).contains("Invalid replication flags"))
+        #expect(LogDriver(version: .fourth).call(command).contains("is on every node here"))
+        let machine = LogDriver()
+        #expect(machine.call(command) == ":1\r\n" && machine.call("GET n") == "$1\r\n1\r\n")
+        #expect(machine.call(["EVAL", "redis.set_repl(4)", "0"]).contains("Invalid replication flags"))
     }
 
     @Test(arguments: ["'info'", "'memory', 'usage', 'k'"]) func theErrorForANodeSpecificCommandNamesTheRemedy(words: String) {
         let command: [String] = ["EVAL", "return redis.pcall(\(words))", "0"]
-        #expect(TestMachine(version: .fourth).run(command) == "-\(Execution.nodeSpecificError)\r\n")
-        #expect(TestMachine().run(command).contains("use EVAL_RO, EVALSHA_RO or the no-writes flag"))
+        #expect(LogDriver(version: .fourth).call(command) == "-\(Execution.nodeSpecificError)\r\n")
+        #expect(LogDriver().call(command).contains("use EVAL_RO, EVALSHA_RO or the no-writes flag"))
     }
 
     @Test(arguments: [
@@ -92,27 +92,27 @@ import Testing
     }
 
     @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
-        let (unset, set) = (TestMachine(version: .second), TestMachine(version: .second))
-        set.run("KV.SET-PARAMETER script-max-instructions 50000")
+        let (unset, set) = (LogDriver(version: .second), LogDriver(version: .second))
+        set.call("KV.SET-PARAMETER script-max-instructions 50000")
         for test in [unset, set] { test.machine.raiseVersion(to: 3) }
         #expect([unset, set].map { $0.machine.parameter("script-max-instructions") } == ["2000000000", "50000"])
     }
 
     @Test func onceDoesNotRememberAMissingScript() {
         for (version, reply) in [(ClusterVersion.second, "-"), (.third, ":1")] {
-            let machine = TestMachine(version: version)
+            let machine = LogDriver(version: version)
             let calls = ["KV.ONCE 1 EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "KV.ONCE 2 FCALL a 0"]
-            for call in calls { #expect(machine.run(call).hasPrefix("-")) }
-            machine.run(["SCRIPT", "LOAD", "return 1"])
-            machine.run(["FUNCTION", "LOAD", library("a")])
-            for call in calls { #expect(machine.run(call).hasPrefix(reply)) }
-            for what in ["SCRIPT", "FUNCTION"] { machine.run([what, "FLUSH"]) }
-            for call in calls { #expect(machine.run(call).hasPrefix(reply)) }
+            for call in calls { #expect(machine.call(call).hasPrefix("-")) }
+            machine.call(["SCRIPT", "LOAD", "return 1"])
+            machine.call(["FUNCTION", "LOAD", library("a")])
+            for call in calls { #expect(machine.call(call).hasPrefix(reply)) }
+            for what in ["SCRIPT", "FUNCTION"] { machine.call([what, "FLUSH"]) }
+            for call in calls { #expect(machine.call(call).hasPrefix(reply)) }
         }
     }
 
     @Test(arguments: [ClusterVersion.second, .third]) func workInsideCommandsIsChargedToTheScript(version: ClusterVersion) {
-        let machine = TestMachine(version: version)
+        let machine = LogDriver(version: version)
         let fill = """
             for i = 1, 200 do
                 redis.call('set', i, i) redis.call('sadd', 's', i) redis.call('geoadd', 'z', 1, i / 1e4, i)
@@ -120,8 +120,8 @@ import Testing
             end
             redis.call('setbit', 'b', 8e5, 1) return redis.call('setbit', 't', 4e3, 1)
             """
-        #expect(machine.run(["EVAL", fill, "0"]) == ":0\r\n")
-        machine.run("KV.SET-PARAMETER script-max-instructions 10000")
+        #expect(machine.call(["EVAL", fill, "0"]) == ":0\r\n")
+        machine.call("KV.SET-PARAMETER script-max-instructions 10000")
         machine.scriptSlice = 8_000
         let cheap = [
             "get t", "lpos l 1", "bitcount b 0 9", "setbit b 1 0", "scan 0 match x", "sintercard 2 s s limit 1",
@@ -135,7 +135,7 @@ import Testing
             "geosearch z fromlonlat 1 0 byradius 9 km count 1",
         ] {
             let (before, isCheap) = (machine.suspensions, cheap.contains(command))
-            let reply = machine.run(
+            let reply = machine.call(
                 ["EVAL", "for i = 1, 8 do redis.call(unpack(ARGV)) end", "0"] + command.split(separator: " ").map(String.init))
             #expect(version == .third && !isCheap ? reply.contains("which is the limit") : reply == "$-1\r\n", "\(command)")
             if version == .second { #expect((machine.suspensions == before) == isCheap, "\(command)") }
@@ -143,11 +143,11 @@ import Testing
     }
 
     @Test func timeSlicingDoesNotChangeTheResult() {
-        let (plain, timed) = (TestMachine(), TestMachine())
+        let (plain, timed) = (LogDriver(), LogDriver())
         timed.machine.execution.scriptMeter.isLongRunning = { true }
         for machine in [plain, timed] {
-            machine.run("KV.SET-PARAMETER script-max-instructions 300000")
-            machine.run([
+            machine.call("KV.SET-PARAMETER script-max-instructions 300000")
+            machine.call([
                 "EVAL", "while true do local s = ('x'):rep(9000) redis.call('set', os.clock(), collectgarbage('count')) end", "0",
             ])
         }
@@ -155,11 +155,11 @@ import Testing
     }
 
     @Test func loadingResumesInLaterSlices() {
-        let (whole, sliced) = (TestMachine(), TestMachine())
+        let (whole, sliced) = (LogDriver(), LogDriver())
         sliced.scriptSlice = 10
         @discardableResult func run(_ words: [[UInt8]], pauses: Int = 1) -> [UInt8] {
-            let (before, reply) = (sliced.suspensions, whole.run(bytes: words))
-            #expect(sliced.run(bytes: words) == reply && sliced.machine.digest() == whole.machine.digest())
+            let (before, reply) = (sliced.suspensions, whole.call(bytes: words))
+            #expect(sliced.call(bytes: words) == reply && sliced.machine.digest() == whole.machine.digest())
             #expect(sliced.suspensions >= before + pauses)
             return reply
         }
@@ -167,21 +167,21 @@ import Testing
         run(words("SCRIPT", "LOAD", "return 1"))
         run(words("KV.ONCE", "id", "EVAL", "return return", "0"))
         for name in ["a", "b", "c"] { run(words("FUNCTION", "LOAD", library(name))) }
-        func dump(_ machine: TestMachine) -> [UInt8] {
-            Array(machine.run(bytes: words("FUNCTION", "DUMP")).drop { $0 != 0x0A }.dropFirst().dropLast(2))
+        func dump(_ machine: LogDriver) -> [UInt8] {
+            Array(machine.call(bytes: words("FUNCTION", "DUMP")).drop { $0 != 0x0A }.dropFirst().dropLast(2))
         }
         #expect(run(words("FUNCTION", "RESTORE") + [dump(whole)] + words("FLUSH"), pauses: 3) == Array("+OK\r\n".utf8))
-        let old = TestMachine(version: .second)
-        old.run(["FUNCTION", "LOAD", library("d", "local t = {" + String(repeating: "1e20,", count: 4097) + "}")])
+        let old = LogDriver(version: .second)
+        old.call(["FUNCTION", "LOAD", library("d", "local t = {" + String(repeating: "1e20,", count: 4097) + "}")])
         #expect(run(words("FUNCTION", "RESTORE") + [dump(old)] + words("FLUSH"), pauses: 4).first == UInt8(ascii: "-"))
-        #expect(sliced.run("FCALL c 0") == ":1\r\n")
+        #expect(sliced.call("FCALL c 0") == ":1\r\n")
     }
 
     @Test func libraryVariableIsResetAfterManyAssignments() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let source =
             "local n = {0} redis.register_function('f', function() for i = 1, 99 do n = {n[1] + 1} collectgarbage() end return n[1] end)"
-        machine.run(["FUNCTION", "LOAD", library("a", source)])
-        for _ in 0..<3 { #expect(machine.run("FCALL f 0") == ":99\r\n") }
+        machine.call(["FUNCTION", "LOAD", library("a", source)])
+        for _ in 0..<3 { #expect(machine.call("FCALL f 0") == ":99\r\n") }
     }
 }

@@ -8,8 +8,8 @@ import Testing
 
 /// Scripts and functions in the state machine. The replies are those of Redis 7.0.
 @Suite struct ScriptTests {
-    private func eval(_ machine: TestMachine, _ source: String, _ rest: String...) -> String {
-        machine.run(["eval", source] + (rest.isEmpty ? ["0"] : rest)).split(separator: "\r\n", omittingEmptySubsequences: false)
+    private func eval(_ machine: LogDriver, _ source: String, _ rest: String...) -> String {
+        machine.call(["eval", source] + (rest.isEmpty ? ["0"] : rest)).split(separator: "\r\n", omittingEmptySubsequences: false)
             .dropLast().joined(separator: "|")
     }
 
@@ -27,14 +27,14 @@ import Testing
         ("redis.setresp(3) return redis.call('get','none') == nil", "#t"),
     ])
     func valuesBecomeReplies(source: String, reply: String) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         // Booleans stay booleans for RESP3 clients. RESP2 clients get integers.
         #expect(eval(machine, source) == (reply == "#t" ? ":1" : reply))
     }
 
     @Test func errorsIncludeTheSourceLine() {
-        let machine = TestMachine()
-        machine.run("set k v")
+        let machine = LogDriver()
+        machine.call("set k v")
         #expect(
             eval(machine, "return redis.call('LPUSH','k','x')")
                 == "-WRONGTYPE Operation against a key holding the wrong kind of value script: "
@@ -52,7 +52,7 @@ import Testing
 
     /// A failed script is not rolled back, and doesn't change the client's selected database.
     @Test func failedScriptKeepsItsWrites() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(
             eval(machine, "redis.call('select',3) redis.call('set','p',1) error('after')").hasPrefix("-ERR user_script:1: after"))
         expect(machine, [("get p", "$-1")])
@@ -60,10 +60,10 @@ import Testing
     }
 
     @Test func scriptsAreKnownAfterAReload() throws {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
         expect(machine, [("evalsha \(hash) 0", "-NOSCRIPT No matching script. Please use EVAL.")])
-        #expect(machine.run(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
+        #expect(machine.call(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
         for _ in 0..<3 { #expect(eval(machine, "return 2") == ":2") }
         machine.machine.indexSystemKeys()
         machine.machine.execution.scripting.setRunner(nil)
@@ -76,8 +76,8 @@ import Testing
 
     /// Scripts cached by EVAL are evicted by newer ones. Scripts from SCRIPT LOAD stay.
     @Test func oldestEvalScriptsAreEvicted() {
-        let machine = TestMachine()
-        machine.run(["script", "load", "return 'kept'"])
+        let machine = LogDriver()
+        machine.call(["script", "load", "return 'kept'"])
         for number in 0...ScriptCache.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
         #expect(machine.machine.execution.system.count == ScriptCache.evaluatedMax + 1)
         #expect(machine.machine.execution.scripting.cache.evaluatedCount == ScriptCache.evaluatedMax)
@@ -89,9 +89,9 @@ import Testing
 
     /// A node that loaded a state file evicts the same scripts as a node that executed them all.
     @Test func sameScriptsAreEvictedAfterAReload() {
-        let machines = [TestMachine(), TestMachine()]
+        let machines = [LogDriver(), LogDriver()]
         func both(_ words: [String]) -> String {
-            let replies = machines.map { $0.run(words) }
+            let replies = machines.map { $0.call(words) }
             #expect(replies[0] == replies[1], "\(words[0])")
             return replies[0]
         }
@@ -112,39 +112,39 @@ import Testing
 
     /// If the cache is full, the script still runs but is not cached.
     @Test func scriptRunsWhenTheCacheIsFull() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.machine.execution.scripting.cache.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
         #expect(eval(machine, "return 1") == ":1")
         expect(machine, [("script exists e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "*1|:0")])
-        #expect(machine.run(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
+        #expect(machine.call(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
     }
 
     /// Scripts cached by EVAL are evicted to make space for SCRIPT LOAD.
     @Test(.long) func loadedScriptsHavePriorityInTheCache() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)
         for number in 0..<140 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
         #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 134)
-        #expect(machine.run(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
+        #expect(machine.call(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
         #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 133)
-        machine.run(["script", "flush"])
+        machine.call(["script", "flush"])
         #expect(execution.scripting.cache.byteCount == 0 && execution.scripting.cache.loadedByteCount == 0)
     }
 
     /// Commands that do something else when a script calls them.
     @Test func someCommandsBehaveDifferentlyInScripts() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         expect(machine, [("sadd s c a b 10", ":4"), ("xadd x 1-1 a b", "$3|1-1")])
         // A script's writes may depend on the order of a set's members, so they are sorted.
         #expect(eval(machine, "return redis.call('sort','s','by','nosort')") == "*4|$2|10|$1|a|$1|b|$1|c")
         #expect(eval(machine, "return redis.call('xread','streams','x','1-1')") == "$-1")
-        machine.run("xgroup create x g $")
+        machine.call("xgroup create x g $")
         #expect(eval(machine, "return redis.call('xread','block',0,'streams','x','$')") == "$-1")
         #expect(eval(machine, "return redis.call('xreadgroup','group','g','c','block',0,'streams','x','>')") == "$-1")
         #expect(eval(machine, "return #redis.call('xread','block',0,'streams','x','0')") == ":1")
         for command in ["'xread'", "'xreadgroup','group','g','c'"] {
-            let reply = eval(TestMachine(version: .fourth), "return redis.call(\(command),'block',0,'streams','x','$')")
+            let reply = eval(LogDriver(version: .fourth), "return redis.call(\(command),'block',0,'streams','x','$')")
             let name = command.split(separator: "'")[0]
             #expect(reply.hasPrefix("-ERR \(name) command is not allowed with BLOCK option from scripts "), "\(reply)")
         }
@@ -167,11 +167,11 @@ import Testing
             end
             return text
             """
-        #expect(eval(TestMachine(), script, "0", type) == "$\(seen.utf8.count)|\(seen)")
+        #expect(eval(LogDriver(), script, "0", type) == "$\(seen.utf8.count)|\(seen)")
     }
 
     @Test func everyScriptEndsAtItsLimits() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         #expect(eval(machine, "for _ = 1, 100000 do redis.call('ping') end return 'done'") == "$4|done")
         #expect(
             eval(machine, "while true do end").hasPrefix(
@@ -184,14 +184,14 @@ import Testing
     }
 
     @Test func readOnlyScriptsWriteNothing() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let refusal = "-ERR Write commands are not allowed from read-only scripts."
-        #expect(machine.run(["eval_ro", "return redis.call('set','a','b')", "0"]).hasPrefix(refusal))
+        #expect(machine.call(["eval_ro", "return redis.call('set','a','b')", "0"]).hasPrefix(refusal))
         #expect(eval(machine, "#!lua flags=no-writes\nreturn redis.call('set','a','b')").hasPrefix(refusal))
         #expect(eval(machine, "#!lua \"flags=no-writes\"\nreturn redis.call('set','a','b')").hasPrefix(refusal))
         #expect(eval(machine, "#!lua \"flags=no-writes\nreturn 1") == "-ERR Invalid engine in script shebang")
         #expect(eval(machine, "#!lua flags=nope\nreturn 1") == "-ERR Unexpected flag in script shebang: nope")
-        #expect(machine.run(["eval_ro", "return redis.call('get','a')", "0"]) == "$-1\r\n")
+        #expect(machine.call(["eval_ro", "return redis.call('get','a')", "0"]) == "$-1\r\n")
     }
 
     // MARK: functions
@@ -208,10 +208,10 @@ import Testing
         """
 
     @Test func functionsAreCalledByName() throws {
-        let machine = TestMachine()
-        #expect(machine.run(["function", "load", ScriptTests.library]) == "$5\r\nstock\r\n")
-        #expect(machine.run(["function", "load", ScriptTests.library]) == "-ERR Library 'stock' already exists\r\n")
-        machine.run("set s 5")
+        let machine = LogDriver()
+        #expect(machine.call(["function", "load", ScriptTests.library]) == "$5\r\nstock\r\n")
+        #expect(machine.call(["function", "load", ScriptTests.library]) == "-ERR Library 'stock' already exists\r\n")
+        machine.call("set s 5")
         expect(
             machine,
             [
@@ -222,11 +222,11 @@ import Testing
         // Another node has only the source code.
         machine.machine.execution.scripting.setRunner(nil)
         expect(machine, [("fcall take 1 s 1", ":1")])
-        let payload = machine.run(bytes: ["function", "dump"].map { Array($0.utf8) })
+        let payload = machine.call(bytes: ["function", "dump"].map { Array($0.utf8) })
         let start = try #require(payload.firstIndex(of: 0x0A)) + 1
         expect(machine, [("function flush", "+OK"), ("function list", "*0")])
         let restore = ["function", "restore"].map { Array($0.utf8) } + [Array(payload[start..<payload.count - 2])]
-        #expect(machine.run(bytes: restore) == Array("+OK\r\n".utf8))
+        #expect(machine.call(bytes: restore) == Array("+OK\r\n".utf8))
         expect(
             machine,
             [("fcall take 1 s 1", ":0"), ("function delete stock", "+OK"), ("function delete stock", "-ERR Library not found")])
@@ -234,7 +234,7 @@ import Testing
     }
 
     @Test func failedLibraryLoadChangesNothing() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         for (body, error) in [
             ("return 1", "No functions registered"),
             ("error('x')", "Error registering functions: ERR user_function:2: Script attempted to access nonexistent global"),
@@ -244,7 +244,7 @@ import Testing
             ),
             ("while true do end", "Error registering functions: FUNCTION LOAD timeout: the source was stopped after"),
         ] {
-            let reply = machine.run(["function", "load", "#!lua name=l\n" + body])
+            let reply = machine.call(["function", "load", "#!lua name=l\n" + body])
             #expect(reply.hasPrefix("-ERR " + error), "\(reply)")
         }
         expect(
@@ -259,7 +259,7 @@ import Testing
     }
 
     @Test func blockingCommandsDoNotBlockInScripts() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let commands = [
             "'blpop','k',0", "'brpop','k',0", "'blmpop',0,1,'k','left'", "'bzpopmin','k',0", "'bzpopmax','k',0",
             "'bzmpop',0,1,'k','min'", "'blmove','k','d','left','right',0", "'brpoplpush','k','d',0",
@@ -277,7 +277,7 @@ import Testing
     }
 
     @Test func scriptsFollowTheRulesOfTheClusterVersion() {
-        let machine = TestMachine(version: .first)
+        let machine = LogDriver(version: .first)
         let source = "local r=redis.pcall('blpop','l',0) return redis.call('set','k',r.err or r[2])"
         expect(machine, [("rpush l a b", ":2")])
         #expect(eval(machine, source) == "+OK")

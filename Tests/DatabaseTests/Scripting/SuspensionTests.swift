@@ -27,10 +27,10 @@ import Testing
     ]
 
     private func play(slice: Int) -> (replies: [String], digest: Digest, suspended: Int) {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.scriptSlice = slice
-        machine.run("KV.SET-PARAMETER script-max-instructions 100000")
-        let replies = SuspensionTests.commands.map { machine.run($0) }
+        machine.call("KV.SET-PARAMETER script-max-instructions 100000")
+        let replies = SuspensionTests.commands.map { machine.call($0) }
         machine.checkInvariants()
         return (replies, machine.machine.digest(), machine.suspensions)
     }
@@ -50,15 +50,15 @@ import Testing
 
     /// Compilation can't be suspended, and its work is charged to the script.
     @Test func scriptIsSuspendedAfterCompilingALongSource() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         machine.scriptSlice = 100_000
         let source = "--" + String(repeating: "x", count: 20_000) + "\nreturn 1"
-        #expect(machine.run(["EVAL", source, "0"]) == ":1\r\n" && machine.suspensions == 1)
-        #expect(machine.run(["EVAL", source, "0"]) == ":1\r\n" && machine.suspensions == 1, "it is compiled once")
+        #expect(machine.call(["EVAL", source, "0"]) == ":1\r\n" && machine.suspensions == 1)
+        #expect(machine.call(["EVAL", source, "0"]) == ":1\r\n" && machine.suspensions == 1, "it is compiled once")
     }
 
     @Test func scriptLimitsAreClusterParameters() {
-        let machine = TestMachine()
+        let machine = LogDriver()
         let digest = machine.machine.digest()
         #expect(machine.machine.parameter("script-max-instructions") == "20000000")
         expect(
@@ -68,7 +68,7 @@ import Testing
                 ("KV.SET-PARAMETER script-max-bytes 16777216", "+OK"),
             ])
         #expect(machine.machine.digest() != digest)
-        let reply = machine.run(["EVAL", "local t = {} for i = 1, 1e6 do t[i] = {i} end", "0"])
+        let reply = machine.call(["EVAL", "local t = {} for i = 1, 1e6 do t[i] = {i} end", "0"])
         #expect(reply.contains("16777216 bytes, which is the limit"), "\(reply)")
     }
 }

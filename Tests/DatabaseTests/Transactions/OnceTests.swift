@@ -2,13 +2,14 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// KV.ONCE executes a command once and repeats the reply for retries.
 @Suite struct OnceTests {
     @Test func aReplyIsRepeated() throws {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         #expect(machine.run("KV.ONCE a INCR n") == ":1")
-        #expect(machine.run("KV.ONCE a INCR n", 2, node: 2) == ":1")
+        #expect(machine.run("KV.ONCE a INCR n", client: 102) == ":1")
         #expect(machine.run("KV.ONCE a incr n") == ":1")
         #expect(machine.run("KV.ONCE b INCR n") == ":2")
         try machine.reload()
@@ -25,13 +26,16 @@ import Testing
         "EVAL return{{map={a=1}},{double=1.5},{set={b=true}},true,false} 0",
     ]) func eachProtocolGetsItsOwnReplyFormat(_ command: String) {
         func replies(_ command: String, _ versions: RESPVersion...) -> [String] {
-            let machine = ClientsMachine()
+            let machine = LogDriver()
             for line in [
                 "ZADD z 1 a 2.5 b 3 c", "SADD s x y z", "HSET h f 1 g 2", "XADD x 1 a b", "XADD x 2 a b", "XADD y 1 a b",
                 "SET a ohmy",
                 "SET b my", "XGROUP CREATE x g 0", "XGROUP CREATE y g 0",
             ] { machine.run(line) }
-            return versions.map { machine.run(command, version: $0) }
+            return versions.map { version in
+                machine.version = version
+                return machine.run(command)
+            }
         }
         let (two, three) = (replies(command, .two)[0], replies(command, .three)[0])
         #expect(replies("KV.ONCE a " + command, .two, .three) == [two, three])
@@ -39,7 +43,7 @@ import Testing
     }
 
     @Test func errorReplyIsRepeated() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("SET s x")
         let error = "-ERR value is not an integer or out of range"
         #expect(machine.run("KV.ONCE a INCR s") == error)
@@ -48,7 +52,7 @@ import Testing
     }
 
     @Test(arguments: ["INCR m", "INCRBY n 1", "DECR n", "GET n"]) func idCannotBeReusedForAnotherCommand(_ other: String) {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("KV.ONCE a INCR n")
         let error = "-ERR this id was given to another command, which was executed; this one was not"
         #expect(machine.run("KV.ONCE a " + other) == error)
@@ -72,7 +76,7 @@ import Testing
             "-ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not 'watch'; nothing was executed"
         ),
     ]) func unsupportedCommandsAreRejected(_ command: String, _ error: String) {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         #expect(machine.run(command) == error)
         #expect(machine.run("KV.ONCE a INCR n") == ":1")
     }
@@ -81,30 +85,30 @@ import Testing
     @Test(arguments: ["OBJECT IDLETIME n", "MEMORY USAGE n", "OBJECT FREQ n"]) func commandsWithNodeLocalRepliesAreRejected(
         _ command: String
     ) {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("SET n 1")
         #expect(machine.run("KV.ONCE a " + command).hasPrefix("-ERR each node has its own answer"))
         #expect(machine.exec([command, "INCR n"], once: "b").hasPrefix("*2|-ERR each node has its own answer"))
     }
 
     @Test func transactionIsExecutedOnce() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         let commands = ["INCR n", "SELECT 1", "RPUSH l a"]
         #expect(machine.exec(commands, once: "t1") == "*3|:1|+OK|:1")
-        machine.run("WATCH n", 2)
-        #expect(machine.exec(commands, 2, node: 2, once: "t1") == "*3|:1|+OK|:1")
+        machine.run("WATCH n", client: 2)
+        #expect(machine.exec(commands, client: 102, once: "t1") == "*3|:1|+OK|:1")
         #expect(machine.exec(["INCR n"], once: "t1").hasPrefix("-ERR this id was given to another command"))
         #expect(machine.run("GET n") == "$1|1")
         // A transaction that WATCH aborted may be retried, with new watches or with different commands.
         machine.run("WATCH n")
-        machine.run("INCR n", 2)
+        machine.run("INCR n", client: 2)
         #expect(machine.exec(["SET n 9"], watches: true, once: "t2") == "*-1")
         #expect(machine.exec(["SET n 10"], once: "t2") == "*1|+OK")
         machine.run("WATCH n")
-        machine.run("INCR n", 2)
+        machine.run("INCR n", client: 2)
         #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*-1")
         #expect(
-            machine.exec(["SET n 9"], 2, node: 2, once: "t3") == "*-1", "a client that missed the reply retries without WATCH")
+            machine.exec(["SET n 9"], client: 102, once: "t3") == "*-1", "a client that missed the reply retries without WATCH")
         machine.run("WATCH n")
         #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*1|+OK")
         #expect(machine.exec(["SET n 9"], once: "t3") == "*1|+OK")
@@ -113,25 +117,24 @@ import Testing
 
     /// The reply uses the protocol of the retrying client.
     @Test func retryMayUseAnotherProtocol() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("HSET h a 1.5")
-        #expect(machine.run("KV.ONCE a HGETALL h", version: .three) == "%1|$1|a|$3|1.5")
-        #expect(machine.run("KV.ONCE a HGETALL h") == "*2|$1|a|$3|1.5")
-        #expect(machine.run("KV.ONCE b GET none") == "$-1")
-        #expect(machine.run("KV.ONCE b GET none", version: .three) == "_")
         machine.run("ZADD z 1.5 a")
-        #expect(machine.run("KV.ONCE c ZSCORE z a", version: .three) == ",1.5")
-        #expect(machine.run("KV.ONCE c ZSCORE z a") == "$3|1.5")
+        machine.expect(["KV.ONCE b GET none": "$-1"])
+        machine.version = .three
+        machine.expect(["KV.ONCE a HGETALL h": "%1|$1|a|$3|1.5", "KV.ONCE b GET none": "_", "KV.ONCE c ZSCORE z a": ",1.5"])
+        machine.version = .two
+        machine.expect(["KV.ONCE a HGETALL h": "*2|$1|a|$3|1.5", "KV.ONCE c ZSCORE z a": "$3|1.5"])
     }
 
     @Test(arguments: [ClusterVersion.third, .fourth]) func theWindowIsBounded(_ version: ClusterVersion) throws {
-        let machine = ClientsMachine(version: version)
+        let machine = LogDriver(version: version)
         machine.machine.execution.indexes.onceReplies.limits = OnceLimits(replies: 3, bytes: 1 << 20, seconds: 60)
         for id in 1...4 { machine.run("KV.ONCE \(id) INCR n") }
         #expect(machine.run("KV.ONCE 2 INCR n") == ":2")
         #expect(machine.run("KV.ONCE 1 INCR n") == ":5")
         #expect(machine.machine.execution.system.count == 3)
-        machine.advance(milliseconds: 60_001)
+        machine.pass(milliseconds: 60_001)
         #expect(machine.run("KV.ONCE 4 INCR n") == ":6")
         machine.run("GET n")
         #expect(machine.machine.execution.system.count == 1)
@@ -144,7 +147,7 @@ import Testing
     }
 
     @Test func oversizedReplyIsNotRepeated() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("SETRANGE s \(Execution.onceReplyBytesMax) x")
         #expect(machine.run("KV.ONCE a GETDEL s").count > Execution.onceReplyBytesMax)
         #expect(

@@ -1,10 +1,11 @@
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// KV.ONCE ids and their window belong to one user.
 @Suite struct UserOnceTests {
-    private let clients: ClientsMachine = ClientsMachine(version: .third)
+    private let clients: LogDriver = LogDriver(version: .third)
     private let taken: String = "-ERR this id was given to another command, which was executed; this one was not"
 
     init() {
@@ -16,7 +17,7 @@ import Testing
     @discardableResult
     private func run(as name: String, _ command: String, _ connection: UInt64 = 1) throws -> String {
         clients.user = try #require(clients.machine.users[name: Array(name.utf8)]).id
-        return clients.run(command, connection)
+        return clients.run(command, client: connection)
     }
 
     private var replyCount: Int {
@@ -36,7 +37,7 @@ import Testing
             #expect(try run(as: "a", "KV.ONCE id DECR n") == taken)
             try clients.reload()
         }
-        clients.advance(milliseconds: 86_400_001)
+        clients.pass(milliseconds: 86_400_001)
         #expect(try run(as: "a", "KV.ONCE id INCR n") == ":6")
     }
 
@@ -48,7 +49,7 @@ import Testing
         #expect(
             try run(as: "a", "KV.ONCE id BLPOP other 0", 4).hasPrefix("-ERR this id was given to another command, which waits"))
         try clients.reload()
-        clients.advance(milliseconds: 2000)
+        clients.pass(milliseconds: 2000)
         try run(as: "d", "PING", 5)
         try run(as: "d", "RPUSH q x y z", 5)
         #expect(try run(as: "a", "KV.ONCE id BLPOP q 0") == "*2|$1|q|$1|x")

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// WATCH sees every way in which a key can change, and nothing else.
 @Suite struct WatchTests {
@@ -19,14 +20,14 @@ import Testing
         ("MSET l 1 k 1", true), ("MSETNX k 1 n 1", false), ("PEXPIREAT k 1", true), ("DUMP k", false), ("GETEX k", false),
         ("GETEX k EX 10", true), ("PFADD k x", false),
     ]) func changesToAnExistingKeyAbortExec(_ command: String, _ isChange: Bool) {
-        let machine = ClientsMachine()
-        machine.run("MSET k 1 l 1", 2)
-        machine.run("RPUSH m 1 2", 2)
+        let machine = LogDriver()
+        machine.run("MSET k 1 l 1", client: 2)
+        machine.run("RPUSH m 1 2", client: 2)
         #expect(machine.run("WATCH k") == "+OK")
-        machine.run(command, 2)
+        machine.run(command, client: 2)
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
         // EXEC ends the watch, whether or not it aborts.
-        machine.run("SET k 3", 2)
+        machine.run("SET k 3", client: 2)
         #expect(machine.exec(["GET none"]) == Self.intact)
         #expect(!machine.machine.execution.isObserved)
         #expect(machine.machine.execution.system.count == 0)
@@ -38,15 +39,15 @@ import Testing
         (["GET k"], false),
         (["LMOVE m k LEFT LEFT"], true), (["SREM k a"], false), (["ZADD k XX 1 a"], false), (["SETRANGE k 0 x"], true),
     ]) func changesToAMissingKeyAbortExec(_ commands: [String], _ isChange: Bool) {
-        let machine = ClientsMachine()
-        machine.run("SET l 1", 2)
-        machine.run("RPUSH m 1 2", 2)
+        let machine = LogDriver()
+        machine.run("SET l 1", client: 2)
+        machine.run("RPUSH m 1 2", client: 2)
         machine.database = 3
-        machine.run("SET k 1", 2)
+        machine.run("SET k 1", client: 2)
         machine.database = 0
         machine.run("WATCH k")
-        for command in commands { machine.run(command, 2) }
-        machine.advance(milliseconds: 10)
+        for command in commands { machine.run(command, client: 2) }
+        machine.pass(milliseconds: 10)
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(commands)")
     }
 
@@ -55,87 +56,88 @@ import Testing
         ("LTRIM m 0 -1", true), ("SETBIT s 2 1", false), ("SETBIT s 100 0", true), ("BITFIELD s SET u8 0 49", false),
         ("BITFIELD s SET u8 0 50", true),
     ]) func noOpWritesAbortExecAsInRedis(_ command: String, _ isChange: Bool) {
-        let machine = ClientsMachine()
-        machine.run("RPUSH m 1 2", 2)
-        machine.run("SET s 1", 2)
+        let machine = LogDriver()
+        machine.run("RPUSH m 1 2", client: 2)
+        machine.run("SET s 1", client: 2)
         machine.run("WATCH m s")
-        machine.run(command, 2)
+        machine.run(command, client: 2)
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
     }
 
     /// Only the key's visibility matters, not whether it has been removed yet.
     @Test(arguments: [true, false]) func keyExpiryAbortsExec(_ removes: Bool) {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("DEBUG SET-ACTIVE-EXPIRE \(removes ? 1 : 0)")
-        machine.run("SET k 1 PX 10", 2)
+        machine.run("SET k 1 PX 10", client: 2)
         machine.run("WATCH k")
-        machine.advance(milliseconds: 20)
+        machine.pass(milliseconds: 20)
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
         // The key had already expired at WATCH, and is removed afterwards.
-        machine.run("SET k 1 PX 10", 2)
-        machine.advance(milliseconds: 20)
+        machine.run("SET k 1 PX 10", client: 2)
+        machine.pass(milliseconds: 20)
         machine.run("WATCH k")
-        machine.run("DEL k", 2)
-        machine.run("FLUSHALL", 2)
+        machine.run("DEL k", client: 2)
+        machine.run("FLUSHALL", client: 2)
         #expect(machine.exec(["GET none"], watches: true) == Self.intact)
     }
 
     @Test(arguments: [true, false]) func fieldExpiryAbortsExec(_ removes: Bool) {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("DEBUG SET-ACTIVE-EXPIRE \(removes ? 1 : 0)")
-        machine.run("HSET k a 1 b 2 c 3", 2)
-        machine.run("HPEXPIRE k 10 FIELDS 1 a", 2)
-        machine.run("HPEXPIRE k 50 FIELDS 1 b", 2)
+        machine.run("HSET k a 1 b 2 c 3", client: 2)
+        machine.run("HPEXPIRE k 10 FIELDS 1 a", client: 2)
+        machine.run("HPEXPIRE k 50 FIELDS 1 b", client: 2)
         machine.run("WATCH k")
-        machine.advance(milliseconds: 20)
-        machine.run("GET none", 2)
+        machine.pass(milliseconds: 20)
+        machine.run("GET none", client: 2)
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
         machine.run("WATCH k")
         // The field that is removed now had already expired at WATCH.
-        machine.run("DEBUG SET-ACTIVE-EXPIRE 1", 2)
-        machine.advance(milliseconds: 10)
+        machine.run("DEBUG SET-ACTIVE-EXPIRE 1", client: 2)
+        machine.pass(milliseconds: 10)
         #expect(machine.exec(["GET none"], watches: true) == Self.intact)
     }
 
     @Test func aWatchEndsWithItsClient() {
-        let machine = ClientsMachine()
-        machine.run("WATCH a b", 1)
-        machine.run("WATCH a", 2)
-        machine.run("WATCH a", 1, node: 2)
-        machine.run("SET a 1", 3)
+        let machine = LogDriver()
+        machine.run("WATCH a b", client: 1)
+        machine.run("WATCH a", client: 2)
+        machine.run("WATCH a", client: 101)
+        machine.run("SET a 1", client: 3)
         #expect(machine.machine.execution.system.count == 3)
         machine.tell(.clientDisconnected, 1)
         machine.tell(.unwatched, 2)
-        #expect(machine.exec(["GET none"], 2) == Self.intact)
+        #expect(machine.exec(["GET none"], client: 2) == Self.intact)
         #expect(machine.machine.execution.system.count == 1)
         machine.restart(2)
+        machine.run("PING", client: 199)
         #expect(machine.machine.execution.system.count == 0)
-        machine.run("WATCH a", 1)
-        machine.run("SET a 2", 3)
-        #expect(machine.run("UNWATCH", 1) == "+OK")
-        #expect(machine.exec(["GET none"], 1) == Self.intact)
+        machine.run("WATCH a", client: 1)
+        machine.run("SET a 2", client: 3)
+        #expect(machine.run("UNWATCH", client: 1) == "+OK")
+        #expect(machine.exec(["GET none"], client: 1) == Self.intact)
     }
 
     /// A node that loads a state file has the same watches as the nodes that applied the log.
     @Test func watchSurvivesAReload() throws {
-        let machine = ClientsMachine()
-        machine.run("HSET h a 1 b 1", 9)
-        machine.run("HPEXPIRE h 1000 FIELDS 1 a", 9)
-        for client in UInt64(1)...4 { machine.run("WATCH a b h", client) }
-        machine.run("WATCH c", 4)
-        machine.run("SET c 1", 9)
+        let machine = LogDriver()
+        machine.run("HSET h a 1 b 1", client: 9)
+        machine.run("HPEXPIRE h 1000 FIELDS 1 a", client: 9)
+        for client in UInt64(1)...4 { machine.run("WATCH a b h", client: client) }
+        machine.run("WATCH c", client: 4)
+        machine.run("SET c 1", client: 9)
         try machine.reload()
-        #expect(machine.exec(["GET none"], 1, watches: true) == Self.intact)
-        #expect(machine.exec(["GET none"], 4, watches: true) == Self.broken)
-        machine.run("SET b 1", 9)
-        #expect(machine.exec(["GET none"], 2, watches: true) == Self.broken)
+        #expect(machine.exec(["GET none"], client: 1, watches: true) == Self.intact)
+        #expect(machine.exec(["GET none"], client: 4, watches: true) == Self.broken)
+        machine.run("SET b 1", client: 9)
+        #expect(machine.exec(["GET none"], client: 2, watches: true) == Self.broken)
         try machine.reload()
-        #expect(machine.exec(["GET none"], 3, watches: true) == Self.broken)
+        #expect(machine.exec(["GET none"], client: 3, watches: true) == Self.broken)
         #expect(machine.machine.execution.system.count == 0)
     }
 
     @Test func ownWritesBeforeMultiAbortExec() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         machine.run("WATCH k")
         machine.run("SET k 1")
         #expect(machine.exec(["SET k 2"], watches: true) == Self.broken)
@@ -144,14 +146,14 @@ import Testing
     }
 
     @Test func watchesHaveLimits() {
-        let machine = ClientsMachine()
+        let machine = LogDriver()
         let keys = (0..<Execution.watchedKeysMax).map { "k\($0)" }.joined(separator: " ")
         #expect(machine.run("WATCH " + keys) == "+OK")
         #expect(machine.run("WATCH more") == "-ERR a connection can watch 65536 keys at most; none was added")
         // A rejected WATCH makes EXEC abort.
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
         machine.run("WATCH " + keys)
-        #expect(machine.run("WATCH " + keys + " more", 2).hasPrefix("-ERR a connection can watch"))
-        #expect(machine.exec(["GET none"], 2, watches: true) == Self.broken)
+        #expect(machine.run("WATCH " + keys + " more", client: 2).hasPrefix("-ERR a connection can watch"))
+        #expect(machine.exec(["GET none"], client: 2, watches: true) == Self.broken)
     }
 }

@@ -5,18 +5,25 @@ import Testing
 
 @testable import Database
 
-/// One replica of a shard. Each item is a log entry of its own. The lines of a reply are joined with `|`.
+/// A `LogDriver` for one replica of a shard. Each item is a log entry of its own. The lines of a reply are joined with `|`.
 ///
 /// With three shards, the key `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.
 final class ShardDriver {
-    private(set) var machine: StateMachine = StateMachine(seed: 5, version: .first)
+    let driver: LogDriver = LogDriver(StateMachine(seed: 5, version: .first))
     let id: ShardID
-    /// The `User.id` of the next items.
-    var user: UInt64 = 0
-    var incarnations: [NodeID: UInt64] = [:]
-    /// The time of the next entries.
-    var now: WallTime = WallTime(microseconds: 1_700_000_000_000_000)
+    var incarnations: [NodeID: UInt64] = [:] {
+        didSet { driver.incarnations = Dictionary(uniqueKeysWithValues: incarnations.map { ($0.key.rawValue, $0.value) }) }
+    }
+    var user: UInt64 {
+        get { driver.user }
+        set { driver.user = newValue }
+    }
+    var now: WallTime {
+        get { driver.now }
+        set { driver.now = newValue }
+    }
 
+    var machine: StateMachine { driver.machine }
     var execution: Execution { machine.execution }
     var state: ShardState { machine.shard! }
     var feeds: GuestFeeds { machine.feeds! }
@@ -24,6 +31,7 @@ final class ShardDriver {
     /// - Parameter isCreated: false for a state that has not become a shard yet.
     init(_ shard: Int, isCreated: Bool = true) {
         id = ShardID(shard)
+        now = LogDriver.start
         if isCreated { tell(.shardCreated, UInt64(shard), 3, 100 + UInt64(shard), 0) }
     }
 
@@ -52,12 +60,7 @@ final class ShardDriver {
     /// - Parameter node: nil for the shard's first node.
     @discardableResult
     func send(_ kind: CommandBatch.ItemKind, _ words: [[UInt8]], from node: NodeID?, connection: UInt64) -> String {
-        let (node, item): (NodeID, ByteBuffer) = (node ?? id.node(1), ByteBuffer())
-        withArguments(words) {
-            CommandBatch.appendItem(kind, database: 0, connection: connection, user: user, arguments: $0, to: item)
-        }
-        let last = machine.lastApplied(of: node).flatMap { $0.incarnation.rawValue == incarnations[node] ?? 1 ? $0.number : nil }
-        return apply([item.view.array], of: node, first: (last ?? 0) + 1)
+        LogDriver.lines(driver.apply(kind, words, of: node ?? id.node(1), connection: connection))
     }
 
     /// Applies messages from another shard's outbox as one batch.
@@ -72,18 +75,7 @@ final class ShardDriver {
     }
 
     @discardableResult func apply(_ items: [[UInt8]], of node: NodeID, first: UInt64) -> String {
-        let (payload, output): (ByteBuffer, ByteBuffer) = (ByteBuffer(), ByteBuffer())
-        CommandBatch.beginPayload(time: now, seed: 1, to: payload)
-        CommandBatch.appendBatchHeader(
-            owner: node, incarnation: Incarnation(incarnations[node] ?? 1), first: first, count: items.count,
-            byteCount: items.reduce(0) { $0 + $1.count }, to: payload)
-        for item in items { payload.append(item) }
-        withExtendedLifetime(payload) {
-            machine.begin(payload: payload.view, index: machine.appliedIndex.next, term: max(Term(1), machine.appliedTerm))
-            while machine.nextItem() { machine.executeForOtherNode(discarding: ReplyWriter(output)) }
-            machine.end()
-        }
-        return ShardDriver.lines(output.view)
+        LogDriver.lines(driver.apply(items, of: node, first: first))
     }
 
     /// Describes the records of a guest's feed: kind, subject and bytes.
@@ -93,22 +85,18 @@ final class ShardDriver {
         while reader.remaining > 0 {
             guard let record = FeedRecord(&reader) else { return found + ["malformed"] }
             let bytes: ByteView = record.bytes.dropFirst(record.kind == .message ? Int(record.subject) * 8 : 0)
-            found.append("\(record.kind) \(record.subject)" + (bytes.isEmpty ? "" : " " + ShardDriver.lines(bytes)))
+            found.append("\(record.kind) \(record.subject)" + (bytes.isEmpty ? "" : " " + LogDriver.lines(bytes.array)))
         }
         return found
     }
 
     /// Continues with a copy of the state that was encoded and loaded again.
-    func reload() throws { machine = try machine.readBack().machine }
+    func reload() throws { try driver.reload() }
 
     /// Continues with a copy of the state if it loads. Unlike `reload`, it expects the stored keys to be corrupt.
     func reloadIfAccepted() throws -> Bool {
         guard case .success(let loaded) = EncodedState.load(try EncodedState.bytes(of: machine)) else { return false }
-        machine = loaded
+        driver.replaceMachine(with: loaded)
         return true
-    }
-
-    private static func lines(_ reply: ByteView) -> String {
-        reply.text.split(separator: "\r\n", omittingEmptySubsequences: false).dropLast().joined(separator: "|")
     }
 }

@@ -10,12 +10,12 @@ final class StateViewRun {
     /// A view, and a copy of the machine from when the view was opened.
     struct Open {
         let record: StateView
-        let twin: TestMachine
+        let twin: LogDriver
         let digest: Digest
         let output = ByteBuffer()
     }
 
-    let subject: TestMachine
+    let subject: LogDriver
     var commands: RandomCommands
     var random: RandomGenerator
     var open: [Open] = []
@@ -23,16 +23,17 @@ final class StateViewRun {
     var loaded = 0
 
     init(seed: UInt64) {
-        subject = TestMachine(seed: seed)
+        subject = LogDriver(seed: seed)
         commands = RandomCommands(seed: seed)
         random = RandomGenerator(seed: seed ^ 0xABCD)
     }
 
     /// Another machine with the same log applied.
-    static func twin(of subject: TestMachine) -> TestMachine {
-        let twin = TestMachine(seed: subject.machine.seed)
+    static func twin(of subject: LogDriver) -> LogDriver {
+        let twin = LogDriver(seed: subject.machine.seed)
         for payload in subject.log { twin.apply(payload) }
-        twin.continue(from: subject)
+        twin.now = subject.now
+        twin.version = subject.version
         return twin
     }
 
@@ -47,8 +48,8 @@ final class StateViewRun {
     func step() throws {
         let (database, words) = commands.next()
         subject.database = database
-        subject.run(words)
-        if random.index(below: 3) == 0 { subject.advance(milliseconds: Int64(random.next(below: 40))) }
+        subject.call(words)
+        if random.index(below: 3) == 0 { subject.pass(milliseconds: Int64(random.next(below: 40))) }
         for index in open.indices.reversed() where random.index(below: 3) == 0 { try encode(index) }
     }
 
@@ -65,7 +66,7 @@ final class StateViewRun {
         #expect(current.record.keysDone == current.record.keysTotal)
         #expect(current.record.pendingBytes == 0)
         let machine = try StateViewRun.load(current.output.view, random: &random)
-        let copy = TestMachine(machine, like: current.twin)
+        let copy = LogDriver(machine, like: current.twin)
         try expectSame(copy, current.twin)
         loaded += 1
     }
@@ -75,13 +76,13 @@ final class StateViewRun {
     }
 
     /// Runs the same commands on both machines and expects the same replies and states.
-    func expectSame(_ copy: TestMachine, _ twin: TestMachine) throws {
+    func expectSame(_ copy: LogDriver, _ twin: LogDriver) throws {
         #expect(copy.machine.digest() == twin.machine.digest(), "the loaded state has the original's digest")
         copy.checkInvariants()
         for database in 0..<3 {
             (copy.database, twin.database) = (database, database)
             for query in StateViewRun.queries(twin) {
-                let (ours, theirs) = (copy.run(bytes: query), twin.run(bytes: query))
+                let (ours, theirs) = (copy.call(bytes: query), twin.call(bytes: query))
                 if ours != theirs {
                     Issue.record(
                         "\(query.map { String(decoding: $0, as: UTF8.self) }): \(StateViewRun.text(ours)), not \(StateViewRun.text(theirs))"
@@ -95,7 +96,7 @@ final class StateViewRun {
         for _ in 0..<60 {
             let (database, words) = further.next()
             (copy.database, twin.database) = (database, database)
-            let (ours, theirs) = (copy.run(words), twin.run(words))
+            let (ours, theirs) = (copy.call(words), twin.call(words))
             if ours != theirs {
                 Issue.record("\(words.prefix(6)): \(ours.prefix(300)), not \(theirs.prefix(300))")
                 throw Different()
@@ -111,7 +112,7 @@ final class StateViewRun {
     private static func text(_ reply: [UInt8]) -> String { String(String(decoding: reply, as: UTF8.self).prefix(300)) }
 
     /// Read commands that cover all keys of a database.
-    private static func queries(_ machine: TestMachine) -> [[[UInt8]]] {
+    private static func queries(_ machine: LogDriver) -> [[[UInt8]]] {
         var queries: [[String]] = [
             ["SCAN", "0", "COUNT", "7"], ["SCAN", "0", "COUNT", "1000"], ["DBSIZE"], ["RANDOMKEY"], ["KEYS", "*"],
             ["DEBUG", "DIGEST"],
@@ -119,7 +120,7 @@ final class StateViewRun {
         for family in ["s", "l", "t", "z", "h", "x"] {
             for number in 0..<12 {
                 let key = "\(family)\(number)"
-                if machine.run(["EXISTS", key]) == ":0\r\n" { continue }
+                if machine.call(["EXISTS", key]) == ":0\r\n" { continue }
                 queries += [["TYPE", key], ["OBJECT", "ENCODING", key], ["PEXPIRETIME", key], ["DUMP", key]]
                 queries += [["SSCAN", key, "0", "COUNT", "20"], ["HSCAN", key, "0", "COUNT", "20"], ["SRANDMEMBER", key, "5"]]
                 queries += [["XINFO", "STREAM", key, "FULL", "COUNT", "0"], ["ZRANGE", key, "0", "-1", "WITHSCORES"]]

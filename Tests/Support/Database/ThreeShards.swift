@@ -49,10 +49,8 @@ final class ThreeShards {
     func start(_ text: String) { start(.command, LogDriver.words(text), connection: nil, watched: []) }
 
     func startMulti(_ commands: String..., connection: UInt64? = nil, watched: [Int] = [], once id: String = "") {
-        let all = commands.map(LogDriver.words)
-        let head = Wire().byte((watched.isEmpty ? 0 : 1) | (id.isEmpty ? 0 : 2)).number(UInt64(all.count))
-        let table = all.reduce(head) { $0.number(UInt64($1.count)) }.raw(id).bytes
-        start(.transaction, all.flatMap { $0 } + [table], connection: connection, watched: watched)
+        let words: [[UInt8]] = LogDriver.transaction(commands, watches: !watched.isEmpty, once: id)
+        start(.transaction, words, connection: connection, watched: watched)
     }
 
     private func start(_ kind: CommandBatch.ItemKind, _ words: [[UInt8]], connection: UInt64?, watched: [Int]) {

@@ -72,19 +72,14 @@ extension Bench {
 
     /// A batch of another node's commands. Passwords in ACL SETUSER are hashed, as on a real node.
     func batch(_ lines: String..., from owner: UInt32 = 1, incarnation: UInt64 = 1, first: UInt64 = 1) throws -> [UInt8] {
-        let items = ByteBuffer()
-        for line in lines {
+        let items: [[UInt8]] = try lines.map { line in
             let (command, arguments) = command(line)
             if case .setUser = command.access {
                 arguments.replace(with: try Rules.withHashedPasswords(arguments.copies, table: replica.table))
             }
-            CommandBatch.appendItem(database: 0, connection: 1, arguments: arguments, to: items)
+            return LogDriver.item(.command, arguments.copies, connection: 1)
         }
-        let batch = ByteBuffer()
-        CommandBatch.appendBatchHeader(
-            owner: NodeID(owner), incarnation: Incarnation(incarnation), first: first, count: lines.count, byteCount: items.count,
-            to: batch)
-        return batch.view.array + items.view.array
+        return LogDriver.batch(items, of: NodeID(owner), incarnation: incarnation, first: first)
     }
 
     /// Adds a command of this node's client 1 to the proposer.
@@ -96,14 +91,8 @@ extension Bench {
     /// Follows node 1 in a cluster of the newest version, which has users.
     func joinCluster() {
         follow()
-        let (items, arguments, batch) = (ByteBuffer(), Arguments(), ByteBuffer())
-        arguments.replace(with: [
-            [InternalCommand.clusterVersion.rawValue], [ClusterVersion.newest.rawValue, 0, 0, 0, 0, 0, 0, 0],
-        ])
-        CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: items)
-        CommandBatch.appendBatchHeader(
-            owner: NodeID(1), incarnation: Incarnation(1), first: 1, count: 1, byteCount: items.count, to: batch)
-        commit(batch.view.array + items.view.array)
+        let words: [[UInt8]] = [[InternalCommand.clusterVersion.rawValue], wireIntegers(UInt64(ClusterVersion.newest.rawValue))]
+        commit(LogDriver.batch([LogDriver.item(.internalCommand, words, connection: 0)], of: NodeID(1), first: 1))
         components.applier.applyCommitted()
     }
 
