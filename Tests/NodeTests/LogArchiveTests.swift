@@ -9,7 +9,7 @@ import Testing
 
 /// The files of a log archive, in memory.
 struct ArchiveFiles {
-    let disk = MiniCluster.Disk()
+    let disk = MemoryDisk()
     let clusterID: ClusterID
 
     init(_ clusterID: ClusterID = ClusterID(high: 1, low: 2)) { self.clusterID = clusterID }

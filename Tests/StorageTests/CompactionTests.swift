@@ -53,7 +53,7 @@ import Testing
         rig.settle()
         let recycled = rig.disk.files.filter { name, bytes in
             if case .good(let header) = bytes.withView({ SegmentHeader.decode($0) }) {
-                return LogFormat.fileName(segment: header.number).text != name
+                return LogFormat.fileName(segment: header.number) != name
             }
             return false
         }
@@ -97,11 +97,11 @@ import Testing
         #expect(!rig.log.trimAbandoned(), "their entries are needed")
         let left = rig.disk.files.filter { name, bytes in
             guard case .good(let header) = bytes.withView({ SegmentHeader.decode($0) }) else { return false }
-            return LogFormat.fileName(segment: header.number).text == name && header.number <= rig.log.abandonedThrough
+            return LogFormat.fileName(segment: header.number) == name && header.number <= rig.log.abandonedThrough
         }
         #expect(left.count > 8)
         // Corrupts an abandoned segment. Recovery fails until the abandoned segments are removed.
-        let name = try #require(left.keys.sorted().last)
+        let name = try #require(left.keys.map(\.text).max())
         rig.disk.files[name]?[4096 + 60] ^= 1
         rig.log.compact(group: .first, through: LogIndex(30), term: Term(1))
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(8))

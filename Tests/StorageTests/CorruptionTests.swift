@@ -36,7 +36,7 @@ import Testing
         let original = rig.disk.files
         #expect(original.count == 3)
         var outcomes: (refused: Int, harmless: Int, cut: Int) = (0, 0, 0)
-        for file in original.keys.sorted() {
+        for file in rig.disk.names {
             for position in 0..<(original[file]?.count ?? 0) {
                 rig.disk.files[file]?[position] ^= 1 << UInt8(position % 8)
                 var collector = Collector()

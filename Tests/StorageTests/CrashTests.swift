@@ -123,7 +123,7 @@ import Testing
         let again = try next.recovered()
         #expect(again.found.records == found + next.appended, "\(context)")
         #expect(again.report.tornTail == nil, "\(context)")
-        #expect(again.disk.files.keys.allSatisfy { !$0.hasSuffix(".new") }, "\(context)")
+        #expect(again.disk.names.allSatisfy { !$0.hasSuffix(".new") }, "\(context)")
     }
 
     /// The remains of a torn frame must not combine with a second torn frame that is written over it.

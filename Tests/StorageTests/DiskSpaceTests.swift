@@ -15,7 +15,7 @@ import Testing
         }
     }
 
-    private func sizes(_ rig: LogRig) -> [Int] { rig.disk.files.sorted { $0.key < $1.key }.map { $0.value.count >> 10 } }
+    private func sizes(_ rig: LogRig) -> [Int] { rig.disk.files.sorted { $0.key.text < $1.key.text }.map { $0.value.count >> 10 } }
 
     @Test func optionsHaveTheirDocumentedDefaults() {
         #expect(
@@ -36,7 +36,7 @@ import Testing
         rig.settle()
         #expect(
             rig.log.diskBytes == sizes(rig).reduce(0, +) << 10
-                && rig.log.fileNames.map(\.text).sorted() == rig.disk.files.keys.sorted())
+                && rig.log.fileNames.map(\.text).sorted() == rig.disk.names)
         #expect(rig.log.base(of: .first) == (LogIndex(6), Term(1)) && rig.log.base(of: GroupID(9)) == (.zero, .zero))
         #expect(rig.log.bytes(after: .zero, of: GroupID(9)) == 0 && rig.log.lastIndex(keeping: 0, of: GroupID(9)) == .zero)
     }

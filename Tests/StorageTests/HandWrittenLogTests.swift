@@ -242,7 +242,7 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
         let zeros: [UInt8] = [UInt8](repeating: 0, count: 16_384)
         let rig: LogRig = try LogRig(disk([1: segment(1), 2: Array(zeros.dropLast(4096)), 3: zeros, 4: zeros, 5: zeros]))
         rig.settle()
-        #expect(rig.disk.files.keys.sorted() == [1, 3, 4].map(name) && rig.log.diskBytes == 3 * 16_384)
+        #expect(rig.disk.names == [1, 3, 4].map(name) && rig.log.diskBytes == 3 * 16_384)
     }
 
     @Test func theInspectorDescribesEveryKindOfRecord() throws {

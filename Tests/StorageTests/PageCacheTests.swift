@@ -61,7 +61,7 @@ import Testing
             return
         }
         #expect(offset == 12_288 && block.buffer.count == 4096)
-        #expect(rig.disk.files[name.text]?[offset..<offset + block.buffer.count].elementsEqual(block.buffer.view.array) == true)
+        #expect(rig.disk.files[name]?[offset..<offset + block.buffer.count].elementsEqual(block.buffer.view.array) == true)
         // An empty log has nothing to rewrite.
         if case .write? = try LogRig().queue.first?.action { Issue.record("an empty log must not start with a write") }
     }

@@ -29,10 +29,10 @@ private struct Rig {
         }
         writer.finish()
         for action in writer.takeOperations() { disk.perform(action) }
-        #expect(disk.files[name.text] == nil, "the final name appears only when the file is complete")
+        #expect(disk.files[name] == nil, "the final name appears only when the file is complete")
         disk.perform(writer.publish)
         #expect(disk.errors.isEmpty)
-        let bytes = disk.files[name.text] ?? []
+        let bytes = disk.files[name] ?? []
         #expect(bytes.count == writer.byteCount)
         return bytes
     }

@@ -15,7 +15,7 @@ import Testing
     let saver: StateFileSaver
     let fetcher: StateFileFetcher
     let installer: StateInstaller
-    let disk = MiniCluster.Disk()
+    let disk = MemoryDisk()
 
     init() throws {
         bench = try Bench { $0.stateFiles.idleTurnBytes = 16 }

@@ -22,7 +22,7 @@ import Testing
     private func stopped(_ cluster: MiniCluster, without absent: [Int] = []) throws -> [StoppedNode] {
         try cluster.machines.enumerated().filter { !absent.contains($0.offset) }.map { _, machine in
             // kvd writes this file; the node itself does not.
-            let disk = MiniCluster.Disk()
+            let disk = MemoryDisk()
             disk.files = machine.disk.files
             disk.files[MemberList.fileName] = MemberList(cluster.machines.map(\.id).filter { $0.shard == machine.id.shard })
                 .encode()
@@ -205,7 +205,7 @@ import Testing
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0 && cluster.ask("SET a 1", cluster.machines[0]) == "+OK\r\n")
         let other = try StoppedNode(
-            MiniCluster.Disk(), identity: NodeIdentity(clusterID: cluster.clusterID, nodeID: NodeID(10_001), salt: 7))
+            MemoryDisk(), identity: NodeIdentity(clusterID: cluster.clusterID, nodeID: NodeID(10_001), salt: 7))
         #expect(try ShardedRecovery.slots(of: [other] + stopped(cluster), commands: .standard) == nil)
     }
 }

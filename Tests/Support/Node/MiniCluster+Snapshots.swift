@@ -36,22 +36,13 @@ extension MiniCluster {
         let identity = NodeIdentity(clusterID: cluster, nodeID: node, salt: 7)
         var directory = RestoredDirectory(
             machine, identity: identity, nodeCount: count, fileID: UInt64(node.rawValue) * 31)
-        var files: [FileName: [UInt8]] = [NodeIdentity.fileName: identity.encode()]
-        while true {
-            let actions = directory.next(budgetBytes: budget)
-            if actions.isEmpty { break }
-            for action in actions {
-                switch action {
-                case .extend(let name, let offset, let block):
-                    let before = offset == 0 ? [] : files[name.temporary] ?? []
-                    #expect(before.count == offset)
-                    files[name.temporary] = before + block.buffer.view.array
-                case .publish(let name): files[name] = files.removeValue(forKey: name.temporary)
-                default: Issue.record("a directory is written by extend and publish")
-                }
-            }
+        let disk = MemoryDisk()
+        disk.files[NodeIdentity.fileName] = identity.encode()
+        while case let actions = directory.next(budgetBytes: budget), !actions.isEmpty {
+            for action in actions { disk.perform(action) }
         }
-        #expect(directory.stateFile.map { files[$0]?.count == directory.byteCount } ?? true)
-        return files
+        #expect(disk.errors.isEmpty)
+        #expect(directory.stateFile.map { disk.files[$0]?.count == directory.byteCount } ?? true)
+        return disk.files
     }
 }

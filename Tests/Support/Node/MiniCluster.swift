@@ -9,19 +9,9 @@ import Storage
 /// A minimal driver: a few nodes with reliable links and in-memory disks. Time advances only when a test advances it. Random
 /// fault injection is left to the simulator.
 final class MiniCluster {
-    final class Disk: RecoverySource {
-        var files: [FileName: [UInt8]] = [:]
-        func list() throws(StorageError) -> [FileName] { files.keys.sorted { $0.text < $1.text } }
-        func size(of name: FileName) throws(StorageError) -> Int { files[name]?.count ?? 0 }
-        func read(_ name: FileName, offset: Int, count: Int, into buffer: ByteBuffer) throws(StorageError) {
-            guard let bytes = files[name], offset < bytes.count else { return }
-            buffer.append(Array(bytes[offset..<min(bytes.count, offset + count)]))
-        }
-    }
-
     final class Machine {
         let id: NodeID
-        let disk = Disk()
+        let disk = MemoryDisk()
         var node: Node?
         var effects = NodeEffects()
         /// Pending disk operations, in order.
@@ -323,46 +313,21 @@ final class MiniCluster {
 
     private func perform(_ operation: DiskOperation, _ machine: Machine) {
         switch operation.action {
-        case .create(let name, let byteCount): machine.disk.files[name] = [UInt8](repeating: 0, count: byteCount)
-        case .write(let name, let offset, let block):
-            let bytes = block.buffer.view.array
-            machine.disk.files[name]?.replaceSubrange(offset..<offset + bytes.count, with: bytes)
-        case .rename(let from, let to): machine.disk.files[to] = machine.disk.files.removeValue(forKey: from)
-        case .remove(let name): machine.disk.files[name] = nil
-        case .read(let name, _, _) where refusesReads(name):
-            refuse(operation, machine, "can't read \(name): Input/output error")
-            return
-        case .read(let name, let offset, let count):
-            machine.reads.append((name, offset))
-            let bytes = machine.disk.files[name].map { Array($0[offset..<min($0.count, offset + count)]) } ?? []
-            bytes.withView {
-                deliver(.diskRead(number: operation.number, $0), to: machine)
-            }
-            return
-        case .extend where refusesGrowingFiles, .publish where refusesGrowingFiles:
+        case .read(let name, _, _) where refusesReads(name): refuse(operation, machine, "can't read \(name): Input/output error")
+        case .extend where refusesGrowingFiles, .publish where refusesGrowingFiles: refuse(operation, machine)
+        case .extend(let name, _, let block) where refuses(name) || block.buffer.count > machine.roomForGrowing:
             refuse(operation, machine)
-            return
-        case .extend(let name, _, _) where refuses(name):
-            refuse(operation, machine)
-            return
         case .publish(let name) where machine.disk.files[name.temporary] == nil:
             refuse(operation, machine, "there is no such file")
-            return
-        case .extend(_, _, let block) where block.buffer.count > machine.roomForGrowing:
-            refuse(operation, machine)
-            return
-        case .extend(let name, let offset, let block):
-            machine.roomForGrowing -= block.buffer.count
-            let before = offset == 0 ? [] : machine.disk.files[name.temporary] ?? []
-            machine.disk.files[name.temporary] = before + block.buffer.view.array
-        case .publish(let name):
-            machine.disk.files[name] = machine.disk.files.removeValue(forKey: name.temporary)
-            published(machine, name)
-        case .discard(let name):
-            machine.disk.files[name] = nil
-            machine.disk.files[name.temporary] = nil
+        case .read(let name, let offset, _):
+            machine.reads.append((name, offset))
+            machine.disk.perform(operation.action).withView { deliver(.diskRead(number: operation.number, $0), to: machine) }
+        default:
+            machine.disk.perform(operation.action)
+            if case .extend(_, _, let block) = operation.action { machine.roomForGrowing -= block.buffer.count }
+            if case .publish(let name) = operation.action { published(machine, name) }
+            deliver(.diskCompleted(number: operation.number), to: machine)
         }
-        deliver(.diskCompleted(number: operation.number), to: machine)
     }
 
     private func refuse(_ operation: DiskOperation, _ machine: Machine, _ reason: String = "the disk is full") {

@@ -5,10 +5,10 @@ import Testing
 /// An in-memory data directory. It executes operations, completely or torn, and checks the log's rules: writes are aligned and
 /// inside existing files, and a block that was reported durable never changes.
 final class MemoryDisk: RecoverySource {
-    /// By file name. A value is the file's bytes.
-    var files: [String: [UInt8]] = [:]
+    var files: [FileName: [UInt8]] = [:]
     /// Blocks that hold reported frames or headers, by file name.
-    private var settled: [String: Set<Int>] = [:]
+    private var settled: [FileName: Set<Int>] = [:]
+    /// The rules that were broken.
     var errors: [String] = []
     /// If this disk models the page cache, `beneath` is what survives a power loss. It receives all operations from now on, but
     /// not those that were started earlier.
@@ -18,7 +18,9 @@ final class MemoryDisk: RecoverySource {
 
     static let blockBytes = LogOptions.blockBytes
 
-    func list() throws(StorageError) -> [FileName] { files.keys.sorted().reversed().map { FileName($0) } }
+    var names: [String] { files.keys.map(\.text).sorted() }
+
+    func list() throws(StorageError) -> [FileName] { names.reversed().map { FileName($0) } }
 
     func size(of name: FileName) throws(StorageError) -> Int { try content(name).count }
 
@@ -30,7 +32,7 @@ final class MemoryDisk: RecoverySource {
     }
 
     private func content(_ name: FileName) throws(StorageError) -> [UInt8] {
-        guard name.text != unreadable, let bytes = files[name.text] else {
+        guard name.text != unreadable, let bytes = files[name] else {
             throw .system(file: name.text, operation: "read", reason: "it can't be read")
         }
         return bytes
@@ -44,38 +46,36 @@ final class MemoryDisk: RecoverySource {
         beneath?.perform(action)
         switch action {
         case .create(let name, let byteCount):
-            require(files[name.text] == nil, "\(name) is created although it exists")
-            files[name.text] = [UInt8](repeating: 0, count: byteCount)
+            require(files[name] == nil, "\(name) is created although it exists")
+            files[name] = [UInt8](repeating: 0, count: byteCount)
         case .write(let name, let offset, let block): write(name, offset, block) { _ in true }
         case .rename(let from, let to):
-            require(files[to.text] == nil, "\(to) is overwritten by a rename")
-            require(files[from.text] != nil, "\(from) is renamed although it does not exist")
-            files[to.text] = files.removeValue(forKey: from.text)
-            settled[from.text] = nil
+            require(files[to] == nil, "\(to) is overwritten by a rename")
+            require(files[from] != nil, "\(from) is renamed although it does not exist")
+            files[to] = files.removeValue(forKey: from)
+            settled[from] = nil
         case .remove(let name):
-            require(files[name.text] != nil, "\(name) is removed although it does not exist")
-            files[name.text] = nil
-            settled[name.text] = nil
+            require(files[name] != nil, "\(name) is removed although it does not exist")
+            files[name] = nil
+            settled[name] = nil
         case .read(let name, let offset, let count):
             require(offset % MemoryDisk.blockBytes == 0 && count % MemoryDisk.blockBytes == 0, "an unaligned read")
-            guard let bytes = files[name.text], offset + count <= bytes.count else {
-                errors.append("a read of \(name) is out of bounds")
-                return []
-            }
-            return Array(bytes[offset..<offset + count])
+            let bytes = files[name] ?? []
+            require(offset + count <= bytes.count, "a read of \(name) is out of bounds")
+            return Array(bytes.dropFirst(offset).prefix(count))
         case .extend(let name, let offset, let block):
             let view = block.buffer.view
             require(view.count > 0 && view.count % MemoryDisk.blockBytes == 0, "a file grows by whole blocks")
             require(UInt(bitPattern: view.start) % UInt(MemoryDisk.blockBytes) == 0, "unaligned memory")
-            let before = offset == 0 ? [] : files[name.temporary.text] ?? []
-            require(before.count == offset, "\(name) is extended at an offset other than its end")
-            files[name.temporary.text] = before + view.array
+            if offset == 0 { files[name.temporary] = [] }
+            require(files[name.temporary]?.count == offset, "\(name) is extended at an offset other than its end")
+            files[name.temporary, default: []] += view.array
         case .publish(let name):
-            require(files[name.temporary.text] != nil, "\(name) is published although it was never begun")
-            files[name.text] = files.removeValue(forKey: name.temporary.text)
+            require(files[name.temporary] != nil, "\(name) is published although it was never begun")
+            files[name] = files.removeValue(forKey: name.temporary)
         case .discard(let name):
-            files[name.text] = nil
-            files[name.temporary.text] = nil
+            files[name] = nil
+            files[name.temporary] = nil
         }
         return []
     }
@@ -85,7 +85,7 @@ final class MemoryDisk: RecoverySource {
     func tear(_ action: DiskOperation.Action, sectorBytes: Int, keeps: (Int) -> Bool) {
         switch action {
         case .write(let name, let offset, let block): write(name, offset, block, sectorBytes: sectorBytes, keeps: keeps)
-        case .create(let name, let byteCount): files[name.temporary.text] = [UInt8](repeating: 0, count: byteCount / 2)
+        case .create(let name, let byteCount): files[name.temporary] = [UInt8](repeating: 0, count: byteCount / 2)
         default: break
         }
     }
@@ -96,7 +96,7 @@ final class MemoryDisk: RecoverySource {
         let bytes = block.buffer.view
         if (0..<bytes.count).allSatisfy({ bytes[$0] == 0 }) { return }
         for number in 0..<bytes.count / MemoryDisk.blockBytes {
-            settled[name.text, default: []].insert(offset / MemoryDisk.blockBytes + number)
+            settled[name, default: []].insert(offset / MemoryDisk.blockBytes + number)
         }
     }
 
@@ -107,26 +107,33 @@ final class MemoryDisk: RecoverySource {
         require(offset % MemoryDisk.blockBytes == 0, "an unaligned offset")
         require(view.count % MemoryDisk.blockBytes == 0 && view.count > 0, "an unaligned count")
         require(UInt(bitPattern: view.start) % UInt(MemoryDisk.blockBytes) == 0, "unaligned memory")
-        guard let size = files[name.text]?.count, offset + view.count <= size else {
+        guard let size = files[name]?.count, offset + view.count <= size else {
             errors.append("a write to \(name) is out of bounds")
             return
         }
         for number in 0..<view.count / MemoryDisk.blockBytes
-        where settled[name.text]?.contains(offset / MemoryDisk.blockBytes + number) == true {
+        where settled[name]?.contains(offset / MemoryDisk.blockBytes + number) == true {
             let start = offset + number * MemoryDisk.blockBytes
-            let before = files[name.text]?[start..<start + MemoryDisk.blockBytes]
+            let before = files[name]?[start..<start + MemoryDisk.blockBytes]
             require(
                 before?.elementsEqual(view.slice(number * MemoryDisk.blockBytes, MemoryDisk.blockBytes).array) == true,
                 "block \(offset / MemoryDisk.blockBytes + number) of \(name) is changed")
         }
         for sector in 0..<view.count / sectorBytes where keeps(sector) {
             let start = sector * sectorBytes
-            files[name.text]?.replaceSubrange(
-                offset + start..<offset + start + sectorBytes, with: view.slice(start, sectorBytes).rawBuffer)
+            files[name]?.replaceSubrange(
+                offset + start..<offset + start + sectorBytes, with: view.slice(start, sectorBytes).array)
         }
     }
 
-    private func require(_ condition: Bool, _ message: String) {
-        if !condition { errors.append(message) }
+    private func require(_ condition: Bool, _ message: @autoclosure () -> String) {
+        if !condition { errors.append(message()) }
+    }
+}
+
+extension [FileName: [UInt8]] {
+    subscript(name: String) -> [UInt8]? {
+        get { self[FileName(name)] }
+        set { self[FileName(name)] = newValue }
     }
 }
