@@ -206,14 +206,17 @@ let package = Package(
         tests("ConsensusTests", ["Base", "Consensus"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
-        tests(
-            "DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"],
-            data: ["Scripting/released-scripts.expected"]),
+        tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands"]),
+        tests("ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands"], data: ["released-scripts.expected"]),
+        tests("CommandsTests", ["Base", "RESP", "Database", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
         tests(
             "NodeTests",
             ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
-        tests("PosixTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
+        tests(
+            "RestoringTests", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring"]),
+        tests("PosixTests", ["Base", "Storage", "Posix"]),
+        tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         // These tests also run kvsim, which `swift test` builds anyway. As a dependency it would link `oneThread` into
         // multithreaded tests.
         tests(
@@ -224,7 +227,11 @@ let package = Package(
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
-        tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Database", "Commands", "Client", "Transfer", "Administration"]),
+        tests("ClientTests", ["RESP", "Client"]),
+        tests("TransferTests", ["Base", "RESP", "Database", "Client", "Transfer"]),
+        tests(
+            "AdministrationTests",
+            ["ArgumentParsing", "Base", "RESP", "Database", "Commands", "Client", "Transfer", "Administration", "kvctl"]),
         // The project's source rules: imports, banned constructs and file sizes.
         tests("LintTests", []),
     ]

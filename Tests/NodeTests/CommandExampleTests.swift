@@ -7,8 +7,7 @@ import Testing
 
 /// Runs the example of each page in docs/reference/commands on a new node, and compares the replies in redis-cli's format.
 @Suite struct CommandExampleTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appending(path: "docs/reference/commands")
+    private static let folder = repositoryURL("docs/reference/commands")
 
     @Test(arguments: try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted())
     func examplesMatchActualReplies(_ page: String) throws {

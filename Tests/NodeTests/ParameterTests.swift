@@ -46,8 +46,7 @@ import Testing
     }
 
     @Test func theReferenceListsEveryParameterInTheRightSection() throws {
-        let page: URL = URL(filePath: #filePath).deletingLastPathComponent().appending(
-            path: "../../docs/reference/configuration.md")
+        let page: URL = repositoryURL("docs/reference/configuration.md")
         let sections: [String] = try String(contentsOf: page, encoding: .utf8).components(separatedBy: "\n## ")
         let titles: [NodeParameter.Scope: String] = [
             .node: "Node parameters", .cluster: "Cluster parameters", .noEffect: "Parameters without effect",

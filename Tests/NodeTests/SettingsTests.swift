@@ -13,7 +13,7 @@ import Testing
     private let options = NodeOptions(id: NodeID(1), clusterID: ClusterID(high: 1, low: 2), members: [], commands: .standard)
 
     private func page(_ name: String) throws -> String {
-        let url: URL = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../docs/\(name).md")
+        let url: URL = repositoryURL("docs/\(name).md")
         return try String(contentsOf: url, encoding: .utf8)
     }
 

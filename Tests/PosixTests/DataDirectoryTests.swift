@@ -1,11 +1,11 @@
 import Base
 import Foundation
 import Glibc
-import Node
 import Storage
 import Testing
 
 @testable import Posix
+@testable import TestSupport
 
 @Suite struct DataDirectoryTests {
     static let cluster = ClusterID(high: 1, low: 2)

@@ -1,12 +1,12 @@
 import Base
 import Foundation
 import Glibc
-import Node
 import Storage
 import Synchronization
 import Testing
 
 @testable import Posix
+@testable import TestSupport
 
 private let block = LogOptions.blockBytes
 
@@ -21,6 +21,21 @@ extension BlockWriter {
     fileprivate func write(_ name: String, offset: Int, _ block: DiskBlock) throws {
         try withExtendedLifetime(block) { try write(FileName(name), offset: offset, block.buffer.view) }
     }
+}
+
+/// Moves the process into a new mount namespace and mounts a file system there. Returns false if that is not permitted.
+private func mountInOwnNamespace(_ type: String, at path: String, options: String? = nil) -> Bool {
+    typealias Unshare = @convention(c) (Int32) -> Int32
+    typealias Mount =
+        @convention(c) (
+            UnsafePointer<CChar>, UnsafePointer<CChar>, UnsafePointer<CChar>?, UInt, UnsafePointer<CChar>?
+        ) -> Int32
+    guard let unshareSymbol = dlsym(nil, "unshare"), let mountSymbol = dlsym(nil, "mount") else { return false }
+    let unshare = unsafeBitCast(unshareSymbol, to: Unshare.self)
+    let mount = unsafeBitCast(mountSymbol, to: Mount.self)
+    let (newMounts, recursive, isPrivate): (Int32, UInt, UInt) = (0x0002_0000, 1 << 14, 1 << 18)
+    if unshare(newMounts) != 0 || mount("none", "/", nil, recursive | isPrivate, nil) != 0 { return false }
+    return mount("none", path, type, 0, options) == 0
 }
 
 /// A disk queue in a temporary directory.
@@ -442,28 +457,6 @@ private final class DiskHarness {
         #expect(failure?.code == ENOENT)
         #expect(failure?.file == "\(disk.temporary.path)/missing")
         #expect(failure?.description.contains("check the disk and start it again") == true)
-    }
-
-    @Test func theServerDeliversInlineCompletionsInTheSameTurn() throws {
-        let harness = try Harness(mode: .inline)
-        harness.wish { $0.disk.append(DiskOperation(number: 1, action: .create(name: FileName("a"), byteCount: block))) }
-        try harness.turn(until: "the file is created") { harness.handler.diskFinished == [1] }
-        harness.wish {
-            $0.disk.append(DiskOperation(number: 2, action: .write(name: FileName("a"), offset: 0, block: filled(1))))
-        }
-        try harness.turns(1)
-        #expect(harness.handler.diskFinished == [1, 2])
-    }
-
-    @Test func theServerDeliversReads() throws {
-        let harness = try Harness(mode: .thread)
-        harness.wish { $0.disk.append(DiskOperation(number: 1, action: .create(name: FileName("a"), byteCount: block))) }
-        try harness.turn(until: "the file is created") { harness.handler.diskFinished == [1] }
-        harness.wish {
-            $0.disk.append(DiskOperation(number: 2, action: .read(name: FileName("a"), offset: 0, count: 10)))
-        }
-        try harness.turn(until: "it is read") { harness.handler.diskFinished == [1, 2] }
-        #expect(harness.handler.events == ["read 10"])
     }
 
     @Test func theModeFollowsSustainedLatencyAndIgnoresSpikes() {

@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Posix
+@testable import TestSupport
 
 @Suite struct UnixSocketFileTests {
     /// A node binds before it recovers, and listens only afterwards.

@@ -15,7 +15,9 @@ import Testing
         }
     }
 
-    private func sizes(_ rig: LogRig) -> [Int] { rig.disk.files.sorted { $0.key.text < $1.key.text }.map { $0.value.count >> 10 } }
+    private func sizes(_ rig: LogRig) -> [Int] {
+        rig.disk.files.sorted { $0.key.text < $1.key.text }.map { $0.value.count >> 10 }
+    }
 
     @Test func optionsHaveTheirDocumentedDefaults() {
         #expect(

@@ -10,8 +10,7 @@ struct ScenarioFolder: Sendable {
     let files: [String]
 
     init(_ name: String) {
-        url = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-            .appending(path: "Simulations/Scenarios/\(name)")
+        url = repositoryURL("Simulations/Scenarios/\(name)")
         let names = (try? FileManager.default.contentsOfDirectory(atPath: url.path)) ?? []
         files = names.filter { $0.hasSuffix(".txt") }.sorted()
     }

@@ -16,10 +16,10 @@ import Testing
     @discardableResult private func run(_ command: String, _ last: Wire? = nil, format: UInt8 = 2) -> String {
         let words: [[UInt8]] = LogDriver.words(command) + (last.map { [$0.bytes] } ?? [])
         let number: UInt64 = (driver.machine.lastApplied(of: NodeID(1))?.number ?? 0) + 1
-        var payload: [UInt8] = driver.wrapped.payload([driver.wrapped.segment([(0, words)], first: number)])
+        var payload: [UInt8] = driver.payload([driver.segment([(0, words)], first: number)])
         payload[0] = format
         let output = ByteBuffer()
-        driver.wrapped.apply(payload, reply: ReplyWriter(output))
+        driver.apply(payload, reply: ReplyWriter(output))
         return rendered(output.view.array)
     }
 

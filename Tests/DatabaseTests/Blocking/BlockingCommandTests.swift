@@ -136,7 +136,8 @@ struct BlockingCommandTests {
         let clients = LogDriver()
         for group in ["g", "h"] { clients.run("xgroup create s \(group) $ mkstream", client: 99) }
         for client in 1...40 as ClosedRange<UInt64> {
-            clients.run("xreadgroup count 1 group \(client % 2 == 0 ? "g" : "h") \(client) noack block 0 streams s >", client: client)
+            clients.run(
+                "xreadgroup count 1 group \(client % 2 == 0 ? "g" : "h") \(client) noack block 0 streams s >", client: client)
         }
         clients.run("xread block 0 streams s $", client: 41)
         #expect(clients.machine.blockingKeyCount == 1 && clients.machine.unblockOnDeleteKeyCount == 1)

@@ -123,7 +123,8 @@ struct PendingDeliveryTests {
         let applied = clients.machine.appliedIndex.rawValue
         clients.run("rpush l y", client: 9)
         clients.reportAbsent(2, through: applied)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|y", "an element that the node can't have delivered goes to another client")
+        #expect(
+            clients.takeReplies(of: 1) == "*2|$1|l|$1|y", "an element that the node can't have delivered goes to another client")
         clients.run("rpush l z", client: 9)
         #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|z")
         clients.tell(.nodeReturned, node: 2)

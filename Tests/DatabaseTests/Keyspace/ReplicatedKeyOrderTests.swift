@@ -21,8 +21,8 @@ import Testing
         return (String(lines[2]), lines.dropFirst(4).filter { $0.first != "$" }.map(String.init))
     }
 
-    private func reply(_ machine: TestMachine, _ command: String) -> String {
-        rendered(machine.run(bytes: LogDriver.words(command)))
+    private func reply(_ machine: LogDriver, _ command: String) -> String {
+        rendered(machine.call(bytes: LogDriver.words(command)))
     }
 
     @Test(arguments: [ClusterVersion.fourth, .fifth]) func aPageHasItsKeysInHashOrderAndEndsRightAfterThem(
@@ -45,7 +45,7 @@ import Testing
 
     /// With this seed the hashes of these keys begin with 14 one bits, so most of the table that they fill is empty.
     @Test func aScanOfASparseTableReturnsAnEmptyPageAndThenEveryKey() {
-        let machine: TestMachine = TestMachine(seed: 2_903)
+        let machine: LogDriver = LogDriver(seed: 2_903)
         let keys: [Int] = [
             36_668, 68_783, 74_935, 93_762, 115_934, 117_349, 137_008, 144_084, 150_027, 150_138, 150_504, 153_315, 170_644,
             178_481, 178_495, 198_943, 210_930, 211_709, 214_976, 250_059, 250_591, 272_199, 283_160, 290_948, 299_486, 306_397,
@@ -55,7 +55,7 @@ import Testing
             855_448, 905_612, 919_489, 929_694, 934_349, 936_489, 937_289, 975_399, 980_838, 1_009_554, 1_013_065, 1_037_592,
             1_044_002, 1_050_337, 1_083_491, 1_089_182, 1_110_814,
         ]
-        machine.run(["MSET"] + keys.flatMap { ["\($0)", "v"] })
+        machine.call(["MSET"] + keys.flatMap { ["\($0)", "v"] })
         let cursor: Int = 90_000_000_000_000 + 1 << 28 - 1 << 18
         expectEqual(reply(machine, "SCAN 0 COUNT 1"), "[\(cursor) []]")
         let numbers: [Int] = reply(machine, "SCAN \(cursor) COUNT 100").split { !$0.isNumber }.compactMap { Int($0) }
@@ -63,12 +63,12 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func keysWithTheSameHashShareAPageAndExpireInTheOrderOfTheirNames(reversed: Bool) {
-        let machine: TestMachine = TestMachine(seed: 2_903)
+        let machine: LogDriver = LogDriver(seed: 2_903)
         let twins: [String] = ["uGMsucsCuGMsucsC", "zzzzzzwyzzzzzzwy"]
-        for key in reversed ? twins.reversed() : twins { machine.run("SET \(key) v PX 2") }
+        for key in reversed ? twins.reversed() : twins { machine.call("SET \(key) v PX 2") }
         expectLines([reply(machine, "SCAN 0 COUNT 1")], "[… [\(twins[0]) \(twins[1])]]")
-        for number in 0..<127 { machine.run("SET \(number) v PX 1") }
-        machine.advance(milliseconds: 2)
+        for number in 0..<127 { machine.call("SET \(number) v PX 1") }
+        machine.pass(milliseconds: 2)
         machine.tick()
         expectEqual(twins.filter { Array($0.utf8).withView(machine.machine.execution.keyspaces[0].find) != nil }, [twins[1]])
     }

@@ -28,7 +28,9 @@ import Testing
         }
     }
 
-    private func copy(_ machine: LogDriver) throws -> LogDriver { LogDriver(try machine.machine.readBack().machine, like: machine) }
+    private func copy(_ machine: LogDriver) throws -> LogDriver {
+        LogDriver(try machine.machine.readBack().machine, like: machine)
+    }
 
     @Test func historyIsLimitedPerChannel() {
         let machine = LogDriver()

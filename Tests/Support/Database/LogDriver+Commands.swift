@@ -80,11 +80,13 @@ extension LogDriver {
     }
 
     /// MULTI, the commands, EXEC.
-    @discardableResult func exec(_ commands: String..., client: UInt64 = 1, watches: Bool = false, once id: String = "") -> String {
+    @discardableResult func exec(_ commands: String..., client: UInt64 = 1, watches: Bool = false, once id: String = "") -> String
+    {
         exec(commands, client: client, watches: watches, once: id)
     }
 
-    @discardableResult func exec(_ commands: [String], client: UInt64 = 1, watches: Bool = false, once id: String = "") -> String {
+    @discardableResult func exec(_ commands: [String], client: UInt64 = 1, watches: Bool = false, once id: String = "") -> String
+    {
         defer { checkInvariants() }
         return send(LogDriver.transaction(commands, watches: watches, once: id), kind: .transaction, client: client)
     }

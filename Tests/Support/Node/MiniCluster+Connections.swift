@@ -18,7 +18,7 @@ struct ShardedClient {
     @discardableResult func callAsFunction(_ commands: String...) -> String {
         if !commands.isEmpty { cluster.send(commands.map { $0 + "\r\n" }.joined(), id, machine) }
         cluster.run(milliseconds: 20)
-        return cluster.take(id, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }.joined(separator: " ")
+        return cluster.takeLines(id, machine).joined(separator: " ")
     }
 
     func close() { cluster.disconnect(id, machine) }
@@ -54,9 +54,12 @@ extension MiniCluster {
         for _ in 0..<400 where !isAttached() { skip(milliseconds: 10) }
         try #require(isAttached())
     }
-}
 
-extension MiniCluster {
+    /// The lines that a client has received since the last call, without bulk lengths.
+    func takeLines(_ client: ConnectionID, _ machine: Machine) -> [Substring] {
+        take(client, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }
+    }
+
     /// A connection whose commands and replies are written as for `call`.
     func client(on index: Int, to listener: ClientListener = .ordinary) -> (String...) -> String {
         let machine = machines[index]
@@ -64,7 +67,7 @@ extension MiniCluster {
         return { [self] (commands: String...) in
             if !commands.isEmpty { send(commands.map { $0 + "\r\n" }.joined(), client, machine) }
             run(milliseconds: 10)
-            let text = take(client, machine).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }
+            let text = takeLines(client, machine)
             return (text + (machine.closed.contains(client.rawValue) ? ["closed"] : [])).joined(separator: " ")
         }
     }

@@ -43,8 +43,7 @@ extension MiniCluster {
         send(commands.map { $0 + "\r\n" }.joined(), client, machines[index])
         run(milliseconds: 5)
         defer { disconnect(client, machines[index]) }
-        return take(client, machines[index]).split(separator: "\r\n").filter { $0.first != "$" || $0 == "$-1" }.joined(
-            separator: " ")
+        return takeLines(client, machines[index]).joined(separator: " ")
     }
 }
 

@@ -18,9 +18,7 @@ import Testing
         return seen
         """
 
-    private static let file = URL(filePath: #filePath).deletingLastPathComponent().appending(
-        path: "released-scripts.expected"
-    ).standardized
+    private static let file = repositoryURL("Tests/ScriptingTests/released-scripts.expected")
 
     private let machines = [LogDriver(version: .first), LogDriver(version: .second)]
 

@@ -4,6 +4,7 @@ import Posix
 import Testing
 
 @testable import Server
+@testable import TestSupport
 
 @Suite struct SecretLineTests {
     @Test(arguments: [

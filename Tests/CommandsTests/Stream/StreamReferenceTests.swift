@@ -86,7 +86,9 @@ import Testing
     @Test(arguments: [(10, 999, 1), (10, 1000, 0), (1500, 1499, 1), (1500, 1500, 0), (0, 1500, 1)])
     func limitBoundsTheEntriesThatAckedTrimmingSkips(limit: Int, pending: Int, removed: Int) {
         for id in 1...pending + 1 { machine.call("XADD t \(id) f v") }
-        for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] { machine.call(setup) }
+        for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] {
+            machine.call(setup)
+        }
         expect(
             machine, [("XTRIM t MAXLEN ~ 0 LIMIT \(limit) ACKED", ":\(removed)"), ("XTRIM t MAXLEN 0 ACKED", ":\(1 - removed)")])
     }

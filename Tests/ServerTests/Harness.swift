@@ -8,25 +8,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
-
-/// An error of the test harness.
-enum TestError: Error { case timedOut(String), system(Int32) }
-
-/// A directory that is removed on deinit.
-final class TemporaryDirectory {
-    let path: String
-    init() throws {
-        var template = Array("\(FileManager.default.temporaryDirectory.path)/coracle-posix-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw TestError.system(errno) }
-        path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-    func put(_ name: String, _ content: Data = Data()) {
-        #expect(FileManager.default.createFile(atPath: "\(path)/\(name)", contents: content))
-    }
-    func files() -> [String] { ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).sorted() }
-    func bytes(_ name: String) -> [UInt8] { FileManager.default.contents(atPath: "\(path)/\(name)").map { [UInt8]($0) } ?? [] }
-}
+@testable import TestSupport
 
 /// A mock node: it echoes client input, records events, and emits the effects that a test requests.
 final class EchoHandler: TurnHandler {
@@ -230,19 +212,4 @@ final class TestClient {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
-}
-
-/// Moves the process into a new mount namespace and mounts a file system there. Returns false if that is not permitted.
-func mountInOwnNamespace(_ type: String, at path: String, options: String? = nil) -> Bool {
-    typealias Unshare = @convention(c) (Int32) -> Int32
-    typealias Mount =
-        @convention(c) (
-            UnsafePointer<CChar>, UnsafePointer<CChar>, UnsafePointer<CChar>?, UInt, UnsafePointer<CChar>?
-        ) -> Int32
-    guard let unshareSymbol = dlsym(nil, "unshare"), let mountSymbol = dlsym(nil, "mount") else { return false }
-    let unshare = unsafeBitCast(unshareSymbol, to: Unshare.self)
-    let mount = unsafeBitCast(mountSymbol, to: Mount.self)
-    let (newMounts, recursive, isPrivate): (Int32, UInt, UInt) = (0x0002_0000, 1 << 14, 1 << 18)
-    if unshare(newMounts) != 0 || mount("none", "/", nil, recursive | isPrivate, nil) != 0 { return false }
-    return mount("none", path, type, 0, options) == 0
 }

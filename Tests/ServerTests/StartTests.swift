@@ -4,6 +4,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 /// Start-up errors of the `kvd` binary: each gives one clear line and the right exit code.
 @Suite struct StartTests {

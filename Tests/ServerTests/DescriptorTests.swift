@@ -5,6 +5,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 @Suite struct DescriptorTests {
     @Test(arguments: [(65_536, 10_000, 65_440), (1024, 768, 928), (200, 68, 134)] as [(Int, Int, Int32)])

@@ -25,7 +25,8 @@ import Testing
         let machine = LogDriver(version: .second)
         let padding = "local t = {" + String(repeating: "1e20,", count: 4097) + "} "
         let (kept, compiled) = (padding + "return 1", "#!lua\n" + padding + "return 2")
-        #expect(machine.call(["EVAL", kept, "0"]) == ":1\r\n" && machine.call(["EVAL_RO", compiled, "0"]).contains("write flag"))
+        #expect(
+            machine.call(["EVAL", kept, "0"]) == ":1\r\n" && machine.call(["EVAL_RO", compiled, "0"]).contains("write flag"))
         #expect(machine.call(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
         machine.machine.raiseVersion(to: 3)
         for _ in ["warm", "cold"] {
@@ -34,7 +35,8 @@ import Testing
             machine.machine.execution.scripting.setRunner(nil)
         }
         #expect(machine.call(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
-        #expect(machine.call(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
+        #expect(
+            machine.call(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
         #expect(machine.call(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
         // A source length that earlier releases accepted is still accepted.
         #expect(machine.call(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")

@@ -2,11 +2,11 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// docs/reference/figures.md describes every INFO field.
 @Suite struct InfoPageTests {
-    private static let path = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appending(path: "docs/reference/figures.md")
+    private static let path = repositoryURL("docs/reference/figures.md")
 
     private static let head = """
         # INFO fields

@@ -92,7 +92,9 @@ import Testing
         func pass(_ milliseconds: Int64) {
             machine.advance(milliseconds: milliseconds)
         }
-        for command in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1 PX 10", "SET b 1 PX 5000", "SET c 1 PX 30"] { machine.call(command) }
+        for command in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1 PX 10", "SET b 1 PX 5000", "SET c 1 PX 30"] {
+            machine.call(command)
+        }
         for step: Int64 in [10, 20] {
             #expect(remaining == step)
             pass(step)

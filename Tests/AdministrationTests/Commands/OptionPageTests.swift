@@ -1,10 +1,11 @@
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 /// docs/reference/options.md is generated from the option declarations of kvd and kvctl.
 @Suite struct OptionPageTests {
-    private static let path = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appending(path: "docs/reference/options.md")
+    private static let path = repositoryURL("docs/reference/options.md")
 
     private static let head = """
         # Options

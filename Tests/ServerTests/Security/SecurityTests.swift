@@ -6,6 +6,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 /// Tests the security layer without OpenSSL. Tests/Integration/test_encryption.py tests it with OpenSSL.
 @Suite struct SecurityTests {

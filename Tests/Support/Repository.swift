@@ -1,0 +1,4 @@
+import Foundation
+
+/// A file or folder of the repository, by its path from the root.
+func repositoryURL(_ path: String) -> URL { URL(filePath: #filePath).appending(path: "../../../\(path)").standardized }
