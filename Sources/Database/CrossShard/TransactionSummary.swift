@@ -59,8 +59,6 @@ extension StateMachine {
     ///
     /// - Parameter sent: the messages of all other shards.
     package func payloadCompletingTransactions(_ sent: [TransactionSummary.Sent]) -> [UInt8] {
-        // The last command may have been a read, which can't change system keys.
-        execution.origin.beginEntry(appliedIndex, format: CommandBatch.version, time: time)
         resetSessions()
         // Otherwise an unlock could let one of them commit here, although the other shards are read without it.
         if let store = shard?.transactions.coordinator.store { store.all.forEach(store.remove) }

@@ -30,8 +30,8 @@ extension StateMachine {
     /// The sessions of other shards' messages stay, because the restored outboxes continue their numbers.
     package func resetSessions() {
         check(open == nil && openViews == 0, "sessions are reset between entries, with no view open")
-        // A loaded state that has applied no entry has no command time yet, and the cleanup computes expiry times from it.
-        execution.origin.setTime(time)
+        // The cleanup writes and needs the log's time, but the last command may have been a read, or there may have been none.
+        execution.origin.beginEntry(appliedIndex, format: CommandBatch.version, time: time)
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
         // A move must send the keys again that have just got elements back, and no entry ends to store their names.
         execution.shard?.moves.saveChanges()

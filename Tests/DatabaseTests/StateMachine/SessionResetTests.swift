@@ -20,4 +20,11 @@ import Testing
         subscribe(3)
         #expect(driver.takeDeliveries() == ["to [3]: message c m"])
     }
+
+    @Test func aStateThatWasLastReadCanBeRestored() {
+        let driver = LogDriver("set k v", "subscribe c")
+        #expect(driver.read("get k") == "$1|v")
+        driver.machine.resetSessions()
+        #expect(driver.run("publish c m") == ":0")
+    }
 }
