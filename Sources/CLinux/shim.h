@@ -67,25 +67,8 @@ static inline int coracle_poll_nanoseconds(struct pollfd *descriptors, int count
     return (int)syscall(SYS_ppoll, descriptors, (long)count, &limit, (void *)0, (size_t)0);
 }
 
-/// The first version of `struct sched_attr` (sched_setattr(2)). glibc declares it and its calls only from 2.41 on.
-struct coracle_scheduling {
-    uint32_t size, policy;
-    uint64_t flags;
-    int32_t nice;
-    uint32_t priority;
-    uint64_t runtime, deadline, period;
-};
-
-static inline int coracle_get_scheduling(struct coracle_scheduling *settings) {
-    return (int)syscall(SYS_sched_getattr, 0L, settings, sizeof(*settings), 0L);
-}
-
-static inline int coracle_set_scheduling(struct coracle_scheduling *settings) { return (int)syscall(SYS_sched_setattr, 0L, settings, 0L); }
-
 static inline int coracle_get_timer_slack(void) { return prctl(PR_GET_TIMERSLACK, 0L, 0L, 0L, 0L); }
 static inline int coracle_set_timer_slack(unsigned long nanoseconds) { return prctl(PR_SET_TIMERSLACK, nanoseconds, 0L, 0L, 0L); }
-
-static inline int coracle_has_seccomp_filter(void) { return prctl(PR_GET_SECCOMP, 0L, 0L, 0L, 0L) > 0; }
 
 // Bits and flags as plain numbers: the importer makes enumerations of some and loses others.
 static inline uint32_t coracle_epollin(void) { return EPOLLIN; }

@@ -175,7 +175,6 @@ package final class Node {
     package var driverStatistics: DriverStatistics { context.driverStatistics }
     /// Whether the node may send anything, and take commands.
     package var isActive: Bool { context.lifecycle.isActive }
-    package var isLeader: Bool { components.replica.raft.role == .leader }
     package var isRefusingCommands: Bool { components.replica.isRefusingCommands }
     /// The node exits because it needs a higher incarnation number.
     package var needsNewIncarnation: Bool { components.rejoin.needsNewIncarnation }

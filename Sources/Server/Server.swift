@@ -75,8 +75,6 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var end: ServerEnd?
     var refusedSinceReport = 0
     var lastRefusalReport: Instant?
-    /// Nil leaves the thread's slice unchanged.
-    package var schedulerSlice: SchedulerSlice?
     private var isFirstTurn = true
     /// When the sockets were last polled.
     private var polledAt: Instant = Instant(nanoseconds: 0)
@@ -182,7 +180,6 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         } catch {
             throw .diskFailed(error)
         }
-        schedulerSlice?.update(isLeader: handler.isLeader)
         statistics.turnTime.record(SystemClock.instant() - start)
     }
 

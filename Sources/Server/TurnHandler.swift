@@ -11,8 +11,6 @@ package protocol TurnHandler: AnyObject {
     var canDeferClientPolling: Bool { get }
     /// Whether another `turnEnded` would apply committed entries.
     var hasEntriesToApply: Bool { get }
-    /// Whether the node is the Raft leader of its shard.
-    var isLeader: Bool { get }
     /// Whether the free disk space must be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
     /// The number of shards in the cluster, which raises the limit for peer connections.

@@ -111,7 +111,6 @@ struct Options: Sendable {
     var network: NetworkMode
     var diskMode: DiskMode
     var usesDirectIO: Bool
-    var usesHugePages: Bool = true
     var security: SecurityOptions
     var plainAddress: HostAndPort?
     var listeners: ListenerFlags
@@ -199,8 +198,7 @@ extension Options {
         help: "How the log is written: with io_submit ('async', needs direct I/O), by the event loop ('inline') or by a writer "
             + "thread ('thread'). 'auto' picks the best available mode. If io_submit blocks, 'async' and 'auto' use the thread.")
     private static let hugePages: Option<Switch> = Option(
-        "huge-pages", default: .on, placeholder: "on|off",
-        help: "Move the data into huge pages in the background, if the system's transparent huge pages are set to 'madvise'.")
+        "huge-pages", default: .on, placeholder: "on|off", help: "Has no effect. Earlier releases used it.")
     private static let directIO = Option<Switch>(
         "direct-io", default: .on, placeholder: "on|off",
         help: "Write the log with O_DIRECT, if the file system supports it.")
@@ -328,7 +326,6 @@ extension Options {
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
         options.warnings = warnings
         options.logFormat = values[logFormat]
-        options.usesHugePages = values[hugePages] == .on
         if let message = options.listeners.problem(hasHTTP: options.webAddress != nil) {
             return .failure(Problem(message: message))
         }

@@ -33,10 +33,7 @@ struct Startup {
         defer { unixSocketFile?.remove() }
         for warning in options.warnings { logger.log(.warning, warning) }
         do {
-            let hugePages: HugePages? = options.usesHugePages ? HugePages() : nil
             let server = try start()
-            hugePages?.start(memoryLimit: memoryLimit ?? 0)
-            server.schedulerSlice = SchedulerSlice()
             TimerSlack.shorten()
             return code(of: server.runNode())
         } catch let error as StorageError {

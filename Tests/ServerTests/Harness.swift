@@ -27,7 +27,6 @@ final class EchoHandler: TurnHandler {
     var closesHalfClosed = true
     var wantsTurns = false
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)?
-    var isLeader = false
     var canDeferClientPolling = false
     /// The body of HTTP responses. If nil, the request's path is returned.
     var webBody: String?
