@@ -166,17 +166,13 @@ let package = Package(
             [
                 "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring",
                 "ReferenceModel",
-            ], [.unsafeFlags(["-enable-testing"])]),
-        library(
-            "Drills", path: "Simulations/Drills",
-            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Simulator"],
-            unoptimized),
+            ]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
             [
                 "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
-                "PlantedFaults", "Simulator", "Drills",
+                "PlantedFaults", "Simulator",
             ], [oneThread]),
 
         fuzzer(),

@@ -17,7 +17,7 @@
 // - Faults/: `FaultInjector` draws faults. `FaultTriggers` and `ScriptedFaults` time them.
 // - Clients/: `ClientDriver` runs the clients. Workloads/: what each kind of client sends, and what it expects.
 // - Composed/: clients that combine all features, and their comparison with the module `ReferenceModel`.
-// - Inspection/: what operators read from a node. Drills/: single events with exact outcomes and time bounds.
+// - Inspection/: what operators read from a node.
 // - Checkers/: the checks. `TurnObserver` calls them after each turn.
 // - StartingPoints/: runs that start from another run's state, or from a snapshot of a real cluster.
 // - Debugging/: shrinking a failed run, drawing its timeline and exporting its history.

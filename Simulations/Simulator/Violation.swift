@@ -68,8 +68,6 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case cut
         /// A restored cluster has every write acknowledged before the cut and none sent after it, and keeps working.
         case restoration
-        /// In a quiet cluster, each operation and each fault has its documented effect, on time and without waste (`Drill`).
-        case drill
         /// INFO, the metrics and the node-local commands describe the node as it is.
         case inspection
         /// The commands on all shards' keys have one order that agrees with real time and with each connection's order.

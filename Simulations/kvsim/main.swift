@@ -12,7 +12,6 @@
 import ArgumentParsing
 import Base
 import Database
-import Drills
 import Glibc
 import Harness
 import Node
@@ -40,8 +39,6 @@ struct Request {
     /// Whether the runs have several shards.
     var isSharded: Bool
     var shards: Int?
-    /// Runs only the drills whose names start with this.
-    var drill: String?
     /// The directory of the snapshot that each run starts from, and its contents.
     var directory: String?
     var cut: CutFiles?
@@ -71,7 +68,6 @@ struct Request {
         if isQuiet { text += " --quiet-cluster" }
         if hasFullLoad { text += " --full-load" }
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
-        if let drill { text += " --drill '\(drill)'" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -94,15 +90,7 @@ struct Request {
     /// The run of one seed.
     func simulation(seed: UInt64) throws(StartingPointError) -> Simulation {
         let options = options(seed: seed)
-        guard let cut else {
-            let simulation: Simulation = Simulation(options)
-            if let drill {
-                (simulation.drills, simulation.runsOnlyDrills) = (Exercise.all.filter { $0.name.hasPrefix(drill) }, true)
-            } else if planted == nil {
-                simulation.drills = Exercise.share(of: seed)
-            }
-            return simulation
-        }
+        guard let cut else { return Simulation(options) }
         var random = RandomGenerator(seed: seed)
         let startingPoint = try StartingPoint(cut.manifest, cut.parts, log: options.log, random: &random)
         return Simulation(options, from: startingPoint)
@@ -198,9 +186,6 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
     }
-    if request.drill != nil && (request.isQuiet || request.directory != nil || !request.without.isEmpty) {
-        return fail("--drill can't be combined with --quiet-cluster, --from or --without", usageExitCode)
-    }
     if request.isSharded
         && (request.isQuiet || request.statefulClients || request.directory != nil || request.fault?.switched != nil)
     {
@@ -291,15 +276,6 @@ func main() -> Int32 {
     let shards = Option<Int>("shards", help: "Like --sharded, with this number of shards.") {
         (2...250).contains($0) ? nil : "a number from 2 to 250"
     }
-    let drill: Option<String> = Option(
-        "drill", placeholder: "name", help: "Run only the drills whose names start with this; '' for all of them."
-    ) { start in
-        let names: [String] = Exercise.all.map(\.name)
-        if names.contains(where: { $0.hasPrefix(start) }) { return nil }
-        let suite: (String) -> String = { String($0.prefix { $0 != "." }) }
-        let siblings: [String] = names.filter { suite($0) == suite(start) }
-        return "the start of one of " + (siblings.isEmpty ? Set(names.map(suite)).sorted() : siblings).joined(separator: ", ")
-    }
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
@@ -319,7 +295,8 @@ func main() -> Int32 {
     let without = Option<String>(
         "without", placeholder: "names", help: "Comma-separated kinds of clients and faults to omit."
     ) { text in
-        text.split(separator: ",").allSatisfy { Omission.named(String($0)) != nil }
+        // Earlier releases had "drills".
+        text.split(separator: ",").allSatisfy { Omission.named(String($0)) != nil || $0 == "drills" }
             ? nil : "a comma-separated list of " + Omission.all.map(\.name).joined(separator: ", ")
     }
     let history = Option<String>(
@@ -335,9 +312,7 @@ func main() -> Int32 {
         version: Version.line(program: "kvsim"),
         declares: [
             seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, sharded, shards,
-            from,
-            drill, jobs,
-            trace, catalogue, within, shrink, without, history, historyForm, json,
+            from, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -353,7 +328,7 @@ func main() -> Int32 {
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
             statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet], hasFullLoad: values[fullLoad],
             isSharded: values[sharded] || values[ifGiven: shards] != nil || values[ifGiven: fault]?.isSharded == true,
-            shards: values[ifGiven: shards], drill: values[ifGiven: drill],
+            shards: values[ifGiven: shards],
             directory: values[ifGiven: from],
             isJSON: values[json],
             jobs: values[jobs],

@@ -35,13 +35,12 @@ import Testing
             "Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Restoring",
             "ReferenceModel",
         ],
-        "Drills": ["Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Simulator"],
         "ReferenceModel": [],
         "Differential": ["Base", "RESP", "Commands", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [
             "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",
-            "Commands", "Drills", "PlantedFaults", "Simulator",
+            "Commands", "PlantedFaults", "Simulator",
             "Storage",
         ],
     ]
@@ -75,7 +74,6 @@ import Testing
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Coverage.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
         "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift", "Sources/Consensus/SharedPayload.swift",
-        "Simulations/Drills/Files/StateRecoveryDrills.swift",
     ]
 
     static func violations(_ file: SourceFile, _ rules: [(pattern: String, reason: String)]) -> [String] {
@@ -123,7 +121,7 @@ import Testing
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
             LintTests.pure.map { "Sources/\($0)" } + [
-                "Simulations/Simulator", "Simulations/Drills", "Simulations/ReferenceModel", "Simulations/Differential",
+                "Simulations/Simulator", "Simulations/ReferenceModel", "Simulations/Differential",
             ])
         #expect(files.count > 20, "the source files must be found")
         let found = files.flatMap { LintTests.violations($0, LintTests.bannedInPure) }

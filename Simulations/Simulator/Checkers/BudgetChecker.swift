@@ -70,8 +70,6 @@ final class BudgetChecker: GroupComponent {
         machine.whiteBox.budgets.stateFiles = node.stateFilesWritten
         let isTroubled =
             options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.corruptsDisks
-            // A drill has given it a full or damaged disk.
-            || options.isScripted && machine.warningCount > 0
             || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
         guard !isTroubled, let written = machine.disk.durable?.writtenBytes else { return }
         let bytes = written - machine.whiteBox.budgets.logBytesAtStart

@@ -164,7 +164,7 @@ final class ClientDriver: Component, ClientEndpoint {
         world.trace.add(UInt64(client.index))
         bytes.withView {
             world.trace.add($0)
-            (client.link?.terminalInput ?? client.reader).append($0)
+            client.reader.append($0)
         }
         while client.link != nil {
             switch client.reader.next() {

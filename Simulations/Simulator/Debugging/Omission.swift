@@ -65,7 +65,6 @@ package struct Omission: Sendable {
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("readModes", \.readModeClientCount, 0),
         setting("archive", \.wantsArchive, false), setting("ballast", \.memoryLimit, nil),
-        setting("drills", \.runsDrills, false),
         setting("inspector", \.inspects, false),
         setting("otherClients", \.clientCount, 1),
     ]

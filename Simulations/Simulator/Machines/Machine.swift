@@ -50,7 +50,6 @@ final class Machine {
     let shard: ShardID
     let identity: NodeIdentity
     let disk: SimulatedDisk
-    let harness: NodeHarness = NodeHarness()
     var clock: SimulatedClock
     var random: RandomGenerator
 
@@ -80,8 +79,6 @@ final class Machine {
     var peerLinks: [Link] = []
     var seen = Seen()
     var logLineCount: UInt64 = 0
-    /// The log lines that are warnings or errors.
-    var warningCount: Int = 0
     /// The logged addresses of the subscribers that were closed because the node learned of a move too late.
     var laggingSubscribers: [Substring] = []
     var whiteBox = WhiteBoxState()

@@ -54,7 +54,6 @@ final class NodeDriver: Component {
         if options.memoryLimit != nil { machine.nextResourceReportAt = time }
         var nodeOptions = factory.nodeOptions(machine)
         checkers.inspector.configure(&nodeOptions)
-        machine.harness.configure?(&nodeOptions)
         machine.addressed = nodeOptions.members.map(\.id)
         let now = machine.clock.now(at: time)
         do throws(StorageError) {
@@ -87,7 +86,7 @@ final class NodeDriver: Component {
         note("node \(machine.id) refuses to start: \(error)")
         // The lost tail may have held the record that the log's beginning was compacted.
         if machine.hasLostTail { machine.isDiskDamaged = true }
-        if !machine.isDiskDamaged && !machine.harness.mayExit {
+        if !machine.isDiskDamaged {
             throw Violation(.recovery, "node \(machine.id) does not start after a crash: \(error)")
         }
         machine.refusal = error
@@ -186,7 +185,7 @@ final class NodeDriver: Component {
             handle(.clientOpened(id, address: address, local: local, listener: link.listener), machine, node, now)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
             if options.planted != nil || options.faultWeights.isEmpty && !options.isSharded && !workloads.composed.owns(link) {
-                if machine.harness.confirmsUsers { node.confirmUsers(for: id) }
+                node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):
             let id = adopt(link, side: 0, machine)
@@ -302,10 +301,8 @@ final class NodeDriver: Component {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
         for line in effects.log { observer.noteLogged(line.message, by: machine) }
-        if options.isScripted { machine.harness.record(effects) }
         machine.logLineCount += UInt64(effects.log.count)
         for line in effects.log where line.level >= .warning {
-            machine.warningCount += 1
             if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
             if line.message.hasSuffix("overtaken the subscription")
                 || line.message.hasSuffix("changed while this node was lagging")
@@ -313,7 +310,7 @@ final class NodeDriver: Component {
                 machine.laggingSubscribers.append(line.message.split(separator: " ")[2])
             }
             // The network never damages data. A new link would hide the wrong encoding.
-            if !machine.harness.getsBadFrames, line.message.hasPrefix("closed the"),
+            if line.message.hasPrefix("closed the"),
                 line.message.hasSuffix("malformed") || line.message.hasSuffix("unexpected")
             {
                 throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")
@@ -347,8 +344,8 @@ final class NodeDriver: Component {
         for job in effects.usersFiles {
             let link: Link = machine.connections[Int(job.connection.rawValue) - 1]
             if let text = job.text { link.savedUsers = String(decoding: text, as: UTF8.self) }
-            let usual: UsersFileJob.Outcome = job.text == nil ? .read(Array(link.usersToLoad.utf8)) : .written
-            world.post(.event(.usersFile(job.connection, machine.harness.usersFile?(job) ?? usual)), to: machine)
+            let outcome: UsersFileJob.Outcome = job.text == nil ? .read(Array(link.usersToLoad.utf8)) : .written
+            world.post(.event(.usersFile(job.connection, outcome)), to: machine)
         }
         let exit = effects.exit
         effects.removeAll()
@@ -374,7 +371,6 @@ final class NodeDriver: Component {
     /// The process has exited by itself.
     private func ended(_ machine: Machine, _ code: Int32) throws(Violation) {
         note("node \(machine.id) exits with \(code)")
-        if machine.harness.mayExit { return try crashes.crash(machine, mode: .any, losesPower: false) }
         let isRenumbered = machine.hasLostData && machine.node?.needsNewIncarnation == true
         // The disk was too full even to record the new incarnation.
         let isDiskFull = code == Node.diskFailed && machine.diskWasFullIn == machine.generation
@@ -505,7 +501,7 @@ final class NodeDriver: Component {
         if link.ends[1].isGone { return }
         try workloads.sharded.checkClose(of: link, by: machine)
         let isExplained: Bool =
-            link.terminalInput != nil || machine.isStopping || checkers[machine].members.wasRemoved(machine)
+            machine.isStopping || checkers[machine].members.wasRemoved(machine)
             || hasReasonToClose(link, machine)
             || workloads.parameters.isIdleTooLong(link, at: machine) || options.movesSlots && link.awaitsPushes
         if link.hasQuit && afterOutput {

@@ -62,8 +62,6 @@ final class Link {
     /// The node wants this connection closed once its output has been sent.
     var closesAfterOutput = false
 
-    /// Set if a `Terminal` reads the replies and judges a close.
-    var terminalInput: ReplyReader?
     var listener: ClientListener = .ordinary
     /// The client of an `Application` has blocked or subscribed, so its node closes it if it may have missed something.
     var awaitsPushes: Bool = false

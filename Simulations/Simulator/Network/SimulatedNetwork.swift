@@ -14,9 +14,6 @@ final class SimulatedNetwork: Component {
     var partition: Partition
     /// Multiplies delays between nodes.
     var slowness: UInt64 = 1
-    /// Sees the data between nodes, in a drill. A close then loses no data.
-    var tap: PeerTap?
-    private(set) var dialCount: Int = 0
     private var random: RandomGenerator
 
     override init(_ world: World) {
@@ -41,7 +38,6 @@ final class SimulatedNetwork: Component {
     /// Sends bytes. They are dropped if the receiver has closed its end.
     func transmit(_ bytes: [UInt8], on link: Link, from side: Int) {
         if link.pipes[side].endsAt != nil || link.ends[1 - side].isGone || bytes.isEmpty { return }
-        tap?.observe(bytes, on: link, from: side)
         link.pipes[side].send(bytes, due: time + delay(of: link) + extraDelay(of: link, from: side))
         scheduleArrival(link, side: side)
     }
@@ -146,7 +142,6 @@ final class SimulatedNetwork: Component {
 
     /// A node dials a peer.
     func dial(from machine: Machine, to peer: NodeID) {
-        dialCount += 1
         guard machine.addressed.contains(peer) else {
             return world.post(.peerDialFailed(to: peer, reason: "no address"), to: machine)
         }
@@ -183,7 +178,7 @@ final class SimulatedNetwork: Component {
             let end = link.ends[side]
             link.ends[side] = .gone
             if case .peer(_, _, let id) = end, options.reportsOwnCloses { machine.inbox.append(.closedByItself(id)) }
-            endStream(link, from: side, loses: random.chance(1, in: 2) && tap == nil)
+            endStream(link, from: side, loses: random.chance(1, in: 2))
         }
         forgetIfOver(link)
     }
@@ -226,7 +221,7 @@ final class SimulatedNetwork: Component {
                 link.pipes[side].end(due: time + after)
                 scheduleArrival(link, side: side)
             } else {
-                endStream(link, from: side, loses: random.chance(1, in: 4) && tap == nil)
+                endStream(link, from: side, loses: random.chance(1, in: 4))
             }
         }
         forgetIfOver(link)

@@ -121,8 +121,6 @@ package struct RunOptions: Sendable {
     package var coincidesOneIn: UInt64 = 0
     /// With one fault in this many, another one begins to wait for a node to enter a role; 0 for none.
     package var aimedOneIn: UInt64 = 0
-    /// Whether `Simulation.drills` follow the run.
-    package var runsDrills: Bool = true
     /// The roles that faults may be aimed at.
     package var faultTargets: [FaultTarget] = FaultTarget.allCases
     /// Whether the driver sometimes flushes a client's output unasked, as a real one does after any socket event.

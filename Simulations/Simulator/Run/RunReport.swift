@@ -7,9 +7,6 @@ package struct RunStatistics: Equatable, Sendable {
     package var turns: UInt64 = 0
     /// Simulated time, including that of the clusters started from the run's snapshots.
     package var simulatedMicroseconds: UInt64 = 0
-    /// The simulated time of the drills after the run.
-    package var drillMicroseconds: UInt64 = 0
-    package var drills: Int = 0
     package var elections = 0
     package var committed: UInt64 = 0
     package var operations = 0
@@ -122,7 +119,6 @@ package struct RunReport: Sendable {
         if s.stateFiles > 0 { text += ", \(s.stateFiles) state files, \(s.installs) installed" }
         if s.refusedStarts > 0 { text += ", \(s.refusedStarts) damaged disks refused" }
         if s.undecided > 0 { text += ", \(s.undecided) keys undecided" }
-        if s.drills > 0 { text += ", \(s.drills) drills" }
         if variant != 0 { text += " (variant \(variant)\(fork == 0 ? "" : " from step \(fork)"))" }
         if let violation { text += "\n  \(violation)" }
         return text
@@ -134,7 +130,9 @@ package struct RunReport: Sendable {
         let numbers: [(String, UInt64)] = [
             ("seed", seed), ("variant", variant), ("fork", fork), ("nodes", UInt64(nodeCount)), ("shards", UInt64(shardCount)),
             ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
-            ("simulatedMicroseconds", s.simulatedMicroseconds), ("drillMicroseconds", s.drillMicroseconds),
+            ("simulatedMicroseconds", s.simulatedMicroseconds),
+            // Always 0. Programs written for earlier releases read it.
+            ("drillMicroseconds", 0),
             ("events", s.events),
             ("turns", s.turns), ("operations", UInt64(s.operations)), ("answered", UInt64(s.acknowledged)),
             ("unknown", UInt64(s.unknown)), ("refused", UInt64(s.refused)), ("entries", s.committed),

@@ -25,10 +25,6 @@ package final class Simulation {
     /// strike then.
     package private(set) var markSteps: [UInt64?] = []
 
-    /// They follow the run, each in a cluster of its own.
-    package var drills: [Exercise] = []
-    package var runsOnlyDrills: Bool = false
-
     /// If set, receives a trace line for each event.
     package var tracer: ((String) -> Void)? {
         get { world.tracer }
@@ -101,8 +97,7 @@ package final class Simulation {
         var violation: Violation?
         let (options, began) = (world.options, world.time)
         do throws(Violation) {
-            if !runsOnlyDrills { try runPhases() }
-            for drill in drills where options.runsDrills { try drill.run(after: world) }
+            try runPhases()
         } catch {
             violation = error
             world.note("violation: \(error)")

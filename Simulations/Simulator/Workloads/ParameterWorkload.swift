@@ -19,7 +19,7 @@ final class ParameterWorkload: Component {
         "pubsub-history-messages": "the subscribing clients set it", "pubsub-history-bytes": "the subscribing clients set it",
         "pubsub-history-seconds": "the subscribing clients set it", "pubsub-resume-by-name": "the subscribing clients set it",
         "requirepass": "most clients don't log in", "protected-mode": "simulated clients have no loopback address",
-        "acl-pubsub-default": "the reference model assumes the default; a drill sets it",
+        "acl-pubsub-default": "the reference model assumes the default",
         "acllog-max-len": "the check of ACL LOG needs the last denials",
         "read-consistency": "the clients that check the read modes set it",
         "read-lease-ms": "the clients that check the read modes set it",
