@@ -82,7 +82,7 @@ func server() -> Target {
     return target
 }
 
-/// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Tests/fuzz/sanitize --short`), kvfuzz leaves out the targets that need the largest modules.
+/// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Simulations/Scripts/sanitize --short`), kvfuzz leaves out the targets that need the largest modules.
 func fuzzer() -> Target {
     let target: Target = program(
         "kvfuzz", path: "Simulations/kvfuzz",

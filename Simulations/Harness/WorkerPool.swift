@@ -85,7 +85,7 @@ package enum WorkerProcess {
             "SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(256 << 20)", "MALLOC_MMAP_THRESHOLD_=\(31 << 20)",
             "GLIBC_TUNABLES=glibc.malloc.tcache_count=512:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=\(32 << 20)",
         ]
-        // These select and record the mutants of Tests/simulation/mutation-test.
+        // These select and record the mutants of Simulations/Scripts/mutation-test.
         let inherited: [String] = ["CORACLE_MUTANT", "CORACLE_MUTANT_REACH"].compactMap { name in
             getenv(name).map { name + "=" + String(cString: $0) }
         }

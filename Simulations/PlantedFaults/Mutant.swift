@@ -7,7 +7,7 @@ package struct Mutant: Sendable {
     package let isSharded: Bool
 
     #if !Mutants
-        /// Empty in an ordinary build. `Tests/simulation/mutate` generates the list for its copy of the tree.
+        /// Empty in an ordinary build. `Simulations/Scripts/mutate` generates the list for its copy of the tree.
         package static let catalogue: [Mutant] = []
     #endif
 }

@@ -9,7 +9,8 @@ enum Fault: ArgumentValue {
     case code(Mutant)
 
     static let expectation: String =
-        "one of " + all.map(\.name).joined(separator: ", ") + " (mutants need the build of 'Tests/simulation/catalogue --build')"
+        "one of " + all.map(\.name).joined(separator: ", ")
+        + " (mutants need the build of 'Simulations/Scripts/catalogue --build')"
 
     /// The catalogue of this build: its mutants or, if it has none, the faults that need none.
     static var all: [Fault] {

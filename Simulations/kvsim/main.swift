@@ -210,7 +210,8 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
             return try work(request, stride)
         }
         if request.fault?.plant() == false {
-            return fail("this build has no mutants; 'Tests/simulation/catalogue --build' builds a kvsim with them", usageExitCode)
+            return fail(
+                "this build has no mutants; 'Simulations/Scripts/catalogue --build' builds a kvsim with them", usageExitCode)
         }
         if trace || shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
             return fail("--trace, --shrink and --history work only with a single seed", usageExitCode)

@@ -19,7 +19,7 @@ import Testing
 
     private func check(_ root: URL) throws -> (status: Int32, output: String) {
         let (process, pipe) = (Process(), Pipe())
-        process.executableURL = Tree.root.appending(path: "Tests/simulation/mutate")
+        process.executableURL = Tree.root.appending(path: "Simulations/Scripts/mutate")
         process.arguments = ["--check", "--root", root.path]
         (process.standardOutput, process.standardError) = (pipe, pipe)
         try process.run()

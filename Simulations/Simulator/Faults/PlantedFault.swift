@@ -1,7 +1,7 @@
 /// A deliberate bug that one particular checker must find. A run with such a fault uses options that favour it.
 ///
 /// Faults in the simulated world work in every build. Faults in the product need their `mutants`, which only the mutated copy of
-/// the tree has (`Tests/simulation/catalogue`).
+/// the tree has (`Simulations/Scripts/catalogue`).
 package enum PlantedFault: String, CaseIterable, Sendable {
     // Bugs in consensus.
     /// A leader commits entries of older terms by counting replicas (paper, Figure 8).

@@ -1,6 +1,6 @@
 private import Glibc
 
-// The switch of the mutants that `Tests/simulation/mutation-test` draws. Only the mutated copy of the tree has this file.
+// The switch of the mutants that `Simulations/Scripts/mutation-test` draws. Only the mutated copy of the tree has this file.
 //
 // CORACLE_MUTANT holds the hexadecimal ids of the active mutants, separated by commas. If CORACLE_MUTANT_REACH names a file, the
 // process appends the line "ID reached" when it first executes a site without effect, and "ID differs" when the mutant may first

@@ -8,6 +8,7 @@ ROOT = Path(__file__).resolve().parents[3]
 MUTANTS = "Simulations/Mutants"
 OVERLAY = f"{MUTANTS}/Overlay"
 SAMPLE = f"{MUTANTS}/Drawn"
+SCRIPTS = "Simulations/Scripts"
 FOLDERS = ("Sources", "Simulations", "Tests")
 
 # Appended to the copy's manifest. It builds kvsim and the given tests, and nothing else.
@@ -45,7 +46,7 @@ def read(base: Path, *folders: str) -> dict[str, bytes]:
 
 
 def read_package(root: Path) -> dict[str, bytes]:
-    return {path: data for path, data in read(root, *FOLDERS).items() if not path.startswith(MUTANTS)}
+    return {path: data for path, data in read(root, *FOLDERS).items() if not path.startswith((MUTANTS, SCRIPTS))}
 
 
 def write(copy: Path, files: dict[str, bytes]) -> None:
