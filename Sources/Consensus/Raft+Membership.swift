@@ -95,11 +95,11 @@ extension Raft {
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
             if let round = progress[position].catchUpRound, clock - round.began <= options.electionTimeoutMax {
                 if progress[position].matchIndex < round.goal { continue }
-                caughtUp = caughtUp ?? progress[position].peer
+                if caughtUp == nil && isCounted(progress[position].peer) { caughtUp = progress[position].peer }
             }
             progress[position].catchUpRound = (log.lastIndex, clock)
         }
-        guard let caughtUp, isCounted(caughtUp), mayChangeMembers else { return }
+        guard let caughtUp, mayChangeMembers else { return }
         let next = configuration.changed(by: .promote(caughtUp))
         if next.isQuorum({ hasAnswered($0) }) { _ = appendAsLeader(.configuration, Payload(next.payload)) }
     }

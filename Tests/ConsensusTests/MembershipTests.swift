@@ -248,4 +248,17 @@ import Testing
             from: 2, term: 1)
         #expect(member.raft.lastIndex == LogIndex(1))
     }
+
+    @Test func anUnreachableLearnerDoesNotBlockAnotherInAnIdleCluster() {
+        var leader: Solo = Solo(configuration: Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(3), NodeID(4)]))
+        leader.becomeServingLeader()
+        leader.setLink(to: 3, isConnected: false)
+        for _ in 0..<6 {
+            leader.pass(.milliseconds(50))
+            leader.sync()
+            for peer: UInt32 in [2, 4] { leader.accept(leader.raft.lastIndex.rawValue, from: peer) }
+        }
+        #expect(leader.raft.configuration.voters.map(\.rawValue) == [1, 2, 4])
+        #expect(leader.raft.configuration.learners == [NodeID(3)])
+    }
 }
