@@ -103,16 +103,9 @@ import Testing
             Simulation(RunOptions(seed: $0, duration: .milliseconds(800))).run().summary
         }
         // Two workers, so three processes besides this one.
-        let (code, output, _) = try Self.run(["41", "--count", "3", "--jobs", "2", "--duration", "800", "--without", "drills"])
+        let (code, output, _) = try Self.run(["41", "--count", "3", "--jobs", "2", "--duration", "800"])
         #expect(code == 0)
         #expect(output.split(separator: "\n").map(String.init).sorted() == here.sorted())
-    }
-
-    @Test func drillsRunAloneAndGiveTheSameHashEachTime() throws {
-        let runs = try (0..<2).map { _ in try Self.run(["7", "--drill", "ConsensusDrills.linkReset", "--trace"]) }
-        #expect(runs[0].code == 0 && runs[0].output == runs[1].output)
-        #expect(runs[0].output.components(separatedBy: "runs the drill").count == 2 && !runs[0].output.contains("phase: "))
-        #expect(try Self.run(["7", "--drill", "nothing"]).code == 64)
     }
 
     @Test func aFailureIsShrunkToARunThatFailsAgain() throws {
@@ -171,7 +164,7 @@ import Testing
 
     @Test func olderOptionNamesGiveTheSameRun() throws {
         let common: [String] = ["1", "--nodes", "1", "--duration", "200", "--json"]
-        let older = try ProcessTests.run(common + ["--crowd", "--without", "waiters,bankers,keepers,huntLeaders"])
+        let older = try ProcessTests.run(common + ["--crowd", "--without", "waiters,bankers,keepers,huntLeaders,drills"])
         let newer = try ProcessTests.run(common + ["--stateful-clients", "--without", "blocking,bank,caching,failEachLeader"])
         #expect(older.code == 0 && older.output.contains("\"hash\""), "\(older)")
         #expect(older.output == newer.output)

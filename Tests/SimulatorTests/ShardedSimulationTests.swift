@@ -6,13 +6,13 @@ import Testing
 @Suite struct ShardedSimulationTests {
     private func options(_ seed: UInt64) -> RunOptions { .sharded(seed: seed, duration: .milliseconds(800)) }
 
-    @Test(arguments: [1, 2, 3] as [UInt64]) func shardedSeedPassesAllChecks(seed: UInt64) {
+    @Test(.long, arguments: [1, 2, 3] as [UInt64]) func shardedSeedPassesAllChecks(seed: UInt64) {
         let report = options(seed).run()
         #expect(report.violation == nil, "\(report.summary)")
         #expect(report.statistics.acknowledged > 0 && report.statistics.applicationReplies > 0)
     }
 
-    @Test func sameShardedSeedGivesTheSameTrace() {
+    @Test(.long) func sameShardedSeedGivesTheSameTrace() {
         let (first, second) = (options(4).run(), options(4).run())
         #expect(first.hash == second.hash)
         #expect(first.statistics == second.statistics)

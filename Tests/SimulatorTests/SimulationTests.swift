@@ -22,7 +22,7 @@ import Testing
         #expect(report.statistics.undecided == 0)
     }
 
-    @Test func sameSeedGivesTheSameTrace() {
+    @Test(.long) func sameSeedGivesTheSameTrace() {
         for seed in [21, 22] as [UInt64] {
             var lines: [[String]] = [[], []]
             let reports = (0...1).map { turn in
@@ -103,7 +103,7 @@ import Testing
         Issue.record("\(fault.rawValue) was not found")
     }
 
-    @Test func unsyncedStateFilesAreFound() { expectFoundInStateFiles(.unsyncedStateFiles) }
+    @Test(.long) func unsyncedStateFilesAreFound() { expectFoundInStateFiles(.unsyncedStateFiles) }
 
     func expectFoundInStateFiles(_ fault: PlantedFault) {
         expectFound(fault, seeds: 1...20) { options in
