@@ -58,12 +58,6 @@ func library(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
     .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings + own)
 }
 
-/// For single-threaded programs: links the same object files against the runtime's non-atomic reference counting.
-let oneThread = LinkerSetting.unsafeFlags(
-    ["retain", "release", "retain_n", "release_n", "bridgeObjectRetain", "bridgeObjectRelease"].flatMap {
-        ["-Xlinker", "--wrap=swift_\($0)", "-Xlinker", "--defsym=__wrap_swift_\($0)=swift_nonatomic_\($0)"]
-    }, .when(configuration: .release))
-
 func program(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency], _ own: [LinkerSetting] = []) -> Target {
     // The Swift runtime is linked statically, so the programs run without a Swift installation and the server calls the runtime
     // directly (a factor of 1.04 for SET with 50 clients).
@@ -82,7 +76,7 @@ func server() -> Target {
     return target
 }
 
-/// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Simulations/Scripts/sanitize --short`), kvfuzz leaves out the targets that need the largest modules.
+/// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Simulations/Scripts/sanitize --short`), kvfuzz leaves out what needs the largest modules.
 func fuzzer() -> Target {
     let target: Target = program(
         "kvfuzz", path: "Simulations/kvfuzz",
@@ -96,9 +90,14 @@ func fuzzer() -> Target {
     return target
 }
 
+/// Tests compile faster with little debug information, and in few compiler processes: each one expands every @Test of its module.
+let testSettings: [SwiftSetting] =
+    settings + [.unsafeFlags(["-Xfrontend", "-gline-tables-only", "-driver-batch-size-limit", "200"])]
+
 func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", exclude: data, swiftSettings: settings)
+        name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", exclude: data,
+        swiftSettings: testSettings)
 }
 
 let package = Package(
@@ -107,7 +106,6 @@ let package = Package(
         .executable(name: "kvd", targets: ["kvd"]),
         .executable(name: "kvctl", targets: ["kvctl"]),
         .executable(name: "kvsim", targets: ["kvsim"]),
-        .executable(name: "kvfuzz", targets: ["kvfuzz"]),
         .executable(name: "kvdiff", targets: ["kvdiff"]),
     ],
     traits: [
@@ -173,21 +171,13 @@ let package = Package(
             [
                 "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
                 "PlantedFaults", "Simulator",
-            ], [oneThread]),
-
-        fuzzer(),
+            ]),
 
         // Differential testing against a real Redis. kvdiff starts the kvd in its own directory.
         library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
             ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
-        // Measures the cost of applying commands; driven by `Tests/Benchmarks/run commands`.
-        program("kvapply", path: "Tests/Benchmarks/apply", ["Base", "RESP", "Database", "Commands"]),
-        // A fixed workload for three nodes and their clients; driven by `Tests/Benchmarks/run instructions`.
-        program("kvexchange", path: "Tests/Benchmarks/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
-        // Runs a standalone Lua program; driven by `Tests/Benchmarks/run lua`.
-        program("kvlua", path: "Tests/Benchmarks/interpreter", ["Base", "Lua"]),
 
         // The drivers that the tests share, and the trait `.long`.
         .testTarget(
@@ -195,7 +185,7 @@ let package = Package(
             dependencies: [
                 "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node",
                 "Restoring",
-            ], path: "Tests/Support", swiftSettings: settings),
+            ], path: "Tests/Support", swiftSettings: testSettings),
         tests("BaseTests", ["Base"]),
         tests("RESPTests", ["Base", "RESP"]),
         tests("HTTPTests", ["Base", "HTTP"]),
@@ -213,8 +203,7 @@ let package = Package(
             "RestoringTests", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring"]),
         tests("PosixTests", ["Base", "Storage", "Posix"]),
         tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
-        // These tests also run kvsim, which `swift test` builds anyway. As a dependency it would link `oneThread` into
-        // multithreaded tests.
+        // These tests also run kvsim, which `swift test` builds anyway.
         tests(
             "SimulatorTests",
             [
@@ -232,3 +221,16 @@ let package = Package(
         tests("LintTests", []),
     ]
 )
+
+// The fuzzer and the benchmark programs. `swift test` compiles every target, so they are targets only with CORACLE_TOOLS=1.
+if Context.environment["CORACLE_TOOLS"] == "1" {
+    package.targets += [
+        fuzzer(),
+        // Measures the cost of applying commands; driven by `Tests/Benchmarks/run commands`.
+        program("kvapply", path: "Tests/Benchmarks/apply", ["Base", "RESP", "Database", "Commands"]),
+        // A fixed workload for three nodes and their clients; driven by `Tests/Benchmarks/run instructions`.
+        program("kvexchange", path: "Tests/Benchmarks/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
+        // Runs a standalone Lua program; driven by `Tests/Benchmarks/run lua`.
+        program("kvlua", path: "Tests/Benchmarks/interpreter", ["Base", "Lua"]),
+    ]
+}

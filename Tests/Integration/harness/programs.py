@@ -21,7 +21,7 @@ def require(program, how="run Tests/Integration/install"):
 
 
 def built(name, programs=BIN):
-    return require(str(Path(programs, name)), "run 'swift build -c release --traits TLS', or set BIN")
+    return require(str(Path(programs, name)), "run '.ci/run release', or set BIN")
 
 
 @dataclasses.dataclass
