@@ -12,7 +12,8 @@ from sites import Site
 
 # The mutated modules and their dependencies, lowest first.
 MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]
-TEST_TARGETS = ["ConsensusTests", "DatabaseTests", "DistributedSnapshotTests", "NodeTests", "StorageTests"]
+TESTED = ("Commands", "Consensus", "Database", "DistributedSnapshot", "Node", "Restoring", "Scripting", "Storage")
+TEST_TARGETS = [f"{module}Tests" for module in TESTED]
 TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Support")] + ["docs/reference"]
 ERROR = re.compile(r"^(Sources/[^:\n]+):(\d+):(\d+): error: (.*)", re.MULTILINE)
 # Both builds have the same options, so building the tests does not rebuild the product.
