@@ -12,12 +12,14 @@ import tempfile
 
 # Values to try for every option. A list records those that its release accepts; free-text options keep only the first one.
 SAMPLES = ["1", "127.0.0.1:7001", "1=127.0.0.1:7101", "0123456789abcdef" * 2, "250..500", "1048576", "15m"]
+SAMPLES += ["10", "2026-01-01T00:00:00Z", "pubsub 32mb 8mb 60"]
 KEYWORDS = [
     *("on", "off", "yes", "no", "optional", "required", "mutual"),
     *("auto", "epoll", "io_uring", "async", "inline", "thread"),
     *("debug", "info", "notice", "warning", "error"),
     *("set", "get", "incr", "mixed", "transaction"),
     *("man", "bash", "zsh", "fish", "config"),
+    *("text", "json", "latest"),
 ]
 
 
@@ -46,7 +48,8 @@ def sample_values(binaries, command, option):
     def accepted(values):
         return [value for value in values if run(binaries, *command, option, value, "--help").returncode == 0]
 
-    return (accepted(["no-keyword"]) and ["1"]) or accepted(KEYWORDS) or accepted(SAMPLES)[:1]
+    keywords = [] if accepted(["no-keyword"]) else accepted(KEYWORDS)
+    return keywords or accepted(SAMPLES)[:1]
 
 
 def documented(binaries):
@@ -76,8 +79,10 @@ def is_accepted(binaries, name):
     if kind == "environment":
         return words[0] in re.findall(r"KVCTL_[A-Z_]+", help_text(binaries, ("kvctl",)))
     if kind == "config":
-        return accepts_configuration(binaries, *words)
+        return accepts_configuration(binaries, words[0], " ".join(words[1:]))
     place = next(index for index, word in enumerate(words) if word.startswith("-"))
+    if len(words) > place + 2:
+        words[place + 1 :] = [" ".join(words[place + 1 :])]
     # The parser reads from left to right, so it rejects a bad option or value before it gets to --help.
     return words[place] in listed_options(binaries, tuple(words[:place])) and run(binaries, *words, "--help").returncode == 0
 
