@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct ShardedSimulationTests {
     private func options(_ seed: UInt64) -> RunOptions { .sharded(seed: seed, duration: .milliseconds(800)) }
