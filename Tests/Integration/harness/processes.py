@@ -14,6 +14,11 @@ from .waiting import until
 
 VARIABLE = "CORACLE_TEST_OWNER"
 
+# Under `&` or nohup these signals are ignored, and the tested programs would inherit that. They don't inherit a handler.
+for number in (signal.SIGINT, signal.SIGHUP):
+    if signal.getsignal(number) == signal.SIG_IGN:
+        signal.signal(number, lambda *_: None)
+
 
 def tail(path, lines=30):
     return "\n".join(Path(path).read_text(errors="replace")[-20_000:].splitlines()[-lines:])
