@@ -35,6 +35,8 @@ def test_no_increment_is_lost_or_doubled(cluster, rounds, fault):
 @pytest.mark.full
 def test_all_workloads_survive_every_fault(cluster, rounds):
     with Clients(cluster, workloads.ALL) as clients:
+        # A subscriber that stays with a cut-off node misses more than the 1,000 messages that are kept by default.
+        clients.ask("CONFIG", "SET", "pubsub-history-messages", 10_000)
         for fault in faults.ALL * rounds(1):
             clients.survive(fault)
 

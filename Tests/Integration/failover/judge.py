@@ -145,6 +145,9 @@ class Judge:
             for name, id, time, connection, _ in self.takes:
                 if name != client:
                     continue
+                if " " in id:
+                    self.find("wrong", 1, f"{client} was told of a gap: {id}", [client], self.at(time))
+                    continue
                 putter, number = id.rsplit("-", 1)
                 if id not in received and int(number) < last.get((putter, connection), 0):
                     self.find("wrong", 1, f"{client} received {id} behind {putter}-{last[putter, connection]}", [client], self.at(time))
