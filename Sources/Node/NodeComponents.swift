@@ -145,7 +145,7 @@ final class NodeComponents {
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(
             context, disk, transport, replica, proposer, digests, store, saver, space, archive, time, rejoin, membership, memory,
-            clients, pause, subscribers, blocked, tracker, describer, users, recorder, sharding)
+            clients, pause, subscribers, blocked, replicaWaits, tracker, describer, users, recorder, sharding)
         http = HTTPEndpoints(context, disk, replica, readIndex, recorder, view)
         shutdown = Shutdown(
             context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view, sharding)

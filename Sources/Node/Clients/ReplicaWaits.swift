@@ -52,6 +52,8 @@ final class ReplicaWaits: NodeComponent {
         self.recorder = recorder
     }
 
+    var countWithTimeout: Int { waits.count { $0.until != .never } }
+
     /// Replies now if that is possible, and otherwise later.
     ///
     /// - Parameter timeout: nil for a call that must not block; 0 waits without a limit.

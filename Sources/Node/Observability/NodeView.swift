@@ -32,6 +32,7 @@ final class NodeView {
     let pause: ReadOnly<ClientPause>
     let subscribers: ReadOnly<Subscribers>
     let blocked: ReadOnly<BlockedClients>
+    let replicaWaits: ReadOnly<ReplicaWaits>
     let tracker: ReadOnly<KeyTracker>
     let describer: ClientDescriber
     let users: ReadOnly<UserDirectory>
@@ -46,7 +47,8 @@ final class NodeView {
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
         _ digests: DigestCheck, _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace, _ archive: SnapshotArchive,
         _ time: ClusterTime, _ rejoin: RejoinGuard, _ membership: Membership, _ memory: MemoryManager, _ clients: ClientTable,
-        _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
+        _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ replicaWaits: ReplicaWaits,
+        _ tracker: KeyTracker,
         _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder, _ sharding: ShardComponents
     ) {
         self.context = context
@@ -67,6 +69,7 @@ final class NodeView {
         self.pause = ReadOnly(pause)
         self.subscribers = ReadOnly(subscribers)
         self.blocked = ReadOnly(blocked)
+        self.replicaWaits = ReadOnly(replicaWaits)
         self.tracker = ReadOnly(tracker)
         self.describer = describer
         self.users = ReadOnly(users)

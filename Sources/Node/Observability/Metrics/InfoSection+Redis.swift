@@ -66,7 +66,8 @@ extension InfoSection {
             },
             .gauge("total_watched_keys", "Keys that clients of any node watch, in this shard.") { $0.machine.watchedKeyCount },
             .gauge("clients_in_timeout_table", "Clients of this node that are blocked with a timeout.") {
-                $0.node.pause.sleeping.count + $0.machine.blockedWithTimeoutCount(at: $0.node.id)
+                $0.node.pause.sleeping.count + $0.node.replicaWaits.countWithTimeout
+                    + $0.machine.blockedWithTimeoutCount(at: $0.node.id)
             },
             .gauge("total_blocking_keys_on_nokey", "Keys whose deletion unblocks a client (XREADGROUP).") {
                 $0.machine.unblockOnDeleteKeyCount
