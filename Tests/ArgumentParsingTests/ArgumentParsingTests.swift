@@ -1,6 +1,8 @@
 import ArgumentParsing
 import Testing
 
+@testable import TestSupport
+
 private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
 
 @Suite struct ArgumentParsingTests {
@@ -51,7 +53,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
 
     @Test func valuesOverrideDefaults() throws {
         let (action, values) = try #require(run("cluster up"))
-        #expect(action == "up")
+        expectEqual(action, "up")
         #expect(values[Self.nodes] == 3 && values[Self.data] == "./data" && values[Self.mode] == .safe)
         #expect(!values[Self.detach] && values[ifGiven: Self.nodes] == nil && values[ifGiven: Self.server] == nil)
         for text in [
@@ -60,24 +62,24 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
         ] {
             let (_, given) = try #require(run(text))
             #expect(given[Self.nodes] == 5 && given[Self.mode] == .fast && given[Self.detach])
-            #expect(given[ifGiven: Self.nodes] == 5)
+            expectEqual(given[ifGiven: Self.nodes], 5)
         }
     }
 
     @Test func subcommandsInheritGroupOptions() throws {
         for text in ["--server a:1 cluster up", "cluster up --server a:1", "cluster --server=a:1 up"] {
-            #expect(try #require(run(text)).1[ifGiven: Self.server] == "a:1")
+            try expectEqual(#require(run(text)).1[ifGiven: Self.server], "a:1")
         }
     }
 
     @Test func positionalsAndTrailingArgumentsAreParsed() throws {
         let (_, values) = try #require(run("cluster kill 2 because"))
         #expect(values[Self.node] == 2 && values[ifGiven: Self.note] == "because")
-        #expect(try #require(run("cluster kill -2")).1[Self.node] == -2)
-        #expect(try #require(run("cluster kill 2 -- --why")).1[ifGiven: Self.note] == "--why")
+        try expectEqual(#require(run("cluster kill -2")).1[Self.node], -2)
+        try expectEqual(#require(run("cluster kill 2 -- --why")).1[ifGiven: Self.note], "--why")
         let (action, rest) = try #require(run("--server a:1 set k --nodes -x -- --help"))
         #expect(action == "command" && rest[Self.line] == ["set", "k", "--nodes", "-x", "--", "--help"])
-        #expect(try #require(run("-- cluster info")).1[Self.line] == ["cluster", "info"])
+        try expectEqual(#require(run("-- cluster info")).1[Self.line], ["cluster", "info"])
     }
 
     @Test(arguments: [
@@ -99,7 +101,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
         ("--server a:1", "Missing expected subcommand"),
         ("help cluster foo", "Unknown subcommand 'foo'"),
     ])
-    func errorsSayWhatIsWrong(_ line: String, _ expected: String) { #expect(failure(line) == expected) }
+    func errorsSayWhatIsWrong(_ line: String, _ expected: String) { expectEqual(failure(line), expected) }
 
     @Test(arguments: [
         ("--zzzzz", false, "Unknown option '--zzzzz'. If it belongs to <rest>, put '--' before it"),
@@ -113,7 +115,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
             Issue.record("an unknown option is an error")
             return
         }
-        #expect(error.message == expected)
+        expectEqual(error.message, expected)
     }
 
     @Test func errorsNameTheCommand() {
@@ -121,62 +123,65 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
             Issue.record("a missing argument is an error")
             return
         }
-        #expect(
-            error.text == """
-                Error: Missing expected argument '<node>'
-                Usage: kv cluster kill [--server <host:port>] <node> [<note>]
-                  See 'kv cluster kill --help' for more information.
+        expectEqual(
+            error.text,
+            """
+            Error: Missing expected argument '<node>'
+            Usage: kv cluster kill [--server <host:port>] <node> [<note>]
+              See 'kv cluster kill --help' for more information.
 
-                """)
+            """)
     }
 
     @Test func helpAndVersionArePrinted() {
-        #expect(message("--version") == "kv 1.0\n")
+        expectEqual(message("--version"), "kv 1.0\n")
         #expect(message("cluster") == message("cluster --help") && message("cluster") == message("help cluster"))
-        #expect(message("") == message("--help"))
-        #expect(
-            message("cluster up -h") == """
-                OVERVIEW: Starts it.
+        expectEqual(message(""), message("--help"))
+        expectEqual(
+            message("cluster up -h"),
+            """
+            OVERVIEW: Starts it.
 
-                USAGE: kv cluster up [<options>]
+            USAGE: kv cluster up [<options>]
 
-                OPTIONS:
-                  -n, --nodes <nodes>     How many nodes. (default: 3)
-                  --data <directory>      Where the data is. (default: ./data)
-                  --mode <mode>           How. (default: safe)
-                  -d, --detach            Leave it running.
-                  --server <host:port>    Which server to ask.
-                  --version               Show the version.
-                  -h, --help              Show help information.
+            OPTIONS:
+              -n, --nodes <nodes>     How many nodes. (default: 3)
+              --data <directory>      Where the data is. (default: ./data)
+              --mode <mode>           How. (default: safe)
+              -d, --detach            Leave it running.
+              --server <host:port>    Which server to ask.
+              --version               Show the version.
+              -h, --help              Show help information.
 
-                """)
-        #expect(
-            message("--help") == """
-                OVERVIEW: Talks to a store.
+            """)
+        expectEqual(
+            message("--help"),
+            """
+            OVERVIEW: Talks to a store.
 
-                The first paragraph goes on and on until it is longer than a line of eighty
-                columns, so it wraps.
+            The first paragraph goes on and on until it is longer than a line of eighty
+            columns, so it wraps.
 
-                    kv get k
+                kv get k
 
-                USAGE: kv [--server <host:port>] <subcommand>
+            USAGE: kv [--server <host:port>] <subcommand>
 
-                OPTIONS:
-                  --server <host:port>    Which server to ask.
-                  --version               Show the version.
-                  -h, --help              Show help information.
+            OPTIONS:
+              --server <host:port>    Which server to ask.
+              --version               Show the version.
+              -h, --help              Show help information.
 
-                SUBCOMMANDS:
-                  cluster                 Runs a cluster.
-                  serve                   Serves.
+            SUBCOMMANDS:
+              cluster                 Runs a cluster.
+              serve                   Serves.
 
-                  See 'kv help <subcommand>' for detailed help.
+              See 'kv help <subcommand>' for detailed help.
 
-                """)
+            """)
     }
 
     @Test(arguments: [
         ("./data", "./data"), ("my data", "'my data'"), ("", "''"), ("it's", #"'it'\''s'"#), ("a;b", "'a;b'"), ("über", "'über'"),
     ])
-    func suggestedCommandsAreShellQuoted(_ word: String, _ expected: String) { #expect(shellWord(word) == expected) }
+    func suggestedCommandsAreShellQuoted(_ word: String, _ expected: String) { expectEqual(shellWord(word), expected) }
 }

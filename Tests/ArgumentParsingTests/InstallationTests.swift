@@ -1,6 +1,8 @@
 import ArgumentParsing
 import Testing
 
+@testable import TestSupport
+
 /// The configuration file, the man page and the completions are generated from the declarations.
 @Suite struct InstallationTests {
     enum Speed: String, CaseIterable, ArgumentValue { case slow, quick }
@@ -29,8 +31,8 @@ import Testing
     @Test func configTemplateAndManPageListEveryOption() {
         let template = text(parse([], ["--generate", "config"]))
         let settings = template.split(separator: "\n").filter { !$0.hasPrefix("# ") }
-        #expect(settings == ["#id <id>", "#secret <secret>", "#speed slow", "#quiet off"])
-        #expect(text(parse((template + "id 1\nquiet off").utf8)) == "runs")
+        expectEqual(settings, ["#id <id>", "#secret <secret>", "#speed slow", "#quiet off"])
+        expectEqual(text(parse((template + "id 1\nquiet off").utf8)), "runs")
         #expect(text(parse([], ["--generate", "man"])).contains("\\fB\\-s, \\-\\-secret <secret>\\fR\n\\&.A \\e password.\n"))
     }
 
@@ -77,6 +79,6 @@ import Testing
         let tool = ToolCommand("tool", abstract: "", declares: [secret], subcommands: [go]).installed(Installation())
         let said = text(
             tool.parse(["--complete"] + line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)))
-        #expect(said.split(separator: "\n").map { $0.prefix { $0 != "\t" } }.joined(separator: " ") == expected)
+        expectEqual(said.split(separator: "\n").map { $0.prefix { $0 != "\t" } }.joined(separator: " "), expected)
     }
 }

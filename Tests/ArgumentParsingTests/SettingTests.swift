@@ -1,6 +1,8 @@
 import ArgumentParsing
 import Testing
 
+@testable import TestSupport
+
 /// Options from the configuration file and from the environment.
 @Suite struct SettingTests {
     enum Switch: String, CaseIterable, ArgumentValue { case on, off }
@@ -49,9 +51,9 @@ import Testing
 
     @Test func aRepeatableOptionTakesAllValuesOfOneSource() throws {
         let file: String = "id 1\nlimit a 1\nlimit 'b 2'"
-        #expect(try values(file)[all: limit] == ["a 1", "b 2"])
-        #expect(try values(file, environment: ["S_LIMIT=c 3, d 4"])[all: limit] == ["c 3", "d 4"])
-        #expect(try values(file, environment: ["S_SECRET='a,b'"])[ifGiven: secret] == "a,b")
+        try expectEqual(values(file)[all: limit], ["a 1", "b 2"])
+        try expectEqual(values(file, environment: ["S_LIMIT=c 3, d 4"])[all: limit], ["c 3", "d 4"])
+        try expectEqual(values(file, environment: ["S_SECRET='a,b'"])[ifGiven: secret], "a,b")
     }
 
     @Test func anOptionAndItsAlternativeOverrideEachOther() throws {
@@ -59,8 +61,8 @@ import Testing
         #expect(flag[ifGiven: id] == nil && flag[Self.anyID])
         let option: Values = try values("any-id on", words: ["--id", "2"])
         #expect(option[id] == 2 && !option[Self.anyID])
-        #expect(errors("id 1\nany-id on".utf8) == ["Use '--id' or '--any-id', not both"])
-        #expect(errors("any-id off".utf8) == ["f: 'id' is not set"])
+        expectEqual(errors("id 1\nany-id on".utf8), ["Use '--id' or '--any-id', not both"])
+        expectEqual(errors("any-id off".utf8), ["f: 'id' is not set"])
     }
 
     @Test func variablesOfKubernetesServicesAreIgnoredAndTyposAreReported() throws {
@@ -72,7 +74,8 @@ import Testing
                 "S_SECERT=hush",
             ])
         #expect(found[ifGiven: port] == nil && found[ifGiven: secret] == nil)
-        #expect(found.warnings == ["the environment variable S_SECERT is not an option and is ignored. Did you mean 'S_SECRET'?"])
+        expectEqual(
+            found.warnings, ["the environment variable S_SECERT is not an option and is ignored. Did you mean 'S_SECRET'?"])
     }
 
     @Test(arguments: [
@@ -80,7 +83,7 @@ import Testing
         ("SECRET\tYes \r", "Yes"), ("Pass-Word a#b", "a#b"), ("\u{FEFF}secret ''", ""),
     ])
     func textKeepsItsCaseAndLosesItsQuotes(_ line: String, _ expected: String) throws {
-        #expect(try values("\u{FEFF}# first\r\n\r\n  id 1\r\n" + line)[ifGiven: secret] == expected)
+        try expectEqual(values("\u{FEFF}# first\r\n\r\n  id 1\r\n" + line)[ifGiven: secret], expected)
     }
 
     @Test func keywordsMayBeInAnyCaseAndHaveSynonyms() throws {
@@ -104,17 +107,19 @@ import Testing
     }
 
     @Test func allErrorsAreReportedAtOnceUpToALimit() {
-        #expect(
-            errors("port x\nquiet on\nbind a".utf8, environment: ["S_SAFE=maybe"]) == [
+        expectEqual(
+            errors("port x\nquiet on\nbind a".utf8, environment: ["S_SAFE=maybe"]),
+            [
                 "environment: 'S_SAFE' expects one of 'yes', 'no'", "f:1: 'port' expects an integer",
                 "f:3: unknown option 'bind'",
                 "f: 'id' is not set",
             ])
-        #expect(
-            errors(String(repeating: "x\n", count: 500).utf8).suffix(2) == [
+        expectEqual(
+            errors(String(repeating: "x\n", count: 500).utf8).suffix(2),
+            [
                 "f:100: unknown option", "f:101: stopped after 100 errors",
             ])
-        #expect(errors([0xFF, 0xFE, 0x69, 0]) == ["f: the file is encoded in UTF-16; save it as UTF-8"])
+        expectEqual(errors([0xFF, 0xFE, 0x69, 0]), ["f: the file is encoded in UTF-16; save it as UTF-8"])
     }
 
     @Test func arbitraryBytesAreAcceptedOrRejected() {

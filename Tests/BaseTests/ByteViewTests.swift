@@ -1,6 +1,8 @@
 @testable import Base
 import Testing
 
+@testable import TestSupport
+
 @Suite struct ByteViewTests {
     @Test func firstIndexFindsEveryPosition() {
         for length in 0..<40 {
@@ -27,7 +29,7 @@ import Testing
                 for wide in ByteView.hasAVX2 ? [false, true] : [false] {
                     let found = bytes.withView { bytes in wanted.withView { bytes.firstIndex(of: 1, followedBy: $0, wide: wide) }
                     }
-                    #expect(found == expected)
+                    expectEqual(found, expected)
                 }
             }
         }
@@ -54,21 +56,21 @@ import Testing
         for (i, a) in words.enumerated() {
             for (j, b) in words.enumerated() {
                 let order = a.withView { x in b.withView { y in x.compare(y).signum() } }
-                #expect(order == (i - j).signum())
-                #expect(a.withView { x in b.withView { y in x.equals(y) } } == (i == j))
+                expectEqual(order, (i - j).signum())
+                expectEqual(a.withView { x in b.withView { y in x.equals(y) } }, i == j)
             }
         }
     }
 
     @Test func crc32cKnownAnswers() {
         // RFC 3720, B.4.
-        #expect([UInt8](repeating: 0, count: 32).withView { CRC32C.checksum($0) } == 0x8A91_36AA)
-        #expect([UInt8](repeating: 0xFF, count: 32).withView { CRC32C.checksum($0) } == 0x62A8_AB43)
-        #expect([UInt8](0..<32).withView { CRC32C.checksum($0) } == 0x46DD_794E)
-        #expect(Array("123456789".utf8).withView { CRC32C.checksum($0) } == 0xE306_9283)
+        expectEqual([UInt8](repeating: 0, count: 32).withView { CRC32C.checksum($0) }, 0x8A91_36AA)
+        expectEqual([UInt8](repeating: 0xFF, count: 32).withView { CRC32C.checksum($0) }, 0x62A8_AB43)
+        expectEqual([UInt8](0..<32).withView { CRC32C.checksum($0) }, 0x46DD_794E)
+        expectEqual(Array("123456789".utf8).withView { CRC32C.checksum($0) }, 0xE306_9283)
         let bytes = [UInt8]((0..<100).map { UInt8($0) })
         let parts = bytes.withView { CRC32C.checksum($0.dropFirst(37), continuing: CRC32C.checksum($0.slice(0, 37))) }
-        #expect(parts == bytes.withView { CRC32C.checksum($0) })
+        expectEqual(parts, bytes.withView { CRC32C.checksum($0) })
     }
 
     /// The CPU instruction and the lookup tables agree for any alignment, length and initial value.
@@ -80,8 +82,7 @@ import Testing
                 for count in 0...(300 - start) {
                     let piece = view.slice(start, count)
                     let before = UInt32(truncatingIfNeeded: random.next())
-                    #expect(
-                        CRC32C.checksum(piece, continuing: before) == CRC32C.checksumByTables(piece, continuing: before))
+                    expectEqual(CRC32C.checksum(piece, continuing: before), CRC32C.checksumByTables(piece, continuing: before))
                 }
             }
         }
@@ -98,7 +99,7 @@ import Testing
                 state ^= UInt32(bytes[start + count - 1])
                 for _ in 0..<8 { state = state >> 1 ^ (state & 1) * 0x82F6_3B78 }
                 guard (count + 9) % 768 <= 18 else { continue }
-                #expect(bytes.withView { CRC32C.checksum($0.slice(start, count), continuing: before) } == ~state)
+                expectEqual(bytes.withView { CRC32C.checksum($0.slice(start, count), continuing: before) }, ~state)
             }
         }
     }
@@ -135,7 +136,7 @@ import Testing
         for value in [0, 1, -1, 9, 10, 99, 100, -100, Int64.max, Int64.min, 1_000_000_000_000] as [Int64] {
             let buffer = ByteBuffer(capacity: 16)
             buffer.append(decimal: value)
-            #expect(buffer.view.text == String(value))
+            expectEqual(buffer.view.text, String(value))
         }
     }
 
@@ -153,7 +154,7 @@ import Testing
                 buffer.consume(count)
                 model.removeFirst(count)
             }
-            #expect(buffer.view.array == model)
+            expectEqual(buffer.view.array, model)
         }
     }
 
@@ -162,7 +163,7 @@ import Testing
         let values: [UInt64] = [0, 1, 127, 128, 300, 1 << 35, .max]
         for value in values { buffer.append(variable: value) }
         var reader = ByteReader(buffer.view)
-        for value in values { #expect(reader.variable() == value) }
+        for value in values { expectEqual(reader.variable(), value) }
         #expect(reader.variable() == nil)
         #expect(
             [UInt8](repeating: 0xFF, count: 10).withView {

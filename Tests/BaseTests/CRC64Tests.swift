@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Base
+@testable import TestSupport
 
 @Suite struct CRC64Tests {
     /// Carry-less multiplication and the lookup tables agree for any length and initial value.
@@ -11,12 +12,13 @@ import Testing
             for count in 0..<700 {
                 let part = view.slice(random.index(below: 64), count)
                 let before = count % 3 == 0 ? 0 : random.next()
-                #expect(CRC64.checksum(part, continuing: before) == CRC64.checksumByTables(part, continuing: before), "\(count)")
+                expectEqual(
+                    CRC64.checksum(part, continuing: before), CRC64.checksumByTables(part, continuing: before), "\(count)")
             }
-            #expect(CRC64.checksum(view) == CRC64.checksumByTables(view))
+            expectEqual(CRC64.checksum(view), CRC64.checksumByTables(view))
         }
         let zeros = [UInt8](repeating: 0, count: 1024)
-        #expect(zeros.withView { CRC64.checksum($0) } == 0)
+        expectEqual(zeros.withView { CRC64.checksum($0) }, 0)
         #expect(zeros.withView { CRC64.checksum($0, continuing: 1) == CRC64.checksumByTables($0, continuing: 1) })
     }
 }

@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 @Suite struct DurationHistogramTests {
     @Test func percentilesAreWithinAnEighthOfTheSortedValues() {
         var random = RandomGenerator(seed: 7)
@@ -17,18 +19,18 @@ import Testing
             let found = histogram.percentile(fraction).rawValue
             #expect(found >= exact && found - exact <= exact / 8 + 1, "at \(fraction): \(found), exactly \(exact)")
         }
-        #expect(histogram.maxNanoseconds == values.last)
-        #expect(histogram.count == 10_000)
+        expectEqual(histogram.maxNanoseconds, values.last)
+        expectEqual(histogram.count, 10_000)
     }
 
     @Test func emptyHistogramAndExtremeValuesAreHandled() {
         var histogram = DurationHistogram()
-        #expect(histogram.percentile(0.5) == Nanoseconds(0))
-        #expect(histogram.mean == Nanoseconds(0))
+        expectEqual(histogram.percentile(0.5), Nanoseconds(0))
+        expectEqual(histogram.mean, Nanoseconds(0))
         histogram.record(Nanoseconds(.max))
         histogram.record(Nanoseconds(0))
-        #expect(histogram.percentile(0) == Nanoseconds(0))
-        #expect(histogram.percentile(1) == Nanoseconds(.max))
+        expectEqual(histogram.percentile(0), Nanoseconds(0))
+        expectEqual(histogram.percentile(1), Nanoseconds(.max))
     }
 
     @Test func mergeCombinesBothHistograms() {
@@ -37,8 +39,8 @@ import Testing
         for value in 0..<100 as Range<UInt64> { a.record(Nanoseconds(value)) }
         for value in 100..<200 as Range<UInt64> { b.record(Nanoseconds(value)) }
         a.merge(b)
-        #expect(a.count == 200)
-        #expect(a.maxNanoseconds == 199)
+        expectEqual(a.count, 200)
+        expectEqual(a.maxNanoseconds, 199)
         #expect(a.percentile(0.5).rawValue >= 99 && a.percentile(0.5).rawValue <= 112)
     }
 }

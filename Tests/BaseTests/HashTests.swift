@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 @Suite struct HashTests {
     /// These values are part of the replicated state and must never change.
     @Test func hashesMatchGoldenValues() {
@@ -25,7 +27,7 @@ import Testing
             (100, 18446744073709551615, 0x98F3_E3CF_BC67_D720),
         ]
         for row in golden {
-            #expect(Array(bytes[..<row.count]).withView { hash($0, seed: row.seed) } == row.hash, "\(row.count) \(row.seed)")
+            expectEqual(Array(bytes[..<row.count]).withView { hash($0, seed: row.seed) }, row.hash, "\(row.count) \(row.seed)")
         }
     }
 
@@ -42,7 +44,7 @@ import Testing
                         key += [UInt8](repeating: 7, count: length - 16)
                         hashes.insert(key.withView { hash($0, seed: seed) })
                     }
-                    #expect(hashes.count == 50)
+                    expectEqual(hashes.count, 50)
                 }
             }
         }

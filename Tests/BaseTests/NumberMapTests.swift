@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 @Suite struct NumberMapTests {
     @Test(arguments: [12, 100, 2000]) func behavesAsADictionary(keyCount: Int) {
         var random = RandomGenerator(seed: UInt64(keyCount))
@@ -12,9 +14,9 @@ import Testing
             if random.next() % 2 == 0 {
                 (map[key], model[key]) = (step, step)
             } else {
-                #expect(map.removeValue(forKey: key) == model.removeValue(forKey: key))
+                expectEqual(map.removeValue(forKey: key), model.removeValue(forKey: key))
             }
         }
-        #expect(map.values.sorted() == model.values.sorted())
+        expectEqual(map.values.sorted(), model.values.sorted())
     }
 }

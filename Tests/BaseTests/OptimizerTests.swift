@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 /// Guards against the miscompilation that `Package.swift` works around (docs/decisions/0003-code-motion.md). It is meaningful
 /// only with `-O`: `swift test -c release -Xswiftc -enable-testing`.
 @Suite struct OptimizerTests {
@@ -48,9 +50,9 @@ import Testing
     }
 
     @Test func assignmentsInALoopAreKept() {
-        #expect(Options.parse([Array("NX".utf8)])?.onlyIfAbsent == true)
-        #expect(Options.parse([Array("GET".utf8)])?.returnsOld == true)
-        #expect(Options.parse([Array("EX".utf8), Array("5".utf8)])?.index == 1)
+        expectEqual(Options.parse([Array("NX".utf8)])?.onlyIfAbsent, true)
+        expectEqual(Options.parse([Array("GET".utf8)])?.returnsOld, true)
+        expectEqual(Options.parse([Array("EX".utf8), Array("5".utf8)])?.index, 1)
         #expect(Options.parse([Array("EX".utf8)]) == nil)
     }
 }

@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 @Suite struct RingBufferTests {
     @Test func behavesLikeAnArray() {
         var random = RandomGenerator(seed: 3)
@@ -12,15 +14,15 @@ import Testing
                 ring.append(step)
                 model.append(step)
             case 2:
-                #expect(ring.popFirst() == (model.isEmpty ? nil : model.removeFirst()))
+                expectEqual(ring.popFirst(), model.isEmpty ? nil : model.removeFirst())
             case 3:
-                #expect(ring.popLast() == model.popLast())
+                expectEqual(ring.popLast(), model.popLast())
             default:
                 if !model.isEmpty {
                     let index = random.index(below: model.count)
                     ring[index] = -step
                     model[index] = -step
-                    #expect(ring[model.count / 2] == model[model.count / 2])
+                    expectEqual(ring[model.count / 2], model[model.count / 2])
                 }
             }
             #expect(ring.count == model.count && ring.first == model.first && ring.last == model.last)

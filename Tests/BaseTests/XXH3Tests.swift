@@ -1,6 +1,8 @@
 import Base
 import Testing
 
+@testable import TestSupport
+
 /// The expected values come from `XXH3_64bits` of libxxhash 0.8.1.
 @Suite struct XXH3Tests {
     private let data: [UInt8] = (0..<2200).map { (index: Int) in UInt8(truncatingIfNeeded: index * index / 7 + index * 31 + 5) }
@@ -15,12 +17,12 @@ import Testing
             (241, 0xAE31_CC0E_C7BB_8ED6), (1024, 0x0EDE_3C62_DAD6_57AE), (1025, 0xDE09_35B3_C959_FC08),
             (2200, 0x72B5_F781_E3DB_225D),
         ]
-        for row in expected { #expect(hash(ofPrefix: row.count) == row.hash, "\(row.count) bytes") }
+        for row in expected { expectEqual(hash(ofPrefix: row.count), row.hash, "\(row.count) bytes") }
     }
 
     @Test func hashesMatchForEveryLengthUpToThreeBlocks() {
         let hashes: ByteBuffer = ByteBuffer()
         for count in 0...data.count { hashes.append(integer: hash(ofPrefix: count)) }
-        #expect(XXH3.hash(hashes.view) == 0xFB75_25AA_8863_6157)
+        expectEqual(XXH3.hash(hashes.view), 0xFB75_25AA_8863_6157)
     }
 }

@@ -26,7 +26,7 @@ import Testing
     @Test func newOptionsNeedVersion5() {
         let clients = LogDriver(version: .fourth)
         for command in Self.setup { clients.run(command) }
-        for row in Self.options { #expect(clients.run(row.command) == row.before, "\(row.command)") }
+        for row in Self.options { expectEqual(clients.run(row.command), row.before, "\(row.command)") }
         clients.tell(.clusterVersion, 5)
         for row in Self.options { #expect(clients.run(row.command).hasPrefix(row.after), "\(row.command)") }
     }
@@ -36,7 +36,7 @@ import Testing
         let script = "EVAL return(function(t)t[1]=t;return(t)end)({}) 0"
         #expect(clients.run(script).hasPrefix("-ERR the script returned tables nested deeper than 200"))
         clients.tell(.clusterVersion, 5)
-        #expect(clients.run(script) == String(repeating: "*1|", count: 201) + "-ERR reached lua stack limit")
+        expectEqual(clients.run(script), String(repeating: "*1|", count: 201) + "-ERR reached lua stack limit")
     }
 
     @Test(arguments: [
@@ -56,15 +56,15 @@ import Testing
     @Test func xreadWithPlusReturnsTheLastExistingEntry() {
         let clients = LogDriver()
         func reply(_ id: Int) -> String { "*1|*2|$1|s|*1|*2|$3|\(id)-0|*2|$1|f|$1|v" }
-        #expect(clients.run("XREAD STREAMS s +", client: 1) == "*-1")
-        #expect(clients.run("XREAD BLOCK 0 STREAMS s +", client: 1) == "")
+        expectEqual(clients.run("XREAD STREAMS s +", client: 1), "*-1")
+        expectEqual(clients.run("XREAD BLOCK 0 STREAMS s +", client: 1), "")
         for id in 1...3 { clients.run("XADD s \(id) f v", client: 2) }
-        #expect(clients.takeReplies(of: 1) == reply(1))
-        #expect(clients.run("XREAD COUNT 5 BLOCK 0 STREAMS s +", client: 1) == reply(3))
+        expectEqual(clients.takeReplies(of: 1), reply(1))
+        expectEqual(clients.run("XREAD COUNT 5 BLOCK 0 STREAMS s +", client: 1), reply(3))
         clients.run("XDEL s 3", client: 2)
-        #expect(clients.run("XREAD STREAMS s +", client: 1) == reply(2))
+        expectEqual(clients.run("XREAD STREAMS s +", client: 1), reply(2))
         clients.run("XDEL s 1 2", client: 2)
-        #expect(clients.run("XREAD STREAMS s +", client: 1) == "*-1")
+        expectEqual(clients.run("XREAD STREAMS s +", client: 1), "*-1")
     }
 
     /// The sizes cross the word and chunk boundaries of `Bits`. The destination is also the first source.
@@ -86,7 +86,7 @@ import Testing
             default: for index in bytes.indices { expected[place] |= bytes[index] & ~union(without: index) }
             }
         }
-        #expect(machine.call(["BITOP", operation, "k0"] + sizes.indices.map { "k\($0)" }) == ":\(count)\r\n")
+        expectEqual(machine.call(["BITOP", operation, "k0"] + sizes.indices.map { "k\($0)" }), ":\(count)\r\n")
         let stored: [UInt8] = machine.call(bytes: [Array("GET".utf8), Array("k0".utf8)])
         #expect(stored.dropLast(2).suffix(count).elementsEqual(expected))
     }
@@ -102,7 +102,7 @@ import Testing
         for text in Self.setup + ["XGROUP CREATE s other 0", "XREADGROUP GROUP g c STREAMS s >"] { clients.run(text, client: 2) }
         clients.run("WATCH k h s")
         #expect(!clients.run(command, client: 2).hasPrefix("-"))
-        #expect(clients.exec(["GET none"], watches: true) == (isChange ? "*-1" : "*1|$-1"))
+        expectEqual(clients.exec(["GET none"], watches: true), isChange ? "*-1" : "*1|$-1")
     }
 
     @Test(arguments: ["DIGEST k", "DELEX k IFDEQ 0000000000000000", "XADD s ACKED MAXLEN 0 * f v"])
@@ -116,7 +116,7 @@ import Testing
             machine.call(
                 ["EVAL", "for i = 1, 8 do redis.call(unpack(ARGV)) end", "0"] + command.split(separator: " ").map(String.init))
         }
-        #expect(repeated("STRLEN k") == "$-1\r\n")
+        expectEqual(repeated("STRLEN k"), "$-1\r\n")
         #expect(repeated(command).contains("which is the limit"))
     }
 }

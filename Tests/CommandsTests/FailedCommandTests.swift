@@ -20,7 +20,7 @@ import Testing
                 let reply = machine.call(bytes: step.words)
                 let now = machine.call("DEBUG DIGEST")
                 if reply.first == UInt8(ascii: "-") {
-                    #expect(now == digest, "\(step.line): \(String(decoding: reply, as: UTF8.self))")
+                    expectEqual(now, digest, "\(step.line): \(String(decoding: reply, as: UTF8.self))")
                     refused.insert(step.name)
                 }
                 digest = now

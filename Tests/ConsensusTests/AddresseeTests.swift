@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Which peers get a request, and when they get it again.
 @Suite struct AddresseeTests {
@@ -24,18 +25,18 @@ import Testing
             member.setLink(to: peer, isConnected: true)
             asked += addressees(of: member)
         }
-        #expect(asked == [4, 5])
+        expectEqual(asked, [4, 5])
     }
 
     @Test func aLearnerIsNeitherAskedNorCountedForVotesReadRoundsAndLeases() {
         let members = Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(3)])
         var candidate: Solo = Solo(configuration: members)
         candidate.pass(.milliseconds(600))
-        #expect(addressees(of: candidate) == [2])
+        expectEqual(addressees(of: candidate), [2])
         candidate.setLink(to: 3, isConnected: true)
         #expect(candidate.effects.messages.isEmpty)
         candidate.receive(.preVoteResponse(granted: true), from: 3, term: 1)
-        #expect(candidate.raft.role == .preCandidate)
+        expectEqual(candidate.raft.role, .preCandidate)
 
         var leader: Solo = Solo(configuration: members) { $0.thrifty = false }
         leader.raft.setLeaseDuration(.milliseconds(100))
@@ -43,7 +44,7 @@ import Testing
         leader.raft.requestRead(id: 1, acceptsLease: true, now: leader.now)
         leader.raft.settleLeases(now: leader.now)
         leader.drain()
-        #expect(addressees(of: leader) == [2, 2])
+        expectEqual(addressees(of: leader), [2, 2])
         leader.receive(.heartbeatResponse(readRound: 1), from: 3)
         #expect(leader.effects.readable.isEmpty)
     }
@@ -53,11 +54,11 @@ import Testing
         leader.skip(.milliseconds(300))
         leader.accept(1, from: 2)
         leader.pass(.milliseconds(200))
-        #expect(leader.raft.transferLeadership(to: NodeID(3), now: leader.now) == .noCandidate)
+        expectEqual(leader.raft.transferLeadership(to: NodeID(3), now: leader.now), .noCandidate)
         _ = leader.raft.transferLeadership(to: NodeID(2), now: leader.now)
         for expected in [["campaign now"], []] {
             leader.accept(1, from: 2)
-            #expect(leader.words(to: 2) == expected)
+            expectEqual(leader.words(to: 2), expected)
         }
     }
 
@@ -66,7 +67,7 @@ import Testing
         leader.setLink(to: 3, isConnected: false)
         for count in [65_535 + excess, 1, 1] { _ = leader.propose(String(repeating: "x", count: count)) }
         leader.setLink(to: 3, isConnected: true)
-        #expect(leader.appends(to: 3).map(\.entries.count) == [2 - excess])
+        expectEqual(leader.appends(to: 3).map(\.entries.count), [2 - excess])
     }
 
     @Test func aRejectionNamesTheLastEntryAtWhichTheLogsMayAgree() {
@@ -76,7 +77,7 @@ import Testing
         for (index, term, hint) in rows {
             var follower: Solo = Solo([1, 2, 2, 3, 4, 4, 5], term: 6)
             follower.receiveAppend(from: 2, term: 6, previous: (index, term))
-            #expect(follower.words(to: 2) == ["rejected after \(index), try \(hint)"])
+            expectEqual(follower.words(to: 2), ["rejected after \(index), try \(hint)"])
         }
     }
 
@@ -86,7 +87,7 @@ import Testing
             var leader: Solo = Solo([1, 1, 2, 2, 4, 4])
             leader.becomeLeader()
             leader.receive(rejected(6, hint: index, term: term), from: 2)
-            #expect(leader.appends(to: 2).map(\.previousIndex.rawValue) == [previous])
+            expectEqual(leader.appends(to: 2).map(\.previousIndex.rawValue), [previous])
         }
     }
 
@@ -100,8 +101,8 @@ import Testing
             leader.sync()
             for peer: UInt32 in [2, 4] { leader.accept(leader.raft.lastIndex.rawValue, from: peer) }
         }
-        #expect(leader.raft.configuration.voters.map(\.rawValue) == [1, 2, 4])
-        #expect(leader.raft.configuration.learners == [NodeID(3)])
+        expectEqual(leader.raft.configuration.voters.map(\.rawValue), [1, 2, 4])
+        expectEqual(leader.raft.configuration.learners, [NodeID(3)])
     }
 
     @Test func aLeaseIsRenewedFourTimesPerPeriodAndEndsWhenLeasesAreTurnedOff() {
@@ -115,7 +116,7 @@ import Testing
         for milliseconds: UInt64 in [32, 1] {
             leader.receive(.leaseResponse(expiry: leader.now.instant + .milliseconds(milliseconds)), from: 2)
         }
-        #expect(leader.wait == .milliseconds(10))
+        expectEqual(leader.wait, .milliseconds(10))
         leader.pass(leader.wait)
         #expect(addressees(of: leader) == [2, 3] && leader.raft.holdsLease(at: leader.now.instant))
         leader.raft.setLeaseDuration(Nanoseconds(0))

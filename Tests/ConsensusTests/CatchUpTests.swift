@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// How a lagging member catches up: from a state file (paper, Figure 13), or from entries that the leader reads from disk.
 @Suite struct CatchUpTests {
@@ -11,14 +12,14 @@ import Testing
         {
             var member: Solo = Solo([1, 2, 2], term: 3, commit: 1)
             member.receive(.installStateFile(index: LogIndex(index), term: Term(term)), from: 2)
-            #expect(
-                member.effects.installs == (isFetched ? [.init(from: NodeID(2), index: LogIndex(index), term: Term(term))] : []))
+            expectEqual(
+                member.effects.installs, isFetched ? [.init(from: NodeID(2), index: LogIndex(index), term: Term(term))] : [])
             #expect(
                 member.words(to: 2) == (isFetched ? [] : ["state file \(index) installed"])
                     && member.raft.commitIndex == LogIndex(commit))
             member.raft.installFailed(index: LogIndex(9))
             member.drain()
-            #expect(member.words(to: 2) == ["state file 9 failed"])
+            expectEqual(member.words(to: 2), ["state file 9 failed"])
             member.drain()
             #expect(member.effects.installs.isEmpty)
         }
@@ -34,20 +35,20 @@ import Testing
             var member: Solo = Solo([1, 2, 2], term: 3, commit: 1)
             member.receiveAppend(from: 2, term: 3, previous: (3, 2), entries: [3])
             let four: Configuration = Configuration(voters: (1...4).map { NodeID($0) })
-            #expect(
-                member.raft.installed(index: LogIndex(index), term: Term(term), configuration: four, now: member.now) == outcome)
+            expectEqual(
+                member.raft.installed(index: LogIndex(index), term: Term(term), configuration: four, now: member.now), outcome)
             let raft: Raft = member.raft
-            #expect([raft.baseIndex, raft.lastIndex, raft.durableIndex].map(\.rawValue) == [base, last, durable])
+            expectEqual([raft.baseIndex, raft.lastIndex, raft.durableIndex].map(\.rawValue), [base, last, durable])
             #expect(raft.commitIndex == LogIndex(index) && raft.appliedIndex == LogIndex(index))
-            #expect(raft.peerIDs.count == (outcome == .restarted ? 3 : 2))
+            expectEqual(raft.peerIDs.count, outcome == .restarted ? 3 : 2)
             member.drain()
             #expect(
                 member.words(to: 2) == ["state file \(index) installed"] && member.effects.committed.isEmpty
                     && member.effects.persist == nil)
-            #expect(member.effects.membersChanged == (outcome == .restarted))
+            expectEqual(member.effects.membersChanged, outcome == .restarted)
         }
         var leader: Solo = Solo.eagerLeader()
-        #expect(leader.raft.installed(index: LogIndex(9), term: Term(1), now: leader.now) == .notNeeded)
+        expectEqual(leader.raft.installed(index: LogIndex(9), term: Term(1), now: leader.now), .notNeeded)
         leader.raft.installFailed(index: LogIndex(9))
         leader.drain()
         #expect(leader.effects.messages.isEmpty)
@@ -62,7 +63,7 @@ import Testing
         }
         leader.raft.compact(through: LogIndex(3))
         leader.accept(2, from: 3)
-        #expect(leader.words(to: 3) == ["state file 3/1"])
+        expectEqual(leader.words(to: 3), ["state file 3/1"])
         return leader
     }
 
@@ -89,7 +90,7 @@ import Testing
         leader.setLink(to: 3, isConnected: false)
         #expect(leader.words(to: 3).isEmpty)
         leader.setLink(to: 3, isConnected: true)
-        #expect(leader.words(to: 3) == ["state file 3/1"])
+        expectEqual(leader.words(to: 3), ["state file 3/1"])
     }
 
     @Test func loadedEntriesAreSentOnlyIfTheyStillFit() {
@@ -110,7 +111,7 @@ import Testing
             leader.drain()
             leader.accept(2, from: 3)
             let load: [RaftEffects.Load] = [.init(peer: NodeID(3), from: LogIndex(3), bytesMax: 1 << 20)]
-            #expect(leader.effects.loads == load)
+            expectEqual(leader.effects.loads, load)
             leader.drain()
             #expect(leader.effects.loads.isEmpty, "one load at a time")
             for _ in 0..<2 { leader.raft.loaded(for: NodeID(3), entries: loaded, now: leader.now) }
@@ -123,9 +124,9 @@ import Testing
     @Test func appendsAndProposalsFillTheirLimitsExactly() {
         var leader: Solo = Solo.eagerLeader { ($0.appendBytesMax, $0.uncommittedBytesMax) = (4, 7) }
         let outcomes: [ProposeOutcome] = ["aa", "bb", "ccc", "d"].map { leader.propose($0) }
-        #expect(outcomes.map { $0 == .overloaded } == [false, false, false, true])
+        expectEqual(outcomes.map { $0 == .overloaded }, [false, false, false, true])
         leader.drain()
-        #expect(leader.appends(to: 2).map(\.entries.count) == [2])
+        expectEqual(leader.appends(to: 2).map(\.entries.count), [2])
         leader.accept(3, from: 2)
         leader.sync()
         #expect(leader.propose("eeeee") == .overloaded && leader.propose("eeee") != .overloaded)
@@ -160,12 +161,12 @@ import Testing
             let messages: [Message] =
                 bodies.map { Message(from: NodeID(2), to: NodeID(1), term: Term(1), body: $0) }
                 + [Message(from: NodeID(2), to: NodeID(1), term: Term(number), body: .timeoutNow)]
-            for message in messages { #expect(Raft.isWellFormed(message) == (number == 1 << 62), "\(message)") }
+            for message in messages { expectEqual(Raft.isWellFormed(message), number == 1 << 62, "\(message)") }
         }
         var member: Solo = Solo()
         member.receive(.installStateFile(index: LogIndex(1), term: Term(2)), from: 2, term: 1)
         member.receiveHeartbeat(from: 1, term: 1)
         member.receive(accepted(0), from: 9, term: 1)
-        #expect(member.raft.term == .zero, "a file from the future, a message from itself, a response from a stranger")
+        expectEqual(member.raft.term, .zero, "a file from the future, a message from itself, a response from a stranger")
     }
 }

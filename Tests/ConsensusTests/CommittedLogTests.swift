@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// A log defined by the terms of its entries.
 struct TermList: LogReader {
@@ -27,7 +28,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         #expect(try checker.leads(NodeID(1), in: Term(1)))
         #expect(try !checker.leads(NodeID(1), in: Term(1)))
         #expect(try checker.leads(NodeID(2), in: Term(2)))
-        #expect(checker.count == 2)
+        expectEqual(checker.count, 2)
     }
 
     @Test func twoLeadersInOneTermAreDetected() {
@@ -36,7 +37,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
             try checker.leads(NodeID(1), in: Term(3))
             try checker.leads(NodeID(2), in: Term(3))
         }
-        #expect(found == .electionSafety)
+        expectEqual(found, .electionSafety)
     }
 }
 
@@ -46,8 +47,8 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         let log = TermList(terms: [1, 1, 2])
         try committed.commits(NodeID(1), in: Term(2), after: .zero, through: LogIndex(3), log: log)
         try committed.commits(NodeID(2), in: Term(2), after: .zero, through: LogIndex(2), log: TermList(terms: [1, 1, 1]))
-        #expect(committed.lastIndex == LogIndex(3))
-        #expect(committed.term(at: LogIndex(3)) == Term(2))
+        expectEqual(committed.lastIndex, LogIndex(3))
+        expectEqual(committed.term(at: LogIndex(3)), Term(2))
     }
 
     @Test func aDifferentEntryAtACommittedIndexIsDetected() throws {
@@ -56,7 +57,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         let found = violation { () throws(InvariantViolation) in
             try committed.commits(NodeID(2), in: Term(3), after: LogIndex(1), through: LogIndex(2), log: TermList(terms: [1, 3]))
         }
-        #expect(found == .stateMachineSafety)
+        expectEqual(found, .stateMachineSafety)
     }
 
     @Test func aCommitWithoutAnEntryIsDetected() {
@@ -64,7 +65,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         let found = violation { () throws(InvariantViolation) in
             try committed.commits(NodeID(2), in: Term(3), after: .zero, through: LogIndex(2), log: TermList(terms: [1]))
         }
-        #expect(found == .stateMachineSafety)
+        expectEqual(found, .stateMachineSafety)
     }
 
     @Test func aLeaderWithoutACommittedEntryIsDetected() throws {
@@ -72,7 +73,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         try committed.commits(NodeID(1), in: Term(2), after: .zero, through: LogIndex(2), log: TermList(terms: [1, 2]))
         for log in [TermList(terms: [1]), TermList(terms: [1, 1, 3])] {
             let found = violation { () throws(InvariantViolation) in try committed.leads(NodeID(2), in: Term(3), log: log) }
-            #expect(found == .leaderCompleteness)
+            expectEqual(found, .leaderCompleteness)
         }
         try committed.leads(NodeID(2), in: Term(3), log: TermList(terms: [1, 2, 3]))
     }
@@ -99,7 +100,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
     }
 
     @Test func logsThatDifferBeforeAMatchingEntryAreDetected() {
-        #expect(compare([1, 1, 3], [1, 2, 3]) == .logMatching)
-        #expect(compare([1, 2, 2, 4], [1, 3, 2]) == .logMatching)
+        expectEqual(compare([1, 1, 3], [1, 2, 3]), .logMatching)
+        expectEqual(compare([1, 2, 2, 4], [1, 3, 2]), .logMatching)
     }
 }

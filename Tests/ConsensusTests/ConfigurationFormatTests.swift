@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// The payload of a membership entry, and the checks on a change before it becomes one.
 @Suite struct ConfigurationFormatTests {
@@ -17,7 +18,7 @@ import Testing
             full, payload([Array(1...15), [], []]), payload([[1], [], Array(2...15)]),
             payload([[1], [], []], address: [UInt8](repeating: 0x61, count: 255)),
         ]
-        for bytes in valid { #expect(Configuration(payload: bytes)?.payload == bytes) }
+        for bytes in valid { expectEqual(Configuration(payload: bytes)?.payload, bytes) }
         let sets: [[[UInt8]]] = [
             [[], [1], []], [[0], [], []], [[2, 1], [], []], [[1, 1], [], []], [[1], [], [1]], [[1], [2], [2]],
             [Array(1...16), [], []],
@@ -28,7 +29,7 @@ import Testing
         for bytes in invalid { #expect(Configuration(payload: bytes) == nil, "\(bytes)") }
         let decoded: Configuration? = Configuration(payload: full)
         #expect([1, 2, 9].map { decoded?.address(of: NodeID($0)) } == ["!~", "", ""] && decoded?.newestID == NodeID(20))
-        #expect((1...5).map { count in Configuration(voters: (1...count).map { NodeID($0) }).majority } == [1, 2, 2, 3, 3])
+        expectEqual((1...5).map { count in Configuration(voters: (1...count).map { NodeID($0) }).majority }, [1, 2, 2, 3, 3])
     }
 
     @Test func aChangeIsRefusedWithItsReason() {
@@ -51,14 +52,14 @@ import Testing
         ]
         for (learners, change, outcome) in rows {
             var member: Solo = leader(learners: learners)
-            #expect(member.raft.changeMembers(change, known: known, now: member.now) == outcome, "\(change)")
-            #expect(member.raft.configuration.addresses.prefix(2) == ["one", outcome == appended ? "two" : ""])
+            expectEqual(member.raft.changeMembers(change, known: known, now: member.now), outcome, "\(change)")
+            expectEqual(member.raft.configuration.addresses.prefix(2), ["one", outcome == appended ? "two" : ""])
         }
         var member: Solo = leader(learners: 0)
         _ = member.raft.transferLeadership(to: nil, now: member.now)
-        #expect(member.raft.changeMembers(.add(address: "new"), now: member.now) == .busy)
+        expectEqual(member.raft.changeMembers(.add(address: "new"), now: member.now), .busy)
         member.receiveHeartbeat(from: 2, term: 2)
-        #expect(member.raft.changeMembers(.add(address: "new"), now: member.now) == .notLeader(hint: NodeID(2)))
+        expectEqual(member.raft.changeMembers(.add(address: "new"), now: member.now), .notLeader(hint: NodeID(2)))
     }
 
     @Test func theCallerIsToldOfEachChangeOfItsPeersOnce() {
@@ -70,7 +71,7 @@ import Testing
         func note() { steps.append("\(leader.effects.membersChanged) \(leader.raft.isChanging) \(leader.raft.peerIDs.count)") }
         leader.drain()
         note()
-        #expect([2, 3].map { leader.raft.configuration(at: LogIndex($0)).voters.count } == [3, 2])
+        expectEqual([2, 3].map { leader.raft.configuration(at: LogIndex($0)).voters.count }, [3, 2])
         leader.sync()
         note()
         leader.accept(3, from: 2)
@@ -79,7 +80,7 @@ import Testing
             leader.drain()
             note()
         }
-        #expect(steps == ["true true 2", "false true 2", "false false 1", "true false 1", "false false 1"])
+        expectEqual(steps, ["true true 2", "false true 2", "false false 1", "true false 1", "false false 1"])
         leader.replicate()
         leader.accept(4, from: 2)
         leader.drain()

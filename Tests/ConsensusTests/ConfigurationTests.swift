@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Checks quorums against an oracle that tries every subset.
 @Suite struct ConfigurationTests {
@@ -77,7 +78,7 @@ import Testing
                     let indexes = [a, b, c]
                     let median = indexes.sorted()[1]
                     let answer = configuration.quorumIndex { LogIndex(indexes[Int($0.rawValue) - 1]) }
-                    #expect(answer == LogIndex(median))
+                    expectEqual(answer, LogIndex(median))
                 }
             }
         }
@@ -86,8 +87,8 @@ import Testing
     @Test func membersAreSortedAndUnique() {
         let configuration = Configuration(
             voters: [3, 1, 3].map { NodeID($0) }, outgoing: [2, 1].map { NodeID($0) }, learners: [NodeID(9)])
-        #expect(configuration.members == [1, 2, 3, 9].map { NodeID($0) })
-        #expect(configuration.voters == [1, 3].map { NodeID($0) })
+        expectEqual(configuration.members, [1, 2, 3, 9].map { NodeID($0) })
+        expectEqual(configuration.voters, [1, 3].map { NodeID($0) })
         #expect(configuration.isJoint)
         #expect(configuration.isVoter(NodeID(2)))
         #expect(!configuration.isVoter(NodeID(9)))

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Precautions against a member that may have lost data.
 @Suite struct DataLossPrecautionTests {
@@ -15,10 +16,10 @@ import Testing
         member.accept(2, from: 2)
         member.accept(2, from: 3)
         member.pass(.milliseconds(50))
-        #expect(member.heartbeats(to: 2).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.heartbeats(to: 2).map(\.commitIndex), [LogIndex(2)])
         member.raft.peerReset(NodeID(2), isConnected: true, now: member.now, random: 0)
         member.drain()
-        #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(2)])
+        expectEqual(member.appends(to: 2).map(\.previousIndex), [LogIndex(2)])
         for _ in 0..<3 {
             member.raft.announceCommit(to: NodeID(2))
             member.pass(.milliseconds(50))
@@ -26,7 +27,7 @@ import Testing
         }
         member.accept(2, from: 2)
         member.pass(.milliseconds(50))
-        #expect(member.heartbeats(to: 2).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.heartbeats(to: 2).map(\.commitIndex), [LogIndex(2)])
     }
 
     /// The member may have lost a newer term that only another peer remembers, so its current leader may be stale.
@@ -38,7 +39,7 @@ import Testing
             member.receiveAppend(from: 2, term: 1, previous: (1, 1), entries: [1, 1], commit: 1, round: 7)
             member.sync()
             member.receive(.heartbeat(.init(commitIndex: LogIndex(1), readRound: 8)), from: 2, term: 1)
-            #expect(member.bodies(to: 2) == [.heartbeatResponse(readRound: 0)])
+            expectEqual(member.bodies(to: 2), [.heartbeatResponse(readRound: 0)])
             #expect(member.raft.nextDeadline <= end)
             if endsByTime {
                 member.now.instant = end
@@ -63,6 +64,6 @@ import Testing
         #expect(member.effects.messages.isEmpty)
         member.receiveAppend(from: 3, term: 2, previous: (1, 1))
         member.sync()
-        #expect(member.bodies(to: 3) == [accepted(1)])
+        expectEqual(member.bodies(to: 3), [accepted(1)])
     }
 }

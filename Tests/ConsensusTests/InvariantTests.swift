@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Tests the invariant checkers: each test injects a violation into a valid state and expects it to be detected.
 @Suite struct InvariantTests {
@@ -81,7 +82,7 @@ import Testing
         #expect(RaftInvariants.violation(of: raft) == nil)
         plant(&raft)
         let found = RaftInvariants.violation(of: raft)
-        #expect(found?.contains(words) == true, "found: \(found ?? "nothing")")
+        expectEqual(found?.contains(words), true, "found: \(found ?? "nothing")")
     }
 
     private static let invalidTransitions: [(String, @Sendable (inout Raft) -> Void)] = [
@@ -103,7 +104,7 @@ import Testing
         #expect(RaftInvariants.violation(from: memory, to: raft) == nil)
         plant(&raft)
         let found = RaftInvariants.violation(from: memory, to: raft)
-        #expect(found?.contains(words) == true, "found: \(found ?? "nothing")")
+        expectEqual(found?.contains(words), true, "found: \(found ?? "nothing")")
     }
 
     @Test func twoLeadersInATermAreDetected() {
@@ -112,8 +113,8 @@ import Testing
         #expect(invariants.observe(one) == nil)
         #expect(invariants.observe(one) == nil)
         let other = otherLeader(terms: [1, 1], term: 1)
-        #expect(other.term == one.term)
-        #expect(invariants.observe(other)?.contains("election safety") == true)
+        expectEqual(other.term, one.term)
+        expectEqual(invariants.observe(other)?.contains("election safety"), true)
     }
 
     @Test func aLeaderThatLacksACommittedEntryIsDetected() {
@@ -122,8 +123,8 @@ import Testing
         let entries = one.entries(from: LogIndex(1), through: LogIndex(3)) ?? []
         #expect(invariants.observe(committed: entries, by: one) == nil)
         let other = otherLeader(terms: [1], term: 2)
-        #expect(other.term == Term(3))
-        #expect(invariants.observe(other)?.contains("leader completeness") == true)
+        expectEqual(other.term, Term(3))
+        expectEqual(invariants.observe(other)?.contains("leader completeness"), true)
     }
 
     @Test func differentAppliedEntriesAreDetected() {
@@ -131,12 +132,12 @@ import Testing
         let raft = leader()
         #expect(invariants.observe(committed: makeEntries([1, 1]), by: raft) == nil)
         #expect(invariants.observe(committed: makeEntries([1]), by: raft) == nil)
-        #expect(invariants.observe(committed: makeEntries([2]), by: raft)?.contains("state machine safety") == true)
+        expectEqual(invariants.observe(committed: makeEntries([2]), by: raft)?.contains("state machine safety"), true)
         var changed = makeEntries([1])
         changed[0].payload = [7]
-        #expect(invariants.observe(committed: changed, by: raft)?.contains("state machine safety") == true)
+        expectEqual(invariants.observe(committed: changed, by: raft)?.contains("state machine safety"), true)
         let skipped = Array(makeEntries([1, 1, 1, 1]).suffix(1))
-        #expect(invariants.observe(committed: skipped, by: raft)?.contains("skipped entry") == true)
+        expectEqual(invariants.observe(committed: skipped, by: raft)?.contains("skipped entry"), true)
     }
 
     @Test func addingTwoVotersAtOnceIsDetectedUnlessEntriesWereSkipped() throws {
@@ -147,7 +148,7 @@ import Testing
         var contents = CommittedContents()
         for entry in [change(5, 3), change(6, 4), change(5, 3), change(9, 6)] { try contents.commits(NodeID(1), entry) }
         let found = #expect(throws: InvariantViolation.self) { try contents.commits(NodeID(1), change(10, 8)) }
-        #expect(found?.kind == .membership)
+        expectEqual(found?.kind, .membership)
     }
 
     @Test func mismatchedLogsAreDetected() {
@@ -162,7 +163,7 @@ import Testing
                     previousIndex: LogIndex(2), previousTerm: Term(2),
                     entries: [Entry(term: Term(3), index: LogIndex(3), kind: .command, payload: [0])],
                     commitIndex: .zero, readRound: 0)), from: 2, term: 3)
-        #expect(ClusterInvariants.logMatchingViolation(one, member.raft)?.contains("different entries") == true)
+        expectEqual(ClusterInvariants.logMatchingViolation(one, member.raft)?.contains("different entries"), true)
     }
 
     /// Member 2 as the leader of the term after `term`, with this log.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 extension Solo {
     fileprivate var holdsLease: Bool { raft.holdsLease(at: now.instant) }
@@ -79,7 +80,7 @@ extension Solo {
         #expect(!isGranted && member.heartbeats(to: 2).first?.readRound == 1 && member.leaseRequest(to: 3) != nil)
         try member.promise(member.leaseRequest(to: 2), from: 2)
         member.leaseRead(2)
-        #expect(member.effects.readable == [.init(id: 2, index: member.raft.commitIndex, wall: member.now.wall)])
+        expectEqual(member.effects.readable, [.init(id: 2, index: member.raft.commitIndex, wall: member.now.wall)])
         #expect(member.effects.messages.isEmpty && member.raft.lease.hits == 1 && member.raft.lease.misses == 1)
     }
 
@@ -100,7 +101,7 @@ extension Solo {
         #expect(head.leaseRequest(to: 2) == nil && follower.bodies(to: 2) == [.readIndexRequest(id: 1)])
         follower.raft.setLeaseDuration(.milliseconds(100))
         follower.leaseRead(2)
-        #expect(follower.bodies(to: 2) == [.leaseReadRequest(id: 2)])
+        expectEqual(follower.bodies(to: 2), [.leaseReadRequest(id: 2)])
     }
 
     @Test func theLeaseEndsAtFourFifthsOfThePromiseCountedFromTheRequest() throws {
@@ -147,7 +148,7 @@ extension Solo {
             member.now.instant = member.now.instant + .milliseconds(pause)
             member.settle()
             let grant: Message.Body = .readIndexResponse(id: 9, index: LogIndex(1), wall: member.now.wall)
-            #expect(member.bodies(to: 3).contains(grant) == (pause == 0))
+            expectEqual(member.bodies(to: 3).contains(grant), pause == 0)
         }
     }
 
@@ -192,23 +193,23 @@ extension Solo {
         #expect(member.effects.messages.isEmpty)
         member.now.instant = member.now.instant + .milliseconds(500)
         member.settle()
-        #expect(member.bodies(to: 2) == [.leaseResponse(expiry: request.expiry)])
-        #expect(member.raft.lease.promisedUntil == member.now.instant + .milliseconds(100))
+        expectEqual(member.bodies(to: 2), [.leaseResponse(expiry: request.expiry)])
+        expectEqual(member.raft.lease.promisedUntil, member.now.instant + .milliseconds(100))
     }
 
     @Test(arguments: [99, 100] as [UInt64]) func aPromiseOutlastsTheLinkToTheLeader(milliseconds: UInt64) {
         var member: Solo = promiser()
         member.now.instant = member.now.instant + .milliseconds(milliseconds)
         let grants: [Bool] = [member.grantsPreVote(), member.grantsVote()]
-        #expect(grants == [milliseconds == 100, milliseconds == 100])
+        expectEqual(grants, [milliseconds == 100, milliseconds == 100])
     }
 
     @Test func theCampaignAfterALostLinkBeginsShortlyAfterThePromise() {
         var member: Solo = promiser()
         member.pass(.milliseconds(99))
-        #expect(member.raft.role == .follower)
+        expectEqual(member.raft.role, .follower)
         member.pass(.milliseconds(31))
-        #expect(member.raft.role == .preCandidate)
+        expectEqual(member.raft.role, .preCandidate)
     }
 
     @Test func aTransferOverridesThePromise() {
@@ -223,7 +224,7 @@ extension Solo {
         member.raft.assumeForgottenPromise(now: member.now)
         member.now.instant = member.now.instant + .milliseconds(milliseconds)
         let isGranted: Bool = member.grantsVote()
-        #expect(isGranted == (milliseconds == 200))
+        expectEqual(isGranted, milliseconds == 200)
     }
 
     @Test func noPromiseFollowsAVoteInTheSameTurn() {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Membership changes and their known pitfalls.
 @Suite struct MembershipTests {
@@ -65,7 +66,7 @@ import Testing
         if relinks { member.raft.peerReset(NodeID(4), isConnected: true, now: member.now, random: 0) }
         member.receive(
             append(Configuration(voters: three.voters, learners: [NodeID(4)]), previous: (0, 0), term: 1), from: 2, term: 1)
-        #expect(member.raft.progress.position(of: NodeID(4)).map { member.raft.progress[$0].isResyncing } == !relinks)
+        expectEqual(member.raft.progress.position(of: NodeID(4)).map { member.raft.progress[$0].isResyncing }, !relinks)
     }
 
     @Test func aLeaderReadmitsANodeThatReportedResyncingBeforeItWasAdded() throws {
@@ -78,55 +79,55 @@ import Testing
 
     @Test func aNewMemberJoinsAsALearnerAndIsPromotedWhenCaughtUp() {
         var member = leader()
-        #expect(change(&member, .add(address: "four:7001")) == .appended(index: LogIndex(2), term: Term(1)))
-        #expect(member.raft.configuration.learners == [NodeID(4)])
-        #expect(member.raft.configuration.address(of: NodeID(4)) == "four:7001")
+        expectEqual(change(&member, .add(address: "four:7001")), .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(member.raft.configuration.learners, [NodeID(4)])
+        expectEqual(member.raft.configuration.address(of: NodeID(4)), "four:7001")
         member.raft.peerReset(NodeID(4), isConnected: true, now: member.now, random: 0)
         member.drain()
         #expect(!member.appends(to: 4).isEmpty)
         commit(&member, by: 2)
-        #expect(member.raft.commitIndex == LogIndex(2), "a learner doesn't count towards the quorum")
+        expectEqual(member.raft.commitIndex, LogIndex(2), "a learner doesn't count towards the quorum")
         // The learner still lags at two checks, so it isn't promoted.
         beat(&member, 2, 3)
         beat(&member, 2, 3)
-        #expect(member.raft.configuration.learners == [NodeID(4)])
+        expectEqual(member.raft.configuration.learners, [NodeID(4)])
         beat(&member, 2, 3, 4)
         beat(&member)
-        #expect(member.raft.configuration.voters == (1...4).map { NodeID($0) })
+        expectEqual(member.raft.configuration.voters, (1...4).map { NodeID($0) })
         // The change itself needs three of four.
         member.accept(3, from: 2)
-        #expect(member.raft.commitIndex == LogIndex(2))
+        expectEqual(member.raft.commitIndex, LogIndex(2))
         member.accept(3, from: 4)
-        #expect(member.raft.commitIndex == LogIndex(3))
+        expectEqual(member.raft.commitIndex, LogIndex(3))
     }
 
     @Test func changesWaitUntilAnEntryOfTheCurrentTermIsCommitted() {
         var member = Solo(configuration: three)
         member.becomeLeader()
-        #expect(change(&member, .remove(NodeID(3))) == .busy)
+        expectEqual(change(&member, .remove(NodeID(3))), .busy)
         commit(&member, by: 2, 3)
-        #expect(change(&member, .remove(NodeID(3))) == .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(change(&member, .remove(NodeID(3))), .appended(index: LogIndex(2), term: Term(1)))
     }
 
     @Test func aSecondChangeWaitsForTheFirst() {
         var member = leader()
         _ = change(&member, .add(address: "a:1"))
-        #expect(change(&member, .add(address: "b:1")) == .busy)
+        expectEqual(change(&member, .add(address: "b:1")), .busy)
         commit(&member, by: 2)
-        #expect(change(&member, .add(address: "a:1")) == .addressInUse(NodeID(4)))
-        #expect(change(&member, .add(address: "b:1")) == .appended(index: LogIndex(3), term: Term(1)))
+        expectEqual(change(&member, .add(address: "a:1")), .addressInUse(NodeID(4)))
+        expectEqual(change(&member, .add(address: "b:1")), .appended(index: LogIndex(3), term: Term(1)))
     }
 
     @Test func aLeaderCannotRemoveItselfOrTheLastVoter() {
         var member = leader()
-        #expect(change(&member, .remove(NodeID(1))) == .targetIsLeader)
-        #expect(change(&member, .remove(NodeID(9))) == .unknown)
+        expectEqual(change(&member, .remove(NodeID(1))), .targetIsLeader)
+        expectEqual(change(&member, .remove(NodeID(9))), .unknown)
         var alone = Solo(configuration: Configuration(voters: [NodeID(1)]))
         alone.pass(.milliseconds(600))
         alone.sync()
         alone.sync()
         #expect(alone.raft.canServe)
-        #expect(change(&alone, .remove(NodeID(1))) == .lastVoter)
+        expectEqual(change(&alone, .remove(NodeID(1))), .lastVoter)
     }
 
     @Test func aMemberBeingRemovedIsStillMarkedLeavingAfterARestart() {
@@ -135,7 +136,7 @@ import Testing
         member.sync()
         member.raft = Raft(
             options: member.raft.options, configuration: three, recovered: member.disk.recovered, now: member.now, random: 0)
-        #expect(member.raft.progress.map(\.isLeaving) == [false, true])
+        expectEqual(member.raft.progress.map(\.isLeaving), [false, true])
     }
 
     @Test func idsAreNeverReused() {
@@ -145,18 +146,18 @@ import Testing
         _ = change(&member, .remove(NodeID(4)))
         commit(&member, by: 2)
         _ = change(&member, .add(address: "a:1"))
-        #expect(member.raft.configuration.learners == [NodeID(5)])
+        expectEqual(member.raft.configuration.learners, [NodeID(5)])
     }
 
     /// Node 3 is unreachable. Without node 2, the remaining two nodes would have no quorum.
     @Test func aRemovalThatWouldLoseTheQuorumIsRefused() {
         var member = leader()
         for _ in 0..<12 { beat(&member, 2) }
-        #expect(change(&member, .remove(NodeID(2))) == .wouldLoseQuorum([NodeID(3)]))
-        #expect(change(&member, .remove(NodeID(3))) == .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(change(&member, .remove(NodeID(2))), .wouldLoseQuorum([NodeID(3)]))
+        expectEqual(change(&member, .remove(NodeID(3))), .appended(index: LogIndex(2), term: Term(1)))
         commit(&member, by: 2)
-        #expect(member.raft.commitIndex == LogIndex(2))
-        #expect(member.raft.peerIDs == [NodeID(2)])
+        expectEqual(member.raft.commitIndex, LogIndex(2))
+        expectEqual(member.raft.peerIDs, [NodeID(2)])
     }
 
     /// Node 3 may have lost its data. Then nodes 1 and 3 could never elect a leader.
@@ -166,21 +167,21 @@ import Testing
         member.sync()
         member.accept(1, from: 2)
         #expect(member.raft.canServe)
-        #expect(change(&member, .remove(NodeID(2))) == .busy)
+        expectEqual(change(&member, .remove(NodeID(2))), .busy)
         member.accept(1, from: 3)
-        #expect(change(&member, .remove(NodeID(2))) == .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(change(&member, .remove(NodeID(2))), .appended(index: LogIndex(2), term: Term(1)))
     }
 
     @Test func aTruncatedConfigurationChangeIsReverted() {
         var member = Solo([1], term: 1, configuration: three)
         member.receive(.resyncStatus(isResyncing: true), from: 3, term: 1)
         member.receive(append(three.changed(by: .remove(NodeID(3))), previous: (1, 1), term: 2), from: 2, term: 2)
-        #expect(member.raft.configuration.voters == [NodeID(1), NodeID(2)])
+        expectEqual(member.raft.configuration.voters, [NodeID(1), NodeID(2)])
         #expect(member.effects.membersChanged)
-        #expect(member.raft.peerIDs == [NodeID(2), NodeID(3)], "the removal is uncommitted and may be reverted")
+        expectEqual(member.raft.peerIDs, [NodeID(2), NodeID(3)], "the removal is uncommitted and may be reverted")
         member.receiveAppend(from: 3, term: 3, previous: (1, 1), entries: [3])
-        #expect(member.raft.configuration == three)
-        #expect(member.raft.progress.position(of: NodeID(3)).map { member.raft.progress[$0].isResyncing } == true)
+        expectEqual(member.raft.configuration, three)
+        expectEqual(member.raft.progress.position(of: NodeID(3)).map { member.raft.progress[$0].isResyncing }, true)
     }
 
     @Test func aRemovedMemberDoesNotCampaign() {
@@ -188,10 +189,10 @@ import Testing
         member.receive(append(three.changed(by: .remove(NodeID(1))), previous: (1, 1), term: 2), from: 2, term: 2)
         member.sync()
         for _ in 0..<5 { member.pass(.milliseconds(600)) }
-        #expect(member.raft.role == .follower)
+        expectEqual(member.raft.role, .follower)
         #expect(member.effects.messages.isEmpty)
         member.receive(.timeoutNow, from: 2, term: 2)
-        #expect(member.raft.role == .follower)
+        expectEqual(member.raft.role, .follower)
     }
 
     @Test func aRemovedMemberCannotDeposeTheLeader() {
@@ -202,7 +203,7 @@ import Testing
         member.receive(.voteRequest(voteRequest(last: 9, term: 6, isTransfer: true)), from: 3, term: 7)
         member.receive(.preVoteRequest(voteRequest(last: 9, term: 6)), from: 3, term: 8)
         #expect(member.raft.role == .leader && member.raft.term == Term(1))
-        #expect(member.bodies(to: 3) == [.preVoteResponse(granted: false)])
+        expectEqual(member.bodies(to: 3), [.preVoteResponse(granted: false)])
     }
 
     @Test func startUpUsesTheConfigurationInTheLog() {
@@ -213,8 +214,8 @@ import Testing
         disk.hardState = HardState(term: Term(1))
         let now = Now(instant: Instant(nanoseconds: 1), wall: WallTime(microseconds: 1))
         let raft = Raft(options: RaftOptions(id: NodeID(1)), configuration: three, recovered: disk.recovered, now: now, random: 0)
-        #expect(raft.configuration == four)
-        #expect(raft.configuration(at: LogIndex(1)) == three)
+        expectEqual(raft.configuration, four)
+        expectEqual(raft.configuration(at: LogIndex(1)), three)
         #expect(raft.isChanging)
     }
 
@@ -222,17 +223,17 @@ import Testing
         var member = Solo([1], term: 1, configuration: three)
         let other = Configuration(voters: [1, 2, 7].map { NodeID($0) })
         let outcome = member.raft.installed(index: LogIndex(9), term: Term(1), configuration: other, now: member.now)
-        #expect(outcome == .restarted)
-        #expect(member.raft.configuration == other)
-        #expect(member.raft.peerIDs == [NodeID(2), NodeID(7)])
+        expectEqual(outcome, .restarted)
+        expectEqual(member.raft.configuration, other)
+        expectEqual(member.raft.peerIDs, [NodeID(2), NodeID(7)])
     }
 
     @Test func aConfigurationRoundTrips() {
         let one = Configuration(
             voters: [1, 3].map { NodeID($0) }, outgoing: [NodeID(2)], learners: [NodeID(8)],
             addresses: [NodeID(3): "c:7003", NodeID(8): "h:1"], newestID: NodeID(11))
-        #expect(Configuration(payload: one.payload) == one)
-        #expect(one.newestID == NodeID(11))
+        expectEqual(Configuration(payload: one.payload), one)
+        expectEqual(one.newestID, NodeID(11))
         for length in 0..<one.payload.count { #expect(Configuration(payload: Array(one.payload.prefix(length))) == nil) }
         #expect(Configuration(payload: one.payload + [0]) == nil)
         #expect(Configuration(payload: [0, 0, 0, 0, 0, 0, 0]) == nil, "a configuration needs a voter")
@@ -246,7 +247,7 @@ import Testing
             .append(
                 .init(previousIndex: LogIndex(1), previousTerm: Term(1), entries: [entry], commitIndex: .zero, readRound: 0)),
             from: 2, term: 1)
-        #expect(member.raft.lastIndex == LogIndex(1))
+        expectEqual(member.raft.lastIndex, LogIndex(1))
     }
 
     @Test func anUnreachableLearnerDoesNotBlockAnotherInAnIdleCluster() {
@@ -258,7 +259,7 @@ import Testing
             leader.sync()
             for peer: UInt32 in [2, 4] { leader.accept(leader.raft.lastIndex.rawValue, from: peer) }
         }
-        #expect(leader.raft.configuration.voters.map(\.rawValue) == [1, 2, 4])
-        #expect(leader.raft.configuration.learners == [NodeID(3)])
+        expectEqual(leader.raft.configuration.voters.map(\.rawValue), [1, 2, 4])
+        expectEqual(leader.raft.configuration.learners, [NodeID(3)])
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Messages that no correct member could send are ignored without side effects.
 @Suite struct MessageTests {
@@ -29,11 +30,11 @@ import Testing
             var member = Solo([1], term: 1)
             member.receive(body, from: 2, term: 3)
             #expect(member.effects.messages.isEmpty, "\(body)")
-            #expect(member.raft.term == Term(1), "\(body)")
+            expectEqual(member.raft.term, Term(1), "\(body)")
         }
         var member = Solo([1], term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: .max)
-        #expect(member.raft.term == Term(1))
+        expectEqual(member.raft.term, Term(1))
     }
 
     /// Random messages of every kind, with small numbers and an occasional extreme one. Messages that reveal a safety violation

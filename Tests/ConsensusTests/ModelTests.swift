@@ -19,7 +19,7 @@ import Testing
     func randomHistoriesViolateNoInvariant(members: Int, crashesLeaders: Bool) {
         for seed in seeds {
             let violations = ModelRun(seed: seed, plan: .init(members: members, crashesLeaders: crashesLeaders)).run()
-            #expect(violations == [], "seed \(seed), \(members) members, leader crashes \(crashesLeaders)")
+            expectEqual(violations, [], "seed \(seed), \(members) members, leader crashes \(crashesLeaders)")
             if !violations.isEmpty { return }
         }
     }
@@ -33,7 +33,7 @@ import Testing
             let members = [1, 2, 3, 5][Int(seed % 4)]
             let run = ModelRun(seed: seed, plan: .init(members: members, crashesLeaders: seed % 5 == 0, changes: true))
             let violations = run.run()
-            #expect(violations == [], "seed \(seed)")
+            expectEqual(violations, [], "seed \(seed)")
             if !violations.isEmpty { return }
             changed += run.changed
         }
@@ -44,8 +44,8 @@ import Testing
         for seed in 1...UInt64(5) {
             let one = ModelRun(seed: seed, plan: .init(members: 3))
             let other = ModelRun(seed: seed, plan: .init(members: 3))
-            #expect(one.run() == other.run())
-            #expect(one.trace == other.trace)
+            expectEqual(one.run(), other.run())
+            expectEqual(one.trace, other.trace)
         }
     }
 }

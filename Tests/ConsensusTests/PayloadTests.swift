@@ -2,6 +2,8 @@ import Base
 import Consensus
 import Testing
 
+@testable import TestSupport
+
 @Suite struct PayloadTests {
     private func filled(_ pool: PayloadPool, expecting: Int, count: Int, with byte: UInt8 = 7) -> ByteBuffer {
         let buffer = pool.buffer(forBytes: expecting)
@@ -18,8 +20,8 @@ import Testing
                 let preceding = CRC32C.checksum(all.slice(0, before), continuing: seed)
                 let whole = CRC32C.checksum(all.slice(0, before + count), continuing: seed)
                 let part = PartChecksum(of: all.slice(before, count))
-                #expect(part.continuing(preceding) == whole)
-                #expect(PartChecksum(ofLast: count, whole: whole, preceding: preceding) == part)
+                expectEqual(part.continuing(preceding), whole)
+                expectEqual(PartChecksum(ofLast: count, whole: whole, preceding: preceding), part)
             }
         }
     }
@@ -28,8 +30,8 @@ import Testing
         let pool = PayloadPool(sharedBytesMin: 100)
         let buffer = filled(pool, expecting: 1000, count: 100)
         let large = pool.finish(buffer)
-        #expect(large.shared?.view.start == buffer.view.start + SharedPayload.headroomBytes)
-        #expect(large == Payload([UInt8](repeating: 7, count: 100)))
+        expectEqual(large.shared?.view.start, buffer.view.start + SharedPayload.headroomBytes)
+        expectEqual(large, Payload([UInt8](repeating: 7, count: 100)))
         let small = pool.finish(filled(pool, expecting: 1000, count: 99))
         #expect(small.shared == nil && small.array == [UInt8](repeating: 7, count: 99))
     }
@@ -51,11 +53,11 @@ import Testing
         var payloads = (0..<100).map { pool.finish(filled(pool, expecting: 200_000, count: 10_000, with: $0)) }
         #expect(pool.overheadBytes > 1 << 19 && pool.overheadBytes <= 3 << 19 + 100 * 4096)
         for (number, payload) in payloads.enumerated() {
-            #expect(payload.array == Array(repeating: UInt8(number), count: 10_000))
+            expectEqual(payload.array, Array(repeating: UInt8(number), count: 10_000))
         }
         payloads = []
         #expect(pool.overheadBytes <= 1 << 19)
         pool.unusedBytesMax = 0
-        #expect(pool.overheadBytes == 0)
+        expectEqual(pool.overheadBytes, 0)
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 @Suite struct RaftLogTests {
     private func makeLog(_ terms: [UInt64]) -> RaftLog {
@@ -43,8 +44,8 @@ import Testing
     }
 
     private func check(_ log: RaftLog, against terms: [UInt64], _ generator: inout RandomGenerator) {
-        #expect(log.lastIndex == LogIndex(UInt64(terms.count)))
-        #expect(log.lastTerm == Term(terms.last ?? 0))
+        expectEqual(log.lastIndex, LogIndex(UInt64(terms.count)))
+        expectEqual(log.lastTerm, Term(terms.last ?? 0))
         for index in 0...terms.count + 1 {
             let expected: Term? = index == 0 ? .zero : index <= terms.count ? Term(terms[index - 1]) : nil
             if log.term(at: LogIndex(UInt64(index))) != expected { Issue.record("term at \(index)") }
@@ -52,36 +53,36 @@ import Testing
         let limit = generator.index(below: terms.count + 3)
         let most = generator.next(below: (terms.last ?? 0) + 2)
         let plain = terms.prefix(limit).lastIndex { $0 <= most }.map { $0 + 1 } ?? 0
-        #expect(log.lastIndex(notAfter: LogIndex(UInt64(limit)), termAtMost: Term(most)) == LogIndex(UInt64(plain)))
+        expectEqual(log.lastIndex(notAfter: LogIndex(UInt64(limit)), termAtMost: Term(most)), LogIndex(UInt64(plain)))
         let cached = log.entries(from: log.firstCachedIndex, through: log.lastIndex) ?? []
-        #expect(cached.map(\.term.rawValue) == Array(terms.suffix(cached.count)))
-        #expect(log.cachedBytes == cached.reduce(0) { $0 + $1.payload.count + RaftLog.entryOverheadBytes })
+        expectEqual(cached.map(\.term.rawValue), Array(terms.suffix(cached.count)))
+        expectEqual(log.cachedBytes, cached.reduce(0) { $0 + $1.payload.count + RaftLog.entryOverheadBytes })
     }
 
     @Test func evictionKeepsEntriesAboveTheLimit() {
         var log = makeLog([1, 1, 1, 1])
         log.evict(through: LogIndex(2), bytesMax: 0)
-        #expect(log.firstCachedIndex == LogIndex(3))
+        expectEqual(log.firstCachedIndex, LogIndex(3))
         #expect(log.entries(from: LogIndex(2), through: LogIndex(3)) == nil)
-        #expect(log.term(at: LogIndex(1)) == Term(1))
+        expectEqual(log.term(at: LogIndex(1)), Term(1))
         log.evict(through: LogIndex(4), bytesMax: 1000)
-        #expect(log.firstCachedIndex == LogIndex(3))
+        expectEqual(log.firstCachedIndex, LogIndex(3))
     }
 
     @Test func identicalSlicesShareStorage() {
         var log = makeLog([1, 1, 1])
         let one = log.slice(from: LogIndex(2), bytesMax: .max)
         let other = log.slice(from: LogIndex(2), bytesMax: .max)
-        #expect(one == other)
+        expectEqual(one, other)
         let same = one.withUnsafeBufferPointer { a in other.withUnsafeBufferPointer { b in a.baseAddress == b.baseAddress } }
         #expect(same)
         log.truncate(from: LogIndex(3))
         log.append(Entry(term: Term(2), index: LogIndex(3), kind: .empty, payload: []))
-        #expect(log.slice(from: LogIndex(2), bytesMax: .max).map(\.term.rawValue) == [1, 2])
+        expectEqual(log.slice(from: LogIndex(2), bytesMax: .max).map(\.term.rawValue), [1, 2])
     }
 
     @Test(arguments: [(4, 3, true), (5, 3, true), (3, 3, false), (1, 4, true), (9, 2, false)])
     func upToDateComparesTermThenLength(index: UInt64, term: UInt64, expected: Bool) {
-        #expect(makeLog([1, 2, 3, 3]).isUpToDate(index: LogIndex(index), term: Term(term)) == expected)
+        expectEqual(makeLog([1, 2, 3, 3]).isUpToDate(index: LogIndex(index), term: Term(term)), expected)
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// ReadIndex (thesis, section 6.4).
 @Suite struct ReadTests {
@@ -21,12 +22,12 @@ import Testing
         member.sync()
         member.accept(3, from: 2)
         // The heartbeat round now starts at once.
-        #expect(member.effects.committed.count == 3)
+        expectEqual(member.effects.committed.count, 3)
         let round = member.heartbeats(to: 2).first?.readRound ?? 0
         #expect(round > 0)
         member.receive(.heartbeatResponse(readRound: round), from: 2, term: 2)
-        #expect(member.effects.readable.map(\.id) == [1])
-        #expect(member.effects.readable.map(\.index) == [LogIndex(3)])
+        expectEqual(member.effects.readable.map(\.id), [1])
+        expectEqual(member.effects.readable.map(\.index), [LogIndex(3)])
     }
 
     @Test func readIndexStep2And3ConfirmTheInitialCommitIndexWithAQuorum() {
@@ -40,9 +41,9 @@ import Testing
         member.drain()
         member.sync()
         member.accept(2, from: 3)
-        #expect(member.raft.commitIndex == LogIndex(2))
+        expectEqual(member.raft.commitIndex, LogIndex(2))
         member.receive(.heartbeatResponse(readRound: round), from: 2, term: 1)
-        #expect(member.effects.readable == [.init(id: 7, index: LogIndex(1), wall: member.now.wall)])
+        expectEqual(member.effects.readable, [.init(id: 7, index: LogIndex(1), wall: member.now.wall)])
     }
 
     @Test func aResponseToAnEarlierMessageConfirmsNothing() {
@@ -59,7 +60,7 @@ import Testing
         var member = serving()
         for id in 1...3 as ClosedRange<UInt64> { member.raft.requestRead(id: id, now: member.now) }
         member.drain()
-        #expect(member.effects.messages.count == 1)
+        expectEqual(member.effects.messages.count, 1)
         let first = member.heartbeats(to: 2).first?.readRound ?? 0
         for id in 4...6 as ClosedRange<UInt64> {
             member.raft.requestRead(id: id, now: member.now)
@@ -67,14 +68,14 @@ import Testing
             #expect(member.effects.messages.isEmpty)
         }
         member.receive(.heartbeatResponse(readRound: first), from: 2, term: 1)
-        #expect(member.effects.readable.map(\.id) == [1, 2, 3])
+        expectEqual(member.effects.readable.map(\.id), [1, 2, 3])
         let second = member.heartbeats(to: 2).first?.readRound ?? 0
-        #expect(second == first + 1)
+        expectEqual(second, first + 1)
         // A late response to the old round doesn't confirm the new one.
         member.receive(.heartbeatResponse(readRound: first), from: 3, term: 1)
         #expect(member.effects.readable.isEmpty)
         member.receive(.heartbeatResponse(readRound: second), from: 2, term: 1)
-        #expect(member.effects.readable.map(\.id) == [4, 5, 6])
+        expectEqual(member.effects.readable.map(\.id), [4, 5, 6])
     }
 
     @Test func roundNumbersAreNotReusedInALaterTerm() {
@@ -82,46 +83,46 @@ import Testing
         cluster.elect(1)
         cluster.read(cluster[1], id: 1)
         let round = cluster.raft(1).reads.round
-        #expect(round == 1)
+        expectEqual(round, 1)
         cluster.step(cluster[1]) { $0.becomeFollower(term: Term(5), leader: nil) }
         cluster.settle()
         cluster.elect(1)
         cluster.read(cluster[1], id: 2)
-        #expect(cluster.raft(1).reads.round == round + 1)
-        #expect(cluster[1].readable.map(\.id) == [1, 2])
+        expectEqual(cluster.raft(1).reads.round, round + 1)
+        expectEqual(cluster[1].readable.map(\.id), [1, 2])
     }
 
     @Test func thriftyRoundsAskTheOtherVotersAfterATimeout() {
         var member = serving()
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
-        #expect(member.heartbeats(to: 2).count == 1)
-        #expect(member.heartbeats(to: 3).count == 0)
-        #expect(member.raft.nextDeadline == member.now.instant + .milliseconds(4))
+        expectEqual(member.heartbeats(to: 2).count, 1)
+        expectEqual(member.heartbeats(to: 3).count, 0)
+        expectEqual(member.raft.nextDeadline, member.now.instant + .milliseconds(4))
         member.pass(.milliseconds(4))
-        #expect(member.heartbeats(to: 3).map(\.readRound) == [1])
+        expectEqual(member.heartbeats(to: 3).map(\.readRound), [1])
         #expect(member.heartbeats(to: 2).isEmpty)
         member.receive(.heartbeatResponse(readRound: 1), from: 3, term: 1)
-        #expect(member.effects.readable.map(\.id) == [1])
+        expectEqual(member.effects.readable.map(\.id), [1])
     }
 
     @Test func nonThriftyRoundsAskEveryVoter() {
         var member = serving { $0.thrifty = false }
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
-        #expect(member.heartbeats(to: 2).count == 1)
-        #expect(member.heartbeats(to: 3).count == 1)
+        expectEqual(member.heartbeats(to: 2).count, 1)
+        expectEqual(member.heartbeats(to: 3).count, 1)
     }
 
     @Test func withFiveVotersARoundAsksTwoFollowers() {
         var member = serving(voters: 5)
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
-        #expect(member.effects.messages.map(\.to) == [NodeID(2), NodeID(3)])
+        expectEqual(member.effects.messages.map(\.to), [NodeID(2), NodeID(3)])
         member.receive(.heartbeatResponse(readRound: 1), from: 2, term: 1)
         #expect(member.effects.readable.isEmpty)
         member.receive(.heartbeatResponse(readRound: 1), from: 3, term: 1)
-        #expect(member.effects.readable.map(\.id) == [1])
+        expectEqual(member.effects.readable.map(\.id), [1])
     }
 
     @Test func aRoundIsPiggybackedOnAnAppend() {
@@ -130,18 +131,18 @@ import Testing
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
         #expect(member.heartbeats(to: 2).isEmpty)
-        #expect(member.appends(to: 2).map(\.readRound) == [1])
+        expectEqual(member.appends(to: 2).map(\.readRound), [1])
     }
 
     @Test func aFollowerConfirmsARoundWithoutWaitingForItsDisk() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 1, entries: [1], round: 9)
-        #expect(member.bodies(to: 2) == [.heartbeatResponse(readRound: 9)])
+        expectEqual(member.bodies(to: 2), [.heartbeatResponse(readRound: 9)])
         member.sync()
-        #expect(member.bodies(to: 2) == [accepted(1)])
+        expectEqual(member.bodies(to: 2), [accepted(1)])
         // With no write pending, a single response carries both.
         member.receiveAppend(from: 2, term: 1, previous: (1, 1), round: 10)
-        #expect(member.bodies(to: 2) == [accepted(1, round: 10)])
+        expectEqual(member.bodies(to: 2), [accepted(1, round: 10)])
     }
 
     @Test func aSingleVoterConfirmsAtOnce() {
@@ -151,7 +152,7 @@ import Testing
         member.sync()
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
-        #expect(member.effects.readable.map(\.index) == [LogIndex(1)])
+        expectEqual(member.effects.readable.map(\.index), [LogIndex(1)])
     }
 
     // MARK: Followers
@@ -160,14 +161,14 @@ import Testing
         var member = Solo(term: 1)
         member.raft.requestRead(id: 3, now: member.now)
         member.drain()
-        #expect(member.effects.failedReads == [3])
+        expectEqual(member.effects.failedReads, [3])
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.raft.requestRead(id: 4, now: member.now)
         member.drain()
-        #expect(member.bodies(to: 2) == [.readIndexRequest(id: 4)])
+        expectEqual(member.bodies(to: 2), [.readIndexRequest(id: 4)])
         let wall = WallTime(microseconds: 77)
         member.receive(.readIndexResponse(id: 4, index: LogIndex(8), wall: wall), from: 2, term: 1)
-        #expect(member.effects.readable == [.init(id: 4, index: LogIndex(8), wall: wall)])
+        expectEqual(member.effects.readable, [.init(id: 4, index: LogIndex(8), wall: wall)])
         // A duplicate response is ignored.
         member.receive(.readIndexResponse(id: 4, index: LogIndex(8), wall: wall), from: 2, term: 1)
         #expect(member.effects.readable.isEmpty)
@@ -179,7 +180,7 @@ import Testing
         member.raft.requestRead(id: 4, now: member.now)
         member.drain()
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 2)
-        #expect(member.effects.failedReads == [4])
+        expectEqual(member.effects.failedReads, [4])
         // The old leader's answer comes too late.
         member.receive(.readIndexResponse(id: 4, index: .zero, wall: member.now.wall), from: 2, term: 1)
         #expect(member.effects.readable.isEmpty)
@@ -191,7 +192,7 @@ import Testing
         member.raft.requestRead(id: 4, now: member.now)
         member.drain()
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 3)
-        #expect(member.effects.failedReads == [4])
+        expectEqual(member.effects.failedReads, [4])
     }
 
     @Test func forwardedReadsFailWhenTheLinkIsLost() {
@@ -201,7 +202,7 @@ import Testing
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
         member.raft.requestRead(id: 5, now: member.now)
         member.drain()
-        #expect(member.effects.failedReads == [4, 5])
+        expectEqual(member.effects.failedReads, [4, 5])
     }
 
     @Test func aLeaderAnswersFollowersAndSendsThemTheCommitIndex() {
@@ -214,8 +215,9 @@ import Testing
         member.receive(.readIndexRequest(id: 40), from: 3, term: 1)
         let round = member.heartbeats(to: 2).first?.readRound ?? 0
         member.receive(.heartbeatResponse(readRound: round), from: 2, term: 1)
-        #expect(
-            member.bodies(to: 3) == [
+        expectEqual(
+            member.bodies(to: 3),
+            [
                 .readIndexResponse(id: 40, index: LogIndex(2), wall: member.now.wall),
                 .heartbeat(.init(commitIndex: LogIndex(2), readRound: 0)),
             ])
@@ -228,7 +230,7 @@ import Testing
         member.raft.requestRead(id: 2, now: member.now)
         member.receive(.readIndexRequest(id: 50), from: 2, term: 1)
         member.receive(.heartbeatResponse(readRound: 0), from: 2, term: 9)
-        #expect(member.effects.failedReads == [1, 2])
+        expectEqual(member.effects.failedReads, [1, 2])
         #expect(member.effects.readable.isEmpty)
     }
 
@@ -239,9 +241,9 @@ import Testing
         member.receive(.readIndexRequest(id: 50), from: 2, term: 1)
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
         member.drain()
-        #expect(member.heartbeats(to: 3).map(\.readRound) == [1])
+        expectEqual(member.heartbeats(to: 3).map(\.readRound), [1])
         member.receive(.heartbeatResponse(readRound: 1), from: 3, term: 1)
-        #expect(member.effects.readable.map(\.id) == [1])
+        expectEqual(member.effects.readable.map(\.id), [1])
         #expect(!member.bodies(to: 2).contains { if case .readIndexResponse = $0 { true } else { false } })
     }
 
@@ -250,6 +252,6 @@ import Testing
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         for id in 1...3 as ClosedRange<UInt64> { member.raft.requestRead(id: id, now: member.now) }
         member.drain()
-        #expect(member.effects.failedReads == [3])
+        expectEqual(member.effects.failedReads, [3])
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// The leader's side of replication: windows, probes, lost appends, entries evicted from the cache, and limits.
 @Suite struct ReplicationTests {
@@ -14,7 +15,7 @@ import Testing
         }
         #expect(member.appends(to: 2).isEmpty)
         member.accept(2, from: 2)
-        #expect(member.appends(to: 2).map { $0.entries.map(\.index) } == [[LogIndex(3), LogIndex(4)]])
+        expectEqual(member.appends(to: 2).map { $0.entries.map(\.index) }, [[LogIndex(3), LogIndex(4)]])
     }
 
     @Test func aWiderWindowAllowsMoreAppendsInFlight() {
@@ -26,7 +27,7 @@ import Testing
             member.drain()
             frames += member.appends(to: 2).count
         }
-        #expect(frames == 3)
+        expectEqual(frames, 3)
     }
 
     @Test func appendsRespectTheSizeLimitButHoldAtLeastOneEntry() {
@@ -37,7 +38,7 @@ import Testing
         member.becomeServingLeader()
         for text in ["12345", "12345", "1", "12345678901234567890", "1"] { _ = member.propose(text) }
         member.drain()
-        #expect(member.appends(to: 2).map(\.entries.count) == [2, 1, 1, 1])
+        expectEqual(member.appends(to: 2).map(\.entries.count), [2, 1, 1, 1])
     }
 
     @Test func onlyOneProbeIsInFlight() {
@@ -47,7 +48,7 @@ import Testing
         member.drain()
         #expect(member.effects.messages.isEmpty)
         member.accept(1, from: 2)
-        #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(1)])
+        expectEqual(member.appends(to: 2).map(\.previousIndex), [LogIndex(1)])
     }
 
     @Test func aReconnectedPeerIsProbedFromItsMatchIndex() {
@@ -58,12 +59,12 @@ import Testing
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
         member.drain()
         #expect(member.appends(to: 2).isEmpty)
-        #expect(member.raft.peers.first?.state == .probe)
-        #expect(member.raft.peers.first?.recentActive == false)
+        expectEqual(member.raft.peers.first?.state, .probe)
+        expectEqual(member.raft.peers.first?.recentActive, false)
         member.raft.peerReset(NodeID(2), isConnected: true, now: member.now, random: 0)
         member.drain()
-        #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(1)])
-        #expect(member.appends(to: 2).map(\.entries.count) == [1])
+        expectEqual(member.appends(to: 2).map(\.previousIndex), [LogIndex(1)])
+        expectEqual(member.appends(to: 2).map(\.entries.count), [1])
     }
 
     @Test func aLostAppendTimesOutAndIsFollowedByAnEmptyProbe() {
@@ -74,25 +75,25 @@ import Testing
         for _ in 0..<4 {
             member.pass(.milliseconds(50))
             member.receive(.heartbeatResponse(readRound: 0), from: 2, term: 1)
-            #expect(member.raft.peers.first?.state == .replicate)
+            expectEqual(member.raft.peers.first?.state, .replicate)
         }
         member.pass(.milliseconds(50))
-        #expect(member.raft.peers.first?.state == .probe)
-        #expect(member.appends(to: 2).map(\.entries.count) == [0])
+        expectEqual(member.raft.peers.first?.state, .probe)
+        expectEqual(member.appends(to: 2).map(\.entries.count), [0])
         member.accept(1, from: 2)
-        #expect(member.appends(to: 2).map(\.entries.count) == [1])
+        expectEqual(member.appends(to: 2).map(\.entries.count), [1])
     }
 
     @Test func staleRejectionsChangeNothing() {
         var member = Solo()
         member.becomeServingLeader()
         member.receive(rejected(1, hint: 0, term: 0), from: 2, term: 1)
-        #expect(member.raft.peers.first?.state == .replicate)
-        #expect(member.raft.peers.first?.matchIndex == LogIndex(1))
+        expectEqual(member.raft.peers.first?.state, .replicate)
+        expectEqual(member.raft.peers.first?.matchIndex, LogIndex(1))
         var probing = Solo([1, 1, 1, 1], term: 1)
         probing.becomeLeader()
         probing.receive(rejected(2, hint: 1, term: 1), from: 2, term: 2)
-        #expect(probing.raft.peers.first?.nextIndex == LogIndex(5))
+        expectEqual(probing.raft.peers.first?.nextIndex, LogIndex(5))
     }
 
     @Test func theCommitIndexIsPiggybackedOnTheNextAppend() {
@@ -105,7 +106,7 @@ import Testing
         #expect(member.heartbeats(to: 2).isEmpty)
         _ = member.propose("b")
         member.drain()
-        #expect(member.appends(to: 2).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.appends(to: 2).map(\.commitIndex), [LogIndex(2)])
     }
 
     @Test func announceCommitSendsTheCommitIndexAtOnce() {
@@ -117,7 +118,7 @@ import Testing
         member.accept(2, from: 2)
         member.raft.announceCommit(to: NodeID(2))
         member.drain()
-        #expect(member.bodies(to: 2) == [.heartbeat(.init(commitIndex: LogIndex(2), readRound: 0))])
+        expectEqual(member.bodies(to: 2), [.heartbeat(.init(commitIndex: LogIndex(2), readRound: 0))])
         // The same commit index is not announced twice.
         member.raft.announceCommit(to: NodeID(2))
         member.drain()
@@ -134,8 +135,8 @@ import Testing
         _ = member.propose("b")
         member.raft.announceCommit(to: NodeID(2))
         member.drain()
-        #expect(member.effects.messages.filter { $0.to == NodeID(2) }.count == 1)
-        #expect(member.appends(to: 2).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.effects.messages.filter { $0.to == NodeID(2) }.count, 1)
+        expectEqual(member.appends(to: 2).map(\.commitIndex), [LogIndex(2)])
     }
 
     @Test func announceCommitFollowsEntriesInFlight() {
@@ -148,27 +149,27 @@ import Testing
         // Member 3 was sent the entry but hasn't responded, so an empty append after it carries the commit index.
         member.raft.announceCommit(to: NodeID(3))
         member.drain()
-        #expect(member.appends(to: 3).map(\.previousIndex) == [LogIndex(2)])
-        #expect(member.appends(to: 3).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.appends(to: 3).map(\.previousIndex), [LogIndex(2)])
+        expectEqual(member.appends(to: 3).map(\.commitIndex), [LogIndex(2)])
     }
 
     @Test func uncommittedBytesAreLimitedButOneProposalAlwaysFits() {
         var member = Solo(options: { $0.uncommittedBytesMax = 10 })
         member.becomeServingLeader()
-        #expect(member.propose("123456789012345") == .appended(index: LogIndex(2), term: Term(1)))
-        #expect(member.propose("1") == .overloaded)
+        expectEqual(member.propose("123456789012345"), .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(member.propose("1"), .overloaded)
         member.drain()
         member.sync()
         member.accept(2, from: 2)
-        #expect(member.propose("1") == .appended(index: LogIndex(3), term: Term(1)))
-        #expect(member.propose("1234567890") == .overloaded)
+        expectEqual(member.propose("1"), .appended(index: LogIndex(3), term: Term(1)))
+        expectEqual(member.propose("1234567890"), .overloaded)
     }
 
     @Test func followersRejectProposalsWithALeaderHint() {
         var member = Solo(term: 1)
-        #expect(member.propose("x") == .notLeader(hint: nil))
+        expectEqual(member.propose("x"), .notLeader(hint: nil))
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 1)
-        #expect(member.propose("x") == .notLeader(hint: NodeID(3)))
+        expectEqual(member.propose("x"), .notLeader(hint: NodeID(3)))
     }
 
     // MARK: Joint consensus
@@ -181,9 +182,9 @@ import Testing
         member.sync()
         member.accept(1, from: 2)
         member.accept(1, from: 3)
-        #expect(member.raft.commitIndex == .zero)
+        expectEqual(member.raft.commitIndex, .zero)
         member.accept(1, from: 4)
-        #expect(member.raft.commitIndex == LogIndex(1))
+        expectEqual(member.raft.commitIndex, LogIndex(1))
     }
 
     @Test func jointConsensusElectsWithBothMajorities() {
@@ -192,9 +193,9 @@ import Testing
         var member = Solo(configuration: configuration)
         member.pass(.milliseconds(600))
         for peer in [2, 3, 4] as [UInt32] { member.receive(.preVoteResponse(granted: true), from: peer, term: 1) }
-        #expect(member.raft.role == .preCandidate)
+        expectEqual(member.raft.role, .preCandidate)
         member.receive(.preVoteResponse(granted: true), from: 6, term: 1)
-        #expect(member.raft.role == .candidate)
+        expectEqual(member.raft.role, .candidate)
     }
 
     // MARK: Entries from disk
@@ -220,9 +221,9 @@ import Testing
         cluster.reset(cluster[1], peer: 3, isConnected: true)
         cluster.run(.milliseconds(200))
         #expect(loads > 10)
-        #expect(cluster[3].applied.count == 201)
-        #expect(cluster[3].applied == cluster[1].applied)
-        #expect(cluster.violations == [])
+        expectEqual(cluster[3].applied.count, 201)
+        expectEqual(cluster[3].applied, cluster[1].applied)
+        expectEqual(cluster.violations, [])
     }
 
     @Test func entriesStayCachedUntilAllPeersHaveThem() {
@@ -235,7 +236,7 @@ import Testing
         member.drain()
         #expect(member.raft.appliedIndex == LogIndex(2) && member.raft.firstCachedIndex <= LogIndex(2))
         member.accept(2, from: 3)
-        #expect(member.raft.firstCachedIndex == LogIndex(3))
+        expectEqual(member.raft.firstCachedIndex, LogIndex(3))
     }
 
     @Test func entriesStayCachedUntilLocallyDurable() {
@@ -246,10 +247,10 @@ import Testing
         member.accept(2, from: 2)
         member.accept(2, from: 3)
         // The entry is committed by the followers and applied, but the leader couldn't yet read it from its own disk.
-        #expect(member.raft.appliedIndex == LogIndex(2))
-        #expect(member.raft.firstCachedIndex == LogIndex(2))
+        expectEqual(member.raft.appliedIndex, LogIndex(2))
+        expectEqual(member.raft.firstCachedIndex, LogIndex(2))
         member.sync()
-        #expect(member.raft.firstCachedIndex == LogIndex(3))
+        expectEqual(member.raft.firstCachedIndex, LogIndex(3))
     }
 
     @Test func aFailedLoadIsRetried() {
@@ -258,20 +259,20 @@ import Testing
         leader.sync()
         leader.accept(7, from: 2)
         leader.receive(rejected(6, hint: 1, term: 1), from: 3, term: 2)
-        #expect(leader.appends(to: 3).map(\.previousIndex) == [LogIndex(1)])
+        expectEqual(leader.appends(to: 3).map(\.previousIndex), [LogIndex(1)])
         leader.accept(1, from: 3)
         leader.pass(.milliseconds(2))
         #expect(leader.raft.firstCachedIndex > LogIndex(2))
         leader.accept(1, from: 3)
         let asked = leader.raft.progress.first { $0.peer == NodeID(3) }?.isLoading
-        #expect(asked == true)
+        expectEqual(asked, true)
         leader.raft.loadFailed(for: NodeID(3))
         leader.drain()
         #expect(leader.effects.loads.isEmpty)
         leader.pass(.milliseconds(300))
         leader.accept(1, from: 3)
         leader.pass(.milliseconds(2))
-        #expect(leader.raft.progress.first { $0.peer == NodeID(3) }?.isLoading == true)
+        expectEqual(leader.raft.progress.first { $0.peer == NodeID(3) }?.isLoading, true)
     }
 
     @Test func aPeerThatNeedsCompactedEntriesGetsAStateFile() {
@@ -290,12 +291,12 @@ import Testing
         member.becomeLeader()
         member.receive(rejected(11, hint: 4, term: 1), from: 2, term: 4)
         member.receive(rejected(10, hint: 4, term: 1), from: 2, term: 4)
-        #expect(member.bodies(to: 2) == [.installStateFile(index: LogIndex(10), term: Term(2))])
-        #expect(member.raft.peers.first?.state == .stateFile)
+        expectEqual(member.bodies(to: 2), [.installStateFile(index: LogIndex(10), term: Term(2))])
+        expectEqual(member.raft.peers.first?.state, .stateFile)
         _ = member.propose("x")
         member.drain()
         #expect(member.appends(to: 2).isEmpty)
         member.receive(.installStateFileResponse(index: LogIndex(10), succeeded: true), from: 2, term: 4)
-        #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(10)])
+        expectEqual(member.appends(to: 2).map(\.previousIndex), [LogIndex(10)])
     }
 }

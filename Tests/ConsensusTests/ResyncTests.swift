@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// A member that lost data, and its leader (docs/internals/standing.md).
 @Suite struct ResyncTests {
@@ -24,7 +25,7 @@ import Testing
             member.raft.receive(
                 Message(from: NodeID(peer), to: NodeID(1), term: Term(1), body: heartbeat), now: member.now, random: 0)
             member.setLink(to: peer, isConnected: true)
-            #expect(member.words(to: peer) == ["lost data", "heartbeat answer"])
+            expectEqual(member.words(to: peer), ["lost data", "heartbeat answer"])
         }
     }
 
@@ -37,10 +38,10 @@ import Testing
         #expect(member.raft.role == .follower && member.wait == .milliseconds(375) && !member.raft.awaitsAllMembers)
         for isOver in [false, true] {
             member.receive(.preVoteRequest(voteRequest(last: 9, term: 2)), from: 2, term: 3)
-            #expect(member.bodies(to: 2) == [.preVoteResponse(granted: isOver && !isKnown)])
+            expectEqual(member.bodies(to: 2), [.preVoteResponse(granted: isOver && !isKnown)])
             member.receive(.voteRequest(voteRequest(last: 9, term: 2)), from: 2)
             member.sync()
-            #expect(member.bodies(to: 2) == [.voteResponse(granted: isOver && !isKnown)])
+            expectEqual(member.bodies(to: 2), [.voteResponse(granted: isOver && !isKnown)])
             member.skip(Nanoseconds(1))
         }
         member.raft.withhold(votesUntil: .never, acknowledgementsUntil: .never)
@@ -53,7 +54,7 @@ import Testing
         if isDurable, let sequence = member.disk.sync() { member.raft.persisted(sequence, now: member.now) }
         member.raft.noteDataLoss(vote: nil, now: member.now)
         member.drain()
-        #expect(member.words(to: 2) == ["lost data"])
+        expectEqual(member.words(to: 2), ["lost data"])
         member.sync()
         #expect(!member.bodies(to: 2).contains(.voteResponse(granted: true)))
     }
@@ -67,7 +68,7 @@ import Testing
             var member: Solo = resyncing(vote: own.map { NodeID($0) })
             member.raft.noteDataLoss(vote: (NodeID(3), Term(term)), now: member.now)
             member.drain()
-            #expect(member.effects.persist?.hardState == expected)
+            expectEqual(member.effects.persist?.hardState, expected)
         }
         var leader: Solo = Solo.eagerLeader()
         leader.raft.noteDataLoss(vote: nil, now: leader.now)
@@ -83,7 +84,7 @@ import Testing
             member.sync()
             member.receive(.readmission(index: LogIndex(2)), from: 2)
             #expect(member.effects.isResyncComplete && member.words(to: 3) == ["is healthy again"])
-            #expect(member.raft.vote == (vote ?? NodeID(2)), "it can't vote for another candidate of this term")
+            expectEqual(member.raft.vote, vote ?? NodeID(2), "it can't vote for another candidate of this term")
             for _ in 0..<2 {
                 member.receive(.readmission(index: LogIndex(2)), from: 2)
                 #expect(!member.effects.isResyncComplete && member.effects.messages.isEmpty)
@@ -102,17 +103,17 @@ import Testing
     @Test(arguments: [[2, 3], [3, 2]] as [[UInt32]]) func aPeerIsReadmittedAfterANewEntryCommitsWithoutIt(order: [UInt32]) {
         var leader: Solo = Solo.eagerLeader()
         leader.receive(.resyncStatus(isResyncing: true), from: 3, term: 0)
-        #expect(leader.words(to: 3) == ["append after 1/1 [2/1:empty] commit 1"])
+        expectEqual(leader.words(to: 3), ["append after 1/1 [2/1:empty] commit 1"])
         #expect(leader.raft.peers.map(\.isResyncing) == [false, true] && leader.raft.peers[1].matchIndex == .zero)
         leader.sync()
         leader.accept(2, from: order[0])
         #expect(leader.raft.commitIndex == LogIndex(order[0] == 2 ? 2 : 1) && leader.words(to: 3).isEmpty)
         leader.accept(2, from: order[1])
-        #expect(leader.words(to: 3) == ["readmitted at 2"])
+        expectEqual(leader.words(to: 3), ["readmitted at 2"])
         leader.replicate()
         leader.accept(3, from: 3)
         #expect(leader.raft.commitIndex == LogIndex(2) && leader.words(to: 3).isEmpty)
-        #expect(leader.raft.transferLeadership(to: NodeID(3), now: leader.now) == .noCandidate)
+        expectEqual(leader.raft.transferLeadership(to: NodeID(3), now: leader.now), .noCandidate)
         leader.receive(.resyncStatus(isResyncing: false), from: 3)
         #expect(leader.raft.commitIndex == LogIndex(3) && leader.raft.lastIndex == LogIndex(3))
     }
@@ -126,7 +127,7 @@ import Testing
         for peer in [UInt32(3), 2] { leader.accept(2, from: peer) }
         #expect(!leader.words(to: 3).contains("readmitted at 2"))
         for peer in [UInt32(3), 2] { leader.accept(3, from: peer) }
-        #expect(leader.words(to: 3) == ["readmitted at 3"])
+        expectEqual(leader.words(to: 3), ["readmitted at 3"])
     }
 
     @Test func aNewLinkForgetsWhatAResyncingPeerAcknowledged() {
@@ -151,7 +152,7 @@ import Testing
         member.skip(.milliseconds(500))
         member.accept(2, from: 3)
         member.pass(Nanoseconds(0))
-        #expect(member.raft.role == .follower)
+        expectEqual(member.raft.role, .follower)
     }
 
     @Test func theHighestWithheldAcknowledgementIsSentAtTheDeadline() {
@@ -170,7 +171,7 @@ import Testing
         member.raft.termsToSkip = 10
         for term in [UInt64(12), 13] {
             member.receive(.timeoutNow, from: 2)
-            #expect(member.raft.term == Term(term))
+            expectEqual(member.raft.term, Term(term))
         }
     }
 
@@ -182,7 +183,7 @@ import Testing
         for (previous, entries, conflict) in rows {
             var member: Solo = Solo([1, 2, 2], term: 3, commit: 2)
             member.receiveAppend(from: 2, term: 3, previous: previous, entries: entries)
-            #expect(member.effects.conflictingCommit?.rawValue == conflict, "\(previous) \(entries)")
+            expectEqual(member.effects.conflictingCommit?.rawValue, conflict, "\(previous) \(entries)")
             if conflict != nil { #expect(member.effects.messages.isEmpty && member.terms == [1, 2, 2]) }
             for _ in 0..<2 { member.drain() }
             #expect(member.effects.conflictingCommit == nil)

@@ -12,6 +12,6 @@ import Testing
     @Test(arguments: folder.files) func aScenarioMatchesItsGoldenFile(file: String) throws {
         let scenario = Scenario()
         #expect(try Self.folder.play(file, scenario.carryOut) == nil)
-        #expect(scenario.violations == [], "\(file)")
+        expectEqual(scenario.violations, [], "\(file)")
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Elections where a write takes longer than the election timeout of 250 to 500 ms.
 @Suite struct SlowDiskTests {
@@ -20,9 +21,9 @@ import Testing
                     while !cluster.network.isEmpty { cluster.deliver(cluster.network.removeFirst()) }
                 }
             }
-            #expect(cluster.leader?.raft?.canServe == true, "seed \(seed)")
+            expectEqual(cluster.leader?.raft?.canServe, true, "seed \(seed)")
             #expect(cluster.raft(1).term <= Term(5), "seed \(seed)")
-            #expect(cluster.violations == [])
+            expectEqual(cluster.violations, [])
         }
     }
 
@@ -33,7 +34,7 @@ import Testing
         for peer in 2...voters { member.receive(.preVoteResponse(granted: true), from: peer, term: 1) }
         member.sync()
         member.pass(.milliseconds(600))
-        #expect(member.raft.role == .preCandidate)
+        expectEqual(member.raft.role, .preCandidate)
         return member
     }
 
@@ -41,7 +42,7 @@ import Testing
         var member = timedOutCandidate(voters: 5)
         member.receive(.preVoteResponse(granted: true), from: 4, term: 2)
         for _ in 0..<2 { member.receive(.voteResponse(granted: true), from: 2, term: 1) }
-        #expect(member.raft.role == .preCandidate)
+        expectEqual(member.raft.role, .preCandidate)
         member.receive(.voteResponse(granted: true), from: 3, term: 1)
         #expect(member.raft.role == .leader && member.raft.term == Term(1))
     }
@@ -52,18 +53,18 @@ import Testing
         member.sync()
         for _ in 0..<2 { member.pass(.milliseconds(600)) }
         member.receive(.voteResponse(granted: true), from: 3, term: 1)
-        #expect(member.raft.role == .preCandidate)
+        expectEqual(member.raft.role, .preCandidate)
     }
 
     @Test func preVoteIsRefusedWhileAVoteIsBeingPersisted() {
         var member = Solo()
         member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 2, term: 1)
         member.pass(.milliseconds(600))
-        #expect(member.raft.role == .follower)
+        expectEqual(member.raft.role, .follower)
         member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
-        #expect(member.bodies(to: 3) == [.preVoteResponse(granted: false)])
+        expectEqual(member.bodies(to: 3), [.preVoteResponse(granted: false)])
         member.sync()
         member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
-        #expect(member.bodies(to: 3) == [.preVoteResponse(granted: true)])
+        expectEqual(member.bodies(to: 3), [.preVoteResponse(granted: true)])
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 @Suite struct SmokeTests {
     @Test(arguments: [1, 3, 5]) func aClusterElectsCommitsAndReads(count: Int) {
@@ -21,10 +22,10 @@ import Testing
         }
         cluster.run(.milliseconds(100))
         for member in cluster.members {
-            #expect(member.applied.count == 101)
-            #expect(member.raft?.commitIndex == LogIndex(101))
+            expectEqual(member.applied.count, 101)
+            expectEqual(member.raft?.commitIndex, LogIndex(101))
         }
-        #expect(leader.readable.count == 15)
-        #expect(cluster.violations == [])
+        expectEqual(leader.readable.count, 15)
+        expectEqual(cluster.violations, [])
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// Thrifty replication: only the voters needed for a quorum get each append at once. The others get delayed batches.
 @Suite struct ThriftyReplicationTests {
@@ -31,14 +32,14 @@ import Testing
     @Test func aQuorumGetsEntriesAtOnceAndTheOtherVoterLater() {
         var member = serving()
         let messages = commitOne(&member)
-        #expect(messages.map(\.to) == [NodeID(2)])
-        #expect(member.raft.commitIndex == LogIndex(2))
-        #expect(member.raft.nextDeadline == member.now.instant + .microseconds(1500))
+        expectEqual(messages.map(\.to), [NodeID(2)])
+        expectEqual(member.raft.commitIndex, LogIndex(2))
+        expectEqual(member.raft.nextDeadline, member.now.instant + .microseconds(1500))
         member.pass(.microseconds(1499))
         #expect(member.effects.messages.isEmpty)
         member.pass(.microseconds(1))
-        #expect(member.appends(to: 3).map(\.entries.count) == [1])
-        #expect(member.appends(to: 3).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [1])
+        expectEqual(member.appends(to: 3).map(\.commitIndex), [LogIndex(2)])
         #expect(member.raft.nextDeadline > member.now.instant + .milliseconds(10))
     }
 
@@ -47,8 +48,8 @@ import Testing
         for _ in 0..<63 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
         _ = member.propose("x")
         member.drain()
-        #expect(member.appends(to: 2).map(\.entries.count) == [1])
-        #expect(member.appends(to: 3).map(\.entries.count) == [64])
+        expectEqual(member.appends(to: 2).map(\.entries.count), [1])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [64])
     }
 
     @Test(arguments: [(2, 2500), (23, 23_500), (24, 24_000)] as [(Int, UInt64)])
@@ -60,9 +61,9 @@ import Testing
             #expect(member.appends(to: 3).isEmpty)
             #expect(!commitOne(&member).contains { $0.to == NodeID(3) })
         }
-        #expect(member.raft.nextDeadline == due)
+        expectEqual(member.raft.nextDeadline, due)
         member.pass(due - member.now.instant)
-        #expect(member.appends(to: 3).map(\.entries.count) == [appends])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [appends])
     }
 
     /// The leader's disk is stuck, so a commit needs both followers.
@@ -79,23 +80,23 @@ import Testing
         }
         #expect(member.raft.commitIndex == LogIndex(1) && member.raft.nextDeadline == due)
         member.pass(due - member.now.instant)
-        #expect(member.appends(to: 3).map(\.entries.count) == [whileAppendsFlow ? 3 : 1])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [whileAppendsFlow ? 3 : 1])
     }
 
     @Test func nonThriftyReplicationSendsEachAppendToEveryVoter() {
         var member = serving { $0.thrifty = false }
         _ = member.propose("x")
         member.drain()
-        #expect(member.effects.messages.map(\.to) == [NodeID(2), NodeID(3)])
+        expectEqual(member.effects.messages.map(\.to), [NodeID(2), NodeID(3)])
     }
 
     @Test func withFiveVotersTwoFollowersGetEntriesAtOnce() {
         var member = serving(voters: 5)
         let messages = commitOne(&member, needed: [2, 3])
-        #expect(messages.map(\.to) == [NodeID(2), NodeID(3)])
-        #expect(member.raft.commitIndex == LogIndex(2))
+        expectEqual(messages.map(\.to), [NodeID(2), NodeID(3)])
+        expectEqual(member.raft.commitIndex, LogIndex(2))
         member.pass(.microseconds(1500))
-        #expect(member.effects.messages.map(\.to) == [NodeID(4), NodeID(5)])
+        expectEqual(member.effects.messages.map(\.to), [NodeID(4), NodeID(5)])
     }
 
     @Test func aSlowVoterIsReplacedByTheNext() {
@@ -108,15 +109,15 @@ import Testing
         member.now.instant = member.now.instant + .milliseconds(21)
         _ = member.propose("y")
         member.drain()
-        #expect(member.appends(to: 3).map(\.entries.count) == [2])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [2])
         member.sync()
         member.accept(3, from: 3)
-        #expect(member.raft.commitIndex == LogIndex(3))
+        expectEqual(member.raft.commitIndex, LogIndex(3))
         // When member 2 responds again, it has the lowest priority.
         member.accept(2, from: 2)
         _ = member.propose("z")
         member.drain()
-        #expect(member.appends(to: 3).count == 1)
+        expectEqual(member.appends(to: 3).count, 1)
         #expect(member.appends(to: 2).isEmpty)
     }
 
@@ -126,7 +127,7 @@ import Testing
         member.drain()
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
         member.drain()
-        #expect(member.appends(to: 3).map(\.entries.count) == [1])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [1])
     }
 
     @Test func anUnresponsiveVoterIsReplaced() {
@@ -137,7 +138,7 @@ import Testing
         }
         _ = member.propose("x")
         member.drain()
-        #expect(member.appends(to: 3).map(\.entries.count) == [1])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [1])
         #expect(member.appends(to: 2).isEmpty)
     }
 
@@ -150,7 +151,7 @@ import Testing
         member.drain()
         _ = member.propose("x")
         member.drain()
-        #expect(member.appends(to: 5).count == 1)
+        expectEqual(member.appends(to: 5).count, 1)
     }
 
     @Test func jointConsensusSendsToEveryVoter() {
@@ -160,7 +161,7 @@ import Testing
         member.becomeServingLeader()
         _ = member.propose("x")
         member.drain()
-        #expect(member.effects.messages.map(\.to) == [NodeID(2), NodeID(3), NodeID(4)])
+        expectEqual(member.effects.messages.map(\.to), [NodeID(2), NodeID(3), NodeID(4)])
     }
 
     @Test func announcingACommitFlushesTheDelayedBatch() {
@@ -168,8 +169,8 @@ import Testing
         _ = commitOne(&member)
         member.raft.announceCommit(to: NodeID(3))
         member.drain()
-        #expect(member.appends(to: 3).map(\.entries.count) == [1])
-        #expect(member.appends(to: 3).map(\.commitIndex) == [LogIndex(2)])
+        expectEqual(member.appends(to: 3).map(\.entries.count), [1])
+        expectEqual(member.appends(to: 3).map(\.commitIndex), [LogIndex(2)])
     }
 
     @Test func anIdleGroupSendsHeartbeatsOnly() {
@@ -188,7 +189,7 @@ import Testing
             }
         }
         cluster.run(.milliseconds(1000))
-        #expect(heartbeats == 40)
-        #expect(others == 0)
+        expectEqual(heartbeats, 40)
+        expectEqual(others, 0)
     }
 }

@@ -2,15 +2,16 @@ import Base
 import Testing
 
 @testable import Consensus
+@testable import TestSupport
 
 /// When each timer fires, to the nanosecond.
 @Suite struct TimerTests {
     @Test func optionsHaveTheirDocumentedDefaults() {
         let options: RaftOptions = RaftOptions(id: NodeID(1))
-        #expect([options.appendBytesMax, options.probeBytesMax, options.readsMax] == [1_048_576, 65_536, 65_536])
-        #expect(
-            [options.cacheBytesMax, options.spareCacheBytesMax, options.uncommittedBytesMax] == [64 << 20, 2 << 20, 64 << 20])
-        #expect([options.thriftyDelay, options.readRoundTimeout] == [.microseconds(1500), .milliseconds(4)])
+        expectEqual([options.appendBytesMax, options.probeBytesMax, options.readsMax], [1_048_576, 65_536, 65_536])
+        expectEqual(
+            [options.cacheBytesMax, options.spareCacheBytesMax, options.uncommittedBytesMax], [64 << 20, 2 << 20, 64 << 20])
+        expectEqual([options.thriftyDelay, options.readRoundTimeout], [.microseconds(1500), .milliseconds(4)])
     }
 
     @Test func theElectionTimeoutCoversItsRange() {
@@ -19,10 +20,10 @@ import Testing
             let heartbeat: Message.Body = .heartbeat(.init(commitIndex: .zero, readRound: 0))
             member.raft.receive(
                 Message(from: NodeID(2), to: NodeID(1), term: Term(1), body: heartbeat), now: member.now, random: random)
-            #expect(member.wait == delay)
+            expectEqual(member.wait, delay)
             member.pass(delay.justBefore)
             member.sync()
-            #expect(member.raft.role == .follower)
+            expectEqual(member.raft.role, .follower)
             member.pass(Nanoseconds(1))
             #expect(member.raft.role == .preCandidate && member.effects.statusChanged)
         }
@@ -33,9 +34,9 @@ import Testing
         member.receiveHeartbeat(from: 2, term: 1)
         member.setLink(to: 2, isConnected: false)
         for microseconds in [UInt64(17_500), 87_500, 375_000, 375_000] {
-            #expect(member.wait == .microseconds(microseconds))
+            expectEqual(member.wait, .microseconds(microseconds))
             member.pass(member.wait)
-            #expect(member.words(to: 3) == ["pre-vote? last 0/0"])
+            expectEqual(member.words(to: 3), ["pre-vote? last 0/0"])
         }
     }
 
@@ -46,12 +47,12 @@ import Testing
         for (elapsed, lost, restored) in [(UInt64(100), UInt64(17_500), UInt64(275)), (265, 10_000, 10)] {
             member.skip(.milliseconds(elapsed))
             member.setLink(to: 2, isConnected: false)
-            #expect(member.wait == .microseconds(lost))
+            expectEqual(member.wait, .microseconds(lost))
             member.setLink(to: 2, isConnected: true)
-            #expect(member.wait == .milliseconds(restored))
+            expectEqual(member.wait, .milliseconds(restored))
         }
         member.pass(member.wait)
-        #expect(member.wait == .milliseconds(375))
+        expectEqual(member.wait, .milliseconds(375))
     }
 
     @Test func aVoteOrANewLeaderEndsTheShortDelays() {
@@ -62,7 +63,7 @@ import Testing
             member.receiveHeartbeat(from: 2, term: 1)
             member.setLink(to: 2, isConnected: false)
             member.receive(body, from: 3, term: 2)
-            #expect(member.wait == .milliseconds(375))
+            expectEqual(member.wait, .milliseconds(375))
         }
     }
 
@@ -77,7 +78,7 @@ import Testing
         if hasLeader { member.receiveHeartbeat(from: 2, term: 1) }
         member.skip(.milliseconds(writeTime))
         member.sync()
-        #expect(member.wait == .milliseconds(wait))
+        expectEqual(member.wait, .milliseconds(wait))
     }
 
     @Test func aLeaderIsTrustedForTheMinimumTimeout() {
@@ -91,8 +92,8 @@ import Testing
             member.receiveHeartbeat(from: 2, term: 1)
             member.skip(silence)
             member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
-            #expect(member.bodies(to: 3) == [.preVoteResponse(granted: isGranted)])
-            #expect(member.wait == wait, "the requester gets a head start")
+            expectEqual(member.bodies(to: 3), [.preVoteResponse(granted: isGranted)])
+            expectEqual(member.wait, wait, "the requester gets a head start")
         }
     }
 
@@ -103,7 +104,7 @@ import Testing
             if isPeerBusy { member.raft.noteBusy(NodeID(2), now: member.now) } else { member.accept(1, from: 2) }
             member.pass(silence)
             #expect(member.raft.role == role && member.wait == .milliseconds(role == .leader ? 50 : 375))
-            #expect(member.raft.peers.map(\.recentActive) == (role == .leader ? [!isPeerBusy, false] : []))
+            expectEqual(member.raft.peers.map(\.recentActive), role == .leader ? [!isPeerBusy, false] : [])
             #expect(member.effects.messages.isEmpty == (role == .follower) && member.raft.canServe == (role == .leader))
         }
     }
@@ -111,11 +112,11 @@ import Testing
     @Test func aPeerThatWasSentSomethingRecentlyGetsNoHeartbeat() {
         for (elapsed, count) in [(Nanoseconds.milliseconds(25), 1), (Nanoseconds.milliseconds(25).justAfter, 0)] {
             var member: Solo = Solo.eagerLeader()
-            #expect(member.wait == .milliseconds(50))
+            expectEqual(member.wait, .milliseconds(50))
             member.pass(elapsed)
             member.replicate()
             member.pass(member.wait)
-            #expect(member.heartbeats(to: 2).count == count)
+            expectEqual(member.heartbeats(to: 2).count, count)
         }
     }
 
@@ -128,9 +129,9 @@ import Testing
             member.accept(2, from: 2)
             if state == .stateFile { member.raft.compact(through: LogIndex(2)) }
             if state != .replicate { member.setLink(to: 3, isConnected: true) }
-            #expect(member.raft.peers[1].state == state)
+            expectEqual(member.raft.peers[1].state, state)
             member.pass(isDue ? .milliseconds(250) : Nanoseconds.milliseconds(250).justBefore)
-            #expect(member.words(to: 3) == [isDue ? repeated : "heartbeat commit \(state == .replicate ? 1 : 0)"])
+            expectEqual(member.words(to: 3), [isDue ? repeated : "heartbeat commit \(state == .replicate ? 1 : 0)"])
         }
     }
 
@@ -155,7 +156,7 @@ import Testing
         member.pass(.milliseconds(50))
         member.replicate()
         member.pass(member.wait)
-        #expect(member.wait == Nanoseconds.milliseconds(30).justBefore, "an overdue peer causes no further wake-up")
+        expectEqual(member.wait, Nanoseconds.milliseconds(30).justBefore, "an overdue peer causes no further wake-up")
     }
 
     @Test func aPreferredVoterIsReplacedAfterThreeSilentHeartbeats() {
@@ -168,7 +169,7 @@ import Testing
             member.drain()
             #expect(member.effects.messages.map(\.to) == [NodeID(receiver)] && member.raft.isWindowFull == true)
             member.accept(2, from: receiver)
-            #expect(member.raft.isWindowFull == false)
+            expectEqual(member.raft.isWindowFull, false)
         }
         var alone: Solo = Solo(voters: 1)
         alone.pass(alone.wait)
@@ -179,14 +180,14 @@ import Testing
     @Test func aTransferEndsAtItsDeadline() {
         var member: Solo = Solo.eagerLeader()
         member.skip(.milliseconds(10))
-        #expect(member.raft.transferLeadership(to: nil, now: member.now) == .started(NodeID(2)))
+        expectEqual(member.raft.transferLeadership(to: nil, now: member.now), .started(NodeID(2)))
         member.skip(Nanoseconds.milliseconds(500).justBefore)
         member.accept(1, from: 2)
-        #expect(member.words(to: 2) == ["campaign now"])
+        expectEqual(member.words(to: 2), ["campaign now"])
         member.pass(Nanoseconds(0))
         #expect(member.propose("a") == .transferring && member.wait == Nanoseconds(1))
         member.pass(member.wait)
-        #expect(member.propose("a") == .appended(index: LogIndex(2), term: Term(1)))
+        expectEqual(member.propose("a"), .appended(index: LogIndex(2), term: Term(1)))
     }
 
     /// A round that took longer than an election timeout does not count (thesis, section 4.2.1).
@@ -201,7 +202,7 @@ import Testing
             member.pass(Nanoseconds(0))
             #expect(member.raft.configuration.voters.count == voters && member.raft.isChanging == (voters == 3))
             member.pass(.milliseconds(50))
-            #expect(member.raft.configuration.voters.count == 3)
+            expectEqual(member.raft.configuration.voters.count, 3)
         }
     }
 }

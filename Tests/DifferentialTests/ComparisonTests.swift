@@ -2,6 +2,8 @@ import Base
 import Differential
 import Testing
 
+@testable import TestSupport
+
 /// A stub server that returns prepared replies in order.
 private final class Script: Subject {
     private let replies: [String: [String]]
@@ -120,7 +122,7 @@ private final class Script: Subject {
         let recorder = Recorder()
         let run = PairRun(coracle: recorder, peer: Script(["spop t1": ["$1|b"]]))
         #expect(try run.run(CommandSequence([Step("spop t1")])).mismatch == nil)
-        #expect(recorder.lines == ["smembers t1", "spop t1", "sadd t1 a", "srem t1 b"])
+        expectEqual(recorder.lines, ["smembers t1", "spop t1", "sadd t1 a", "srem t1 b"])
     }
 
     @Test func completeScansAreCompared() throws {

@@ -1,6 +1,8 @@
 import Differential
 import Testing
 
+@testable import TestSupport
+
 @Suite struct MultiConnectionTests {
     /// A stub server with BLPOP and RPUSH of single elements on one list. With `servesLast` it serves the newest blocked client
     /// first.
@@ -56,7 +58,7 @@ import Testing
 
     @Test func sequenceIsDeterminedBySeedAndNumber() {
         let one = MultiClientSequence(seed: 1, number: 5, length: 300)
-        #expect(one == MultiClientSequence(seed: 1, number: 5, length: 300))
+        expectEqual(one, MultiClientSequence(seed: 1, number: 5, length: 300))
         #expect(one != MultiClientSequence(seed: 1, number: 6, length: 300))
         let all = (0..<20).flatMap {
             MultiClientSequence(seed: 1, number: $0, length: 300).steps.map { String(decoding: $0.words[0], as: UTF8.self) }

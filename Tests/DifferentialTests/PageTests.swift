@@ -4,6 +4,8 @@ import Differential
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 @Suite struct PageTests {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent()
@@ -25,7 +27,7 @@ import Testing
             #expect(isCurrent, "\(made.path) is out of date: run CORACLE_REWRITE=1 swift test --filter PageTests")
         }
         let files = try FileManager.default.contentsOfDirectory(atPath: reference.appending(path: "commands").path)
-        #expect(files.sorted() == pages.dropFirst().map { String($0.path.dropFirst("commands/".count)) }.sorted())
+        expectEqual(files.sorted(), pages.dropFirst().map { String($0.path.dropFirst("commands/".count)) }.sorted())
     }
 
     @Test func everyCommandIsOnAPageWithAnExample() {
@@ -33,7 +35,7 @@ import Testing
         for command in CommandTable.standard.indexed {
             let name = CommandPages.name(of: command)
             let places = pages.filter { $0.text.contains("| `\(name)`") }
-            #expect(places.count == 1, "\(name)")
+            expectEqual(places.count, 1, "\(name)")
         }
         for page in pages {
             let hasExample = page.text.contains("\n> ")
@@ -46,7 +48,7 @@ import Testing
             #expect(UnsupportedNames.contains(Array(name.utf8)), "ACL rules may name \(name)")
             let words = name.split(separator: "|").map { Array($0.utf8) }
             guard let command = words[0].withView({ CommandTable.standard.find($0) }) else { continue }
-            #expect(words.count == 2, "\(name) is implemented: remove it from the list")
+            expectEqual(words.count, 2, "\(name) is implemented: remove it from the list")
             #expect(!command.subcommands.contains { $0.fullName == name }, "\(name) is implemented: remove it from the list")
         }
     }
@@ -69,7 +71,7 @@ import Testing
             let commands = difference.commands.map { $0.split(separator: "|").joined(separator: " ").uppercased() }
             applied[difference.name] = commands.isEmpty ? ["any"] : commands.sorted()
         }
-        for (name, commands) in applied { #expect(written[name] == commands, "\(name) in docs/reference/differences.md") }
+        for (name, commands) in applied { expectEqual(written[name], commands, "\(name) in docs/reference/differences.md") }
         for name in written.keys { #expect(applied[name] != nil, "\(name) has a rule") }
     }
 }

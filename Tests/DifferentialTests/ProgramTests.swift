@@ -14,7 +14,7 @@ import Testing
             arguments,
             environment: ["TZ": "Pacific/Chatham", "LC_ALL": Program.foreignLocale, "MALLOC_PERTURB_": "165"])
         #expect(one.code == 0 && two.code == 0)
-        #expect(one.output == two.output)
+        expectEqual(one.output, two.output)
         let lines = one.output.split(separator: "\n")
         #expect(lines.count == 25 && Set(lines).count == 25, "each sequence has its own, distinct digest")
         #expect(try Program(["--mode", "digest", "--sequences", "25", "--seed", "78"], environment: [:]).output != one.output)
@@ -31,14 +31,14 @@ import Testing
     @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
     func repliesMatchARealRedis() throws {
         let run = try Program(["--sequences", "20", "--seed", "5", "--json"])
-        #expect(run.code == 0, "\(run.output)\(run.error)")
+        expectEqual(run.code, 0, "\(run.output)\(run.error)")
         #expect(run.output.contains("\"failures\":[]") && run.output.contains("\"sequences\":20,"))
     }
 
     @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
     func injectedBugIsDetectedAgainstARealRedis() throws {
         let run = try Program(["--sequences", "10", "--self-test"])
-        #expect(run.code == 0, "\(run.output)\(run.error)")
+        expectEqual(run.code, 0, "\(run.output)\(run.error)")
         #expect(
             run.output.contains("commands reproduce it:")
                 && run.output.contains("to reproduce: kvdiff --mode direct --seed 1 --first "))
@@ -47,13 +47,13 @@ import Testing
     @Test(.long, .enabled(if: Program.hasRedis, "redis-server is not installed"))
     func multiConnectionRepliesMatchARealRedis() throws {
         let run = try Program(["--multi-client", "--sequences", "5", "--length", "100"])
-        #expect(run.code == 0, "\(run.output)\(run.error)")
-        #expect(try Program(["--crowd", "--sequences", "5", "--length", "100", "--plant"]).code == 0)
+        expectEqual(run.code, 0, "\(run.output)\(run.error)")
+        try expectEqual(Program(["--crowd", "--sequences", "5", "--length", "100", "--plant"]).code, 0)
     }
 
     @Test func usageAndConnectionErrorsHaveDistinctExitCodes() throws {
-        #expect(try Program(["--family", "nosuch"]).code == 64)
-        #expect(try Program(["--peer", "127.0.0.1:1"]).code == 69)
+        try expectEqual(Program(["--family", "nosuch"]).code, 64)
+        try expectEqual(Program(["--peer", "127.0.0.1:1"]).code, 69)
     }
 }
 

@@ -33,8 +33,8 @@ import Testing
             var shrinker = Shrinker { (try? run.run($0))?.mismatch }
             let (short, last) = shrinker.shrink(sequence, mismatch)
             #expect(short.steps.count <= 4 + 1, "sequence \(number): \(short.steps.map(\.line))")
-            #expect(last.name == mismatch.name)
-            #expect(try run.run(short).mismatch == last)
+            expectEqual(last.name, mismatch.name)
+            try expectEqual(run.run(short).mismatch, last)
             let report = MismatchReport(title: "it", original: sequence, shortest: short, mismatch: last).lines
             #expect(report.contains("  Coracle replies:") && report.contains("    " + short.steps[0].line))
         }
@@ -69,7 +69,7 @@ import Testing
             let sequence = CommandSequence(SequenceOptions(), number: number)
             try subject.begin(sequence)
             let replies = try subject.run(sequence.steps)
-            #expect(replies.last == "+OK\r\n".word, "sequence \(number)")
+            expectEqual(replies.last, "+OK\r\n".word, "sequence \(number)")
             forms.add(subject.forms)
         }
         #expect(forms.missing.count < 3, "\(forms.summary)")
@@ -85,7 +85,7 @@ import Testing
                 _ = try subject.run(sequence.steps)
                 subject.checkInvariants()
             }
-            #expect(one.digest == two.digest)
+            expectEqual(one.digest, two.digest)
         }
     }
 }

@@ -28,7 +28,7 @@ import Testing
         var options = SequenceOptions()
         #expect(names(options).isDisjoint(with: newer))
         options.newerPeer = peer
-        #expect(names(options).intersection(newer) == (peer == .valkey ? ["delifeq"] : newer.subtracting(["delifeq"])))
+        expectEqual(names(options).intersection(newer), peer == .valkey ? ["delifeq"] : newer.subtracting(["delifeq"]))
     }
 
     /// Shows that the coverage check detects a missing shape.
@@ -36,15 +36,15 @@ import Testing
         let planted = CommandDefinition(
             "planted", arity: 1, [.readonly], group: .generic, since: "1", complexity: "", summary: "",
             body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
-        #expect(ShapeTable.uncovered(CommandTable(families: [[planted]])) == ["planted"])
+        expectEqual(ShapeTable.uncovered(CommandTable(families: [[planted]])), ["planted"])
     }
 
     @Test func sequenceIsDeterminedBySeedAndNumber() {
         var options = SequenceOptions()
-        #expect(CommandSequence(options, number: 5) == CommandSequence(options, number: 5))
+        expectEqual(CommandSequence(options, number: 5), CommandSequence(options, number: 5))
         #expect(CommandSequence(options, number: 5).steps != CommandSequence(options, number: 6).steps)
-        #expect(CommandSequence(options, number: 5).steps.count == 201)
-        #expect(CommandSequence(options, number: 5).steps.last?.isReload == true)
+        expectEqual(CommandSequence(options, number: 5).steps.count, 201)
+        expectEqual(CommandSequence(options, number: 5).steps.last?.isReload, true)
         let before = CommandSequence(options, number: 5).steps
         options.seed = 2
         #expect(CommandSequence(options, number: 5).steps != before)
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test func linesAreWrittenForRedisCLI() {
-        #expect(Step(["set".word, [], [0, 0x22, 0x41, 0xFF], "a b".word, "x".word]).line == #"set "" "\x00\"A\xff" "a b" x"#)
+        expectEqual(Step(["set".word, [], [0, 0x22, 0x41, 0xFF], "a b".word, "x".word]).line, #"set "" "\x00\"A\xff" "a b" x"#)
     }
 }
 

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 /// A participant's deadlines and size limits, exactly at their bounds.
 @Suite struct LimitTests {
@@ -72,26 +73,27 @@ import Testing
 
     @Test func optionsHaveTheirDocumentedDefaults() {
         let options: SnapshotOptions = Member().participant.options
-        #expect([options.recordingsMax, options.openMax, options.endedMax] == [8, 64, 64])
-        #expect([options.channelBytesMax, options.recordedBytesMax] == [67_108_864, 268_435_456])
+        expectEqual([options.recordingsMax, options.openMax, options.endedMax], [8, 64, 64])
+        expectEqual([options.channelBytesMax, options.recordedBytesMax], [67_108_864, 268_435_456])
     }
 
     /// Replies are held for 200 ms, markers awaited for three quarters of the time limit, and reports for all of its 10 s.
     @Test func aSilentPeerRunsIntoEachDeadline() throws {
         var member: Member = Member()
         let (start, id) = (member.now, try member.begin())
-        #expect(
-            member.wait() == [
+        expectEqual(
+            member.wait(),
+            [
                 .log("snapshot \(id) is not strict: the time limit for holding back replies was reached"), .releaseReplies,
             ])
-        #expect(member.now - start == .milliseconds(200))
-        #expect(member.nextPart()?.endedAfter == [.milliseconds(7500)])
+        expectEqual(member.now - start, .milliseconds(200))
+        expectEqual(member.nextPart()?.endedAfter, [.milliseconds(7500)])
         member.participant.partStored(id, now: member.now)
         #expect(member.wait().last == .ended(id, .partial) && member.now - start == .milliseconds(10_000))
-        #expect(member.participant.nextDeadline == .never)
+        expectEqual(member.participant.nextDeadline, .never)
         let late = SnapshotReport(
             id: id, nodeIncarnation: NodeIncarnation(NodeID(2), Incarnation(1)), body: .missing(.recordFailed))
-        #expect(messages(member.receive(.report(late))) == [.end(id, .partial)])
+        expectEqual(messages(member.receive(.report(late))), [.end(id, .partial)])
     }
 
     @Test func requestsAreAcceptedUpToTheirLimits() {
@@ -103,26 +105,26 @@ import Testing
             ]
             for edit in edits {
                 var member: Member = Member()
-                #expect(((try? member.begin(edit)) != nil) == (extra == 0))
+                expectEqual((try? member.begin(edit)) != nil, extra == 0)
             }
             var high: Member = Member { $0.node = NodeID(4095 + extra) }
-            #expect(((try? high.begin()) != nil) == (extra == 0))
+            expectEqual((try? high.begin()) != nil, extra == 0)
         }
         var member: Member = Member()
         member.receive(.floor(SnapshotID(.max)))
         #expect(throws: SnapshotRefusal.idsExhausted) { try member.begin() }
         member.receive(.incarnations((3...1026).map { NodeIncarnation(NodeID($0), Incarnation(5)) }))
-        #expect([1024, 1025].map { member.participant.newestIncarnation(of: NodeID($0)) } == [Incarnation(5), Incarnation(0)])
+        expectEqual([1024, 1025].map { member.participant.newestIncarnation(of: NodeID($0)) }, [Incarnation(5), Incarnation(0)])
     }
 
     @Test func aNodeAtItsLimitsDeclinesOrEndsFurtherSnapshots() {
         var member: Member = Member { ($0.recordingsMax, $0.openMax, $0.endedMax) = (1, 3, 2) }
         #expect(!member.receive(marker(1, isParticipant: false)).contains(.record(SnapshotID(1))))
-        #expect(member.receive(marker(2)).first == .record(SnapshotID(2)))
+        expectEqual(member.receive(marker(2)).first, .record(SnapshotID(2)))
         let declined = SnapshotReport(
             id: SnapshotID(3), nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(1)), body: .missing(.tooManyRecordings))
-        #expect(messages(member.receive(marker(3))) == [marker(3), .report(declined)])
-        #expect(messages(member.receive(marker(4))) == [.marker(.ended(SnapshotID(4)), previous: SnapshotID(3))])
+        expectEqual(messages(member.receive(marker(3))), [marker(3), .report(declined)])
+        expectEqual(messages(member.receive(marker(4))), [.marker(.ended(SnapshotID(4)), previous: SnapshotID(3))])
         member.participant.recordFailed(SnapshotID(2), now: member.now)
         #expect(throws: SnapshotRefusal.tooManyOpen(limit: 3)) { try member.begin() }
         _ = member.participant.takeEffects()
@@ -134,7 +136,7 @@ import Testing
         #expect(member.receive(.end(SnapshotID(4), .complete)).isEmpty, "a forgotten snapshot stays ended")
         member.participant.channelClosed(NodeID(2), now: member.now)
         member.participant.channelOpened(NodeID(2), incarnation: Incarnation(1), now: member.now)
-        #expect(messages(member.participant.takeEffects()).dropFirst() == [.report(declined)], "the report may have been lost")
+        expectEqual(messages(member.participant.takeEffects()).dropFirst(), [.report(declined)], "the report may have been lost")
     }
 
     /// A frame is recorded with a length of four bytes.
@@ -150,14 +152,14 @@ import Testing
         for frame in [ByteView("12345"), ByteView("67890")] {
             _ = member.participant.frameArrived(from: NodeID(2), colour: .none, bytes: frame)
         }
-        #expect(member.participant.takeEffects().count == (bytes == 18 ? 0 : 1), "a dropped recording is logged")
+        expectEqual(member.participant.takeEffects().count, bytes == 18 ? 0 : 1, "a dropped recording is logged")
         let next: SnapshotPart? = member.nextPart()
         let part: SnapshotPart = try #require(next)
         let channel: IncomingChannel = part.summary.incoming[0]
         #expect(channel.inFlight == 2 && channel.inFlightBytes == 10 && channel.isTruncated == (bytes == 17))
-        #expect(SnapshotPart.frames(of: part.contents[0]) == (bytes == 18 ? ["12345", "67890"].map { Array($0.utf8) } : []))
-        #expect(channel.checksum == part.contents[0].withView { CRC32C.checksum($0) })
-        #expect(member.participant.recordedBytes == (limit == "total" ? 18 : 0))
+        expectEqual(SnapshotPart.frames(of: part.contents[0]), bytes == 18 ? ["12345", "67890"].map { Array($0.utf8) } : [])
+        expectEqual(channel.checksum, part.contents[0].withView { CRC32C.checksum($0) })
+        expectEqual(member.participant.recordedBytes, limit == "total" ? 18 : 0)
     }
 
     @Test func aPartListsTheLastFourClosedChannels() throws {
@@ -194,6 +196,6 @@ import Testing
         let reasons: [[MissingReason]] = member.participant.takeEffects().compactMap {
             if case .finished(let manifest) = $0 { manifest.missing.map(\.reason) } else { nil }
         }
-        #expect(reasons == [[.recordFailed, .tooManyRecordings, .neverSeen]])
+        expectEqual(reasons, [[.recordFailed, .tooManyRecordings, .neverSeen]])
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 /// How the initiator judges a cut from the reported counts, and the stored form of its verdict.
 @Suite struct ManifestTests {
@@ -100,8 +101,8 @@ import Testing
                 words += (channel.isExact ? [] : ["inexact"]) + ["lost \(channel.lost.map { "\($0)" } ?? "unknown")"]
             }
             words += manifest.contradictions.map { String($0.dropFirst("channel 2 -> 1, number ".count)) }
-            #expect(words.joined(separator: ", ") == verdict)
-            #expect(decode(encoded(manifest)) == manifest)
+            expectEqual(words.joined(separator: ", "), verdict)
+            expectEqual(decode(encoded(manifest)), manifest)
         }
     }
 
@@ -114,8 +115,8 @@ import Testing
             #expect(decode(Array(bytes[..<index])) == nil)
             var changed: [UInt8] = bytes
             changed[index] ^= 2
-            #expect(decode(changed).map(encoded) ?? changed == changed, "byte \(index)")
-            #expect((changed.withView { SnapshotManifest.unknownVersion(of: $0) } != nil) == (4..<8).contains(index))
+            expectEqual(decode(changed).map(encoded) ?? changed, changed, "byte \(index)")
+            expectEqual(changed.withView { SnapshotManifest.unknownVersion(of: $0) } != nil, (4..<8).contains(index))
         }
     }
 
@@ -164,7 +165,7 @@ import Testing
                 report { $0.sources = [IncomingSource](repeating: $0.sources[0], count: count) },
                 report { $0.outgoing = [OutgoingChannel](repeating: $0.outgoing[0], count: 4096 + extra) },
             ]
-            #expect(messages.map(isValid) == messages.map { _ in extra == 0 })
+            expectEqual(messages.map(isValid), messages.map { _ in extra == 0 })
         }
     }
 
@@ -176,8 +177,9 @@ import Testing
         }
         let last: Int64 = 1 << 42 - 1
         #expect(make(5)?.rawValue == 5 << 22 | 4095 << 10 | 1022 && make(6)?.initiator == NodeID(4095))
-        #expect(
-            [make(0), make(last), make(last + 1), make(3, above: SnapshotID(7 << 22))].map { $0?.milliseconds } == [
+        expectEqual(
+            [make(0), make(last), make(last + 1), make(3, above: SnapshotID(7 << 22))].map { $0?.milliseconds },
+            [
                 1, UInt64(last), nil, 8,
             ])
     }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 @Suite struct MessageTests {
     static let marker = SnapshotMarker(
@@ -38,7 +39,7 @@ import Testing
     private func decode(_ bytes: [UInt8]) -> SnapshotMessage? { bytes.withView { SnapshotMessage.decode($0) } }
 
     @Test(arguments: messages) func messagesRoundTrip(message: SnapshotMessage) {
-        #expect(decode(message.encoded()) == message)
+        expectEqual(decode(message.encoded()), message)
     }
 
     @Test(arguments: messages) func truncatedOrOverlongMessageIsRejected(message: SnapshotMessage) {
@@ -54,7 +55,7 @@ import Testing
             for bit in 0..<8 {
                 var damaged = bytes
                 damaged[place] ^= 1 << UInt8(bit)
-                if let decoded = decode(damaged) { #expect(decoded.encoded() == damaged) }
+                if let decoded = decode(damaged) { expectEqual(decoded.encoded(), damaged) }
             }
         }
     }
@@ -72,7 +73,7 @@ import Testing
             for _ in 0..<generator.index(below: 60) {
                 bytes.append(UInt8(generator.chance(1, in: 2) ? 0 : generator.next(below: 256)))
             }
-            if let decoded = decode(bytes) { #expect(decoded.encoded() == bytes) }
+            if let decoded = decode(bytes) { expectEqual(decoded.encoded(), bytes) }
         }
     }
 }

@@ -25,7 +25,7 @@ import Testing
         for seed in seeds {
             let run = CutRun(seed: seed, plan: .init(nodes: nodes, losesMarkers: losesMarkers, crashes: crashes))
             let violations = run.run()
-            #expect(violations == [], "seed \(seed), \(nodes) nodes")
+            expectEqual(violations, [], "seed \(seed), \(nodes) nodes")
             if !violations.isEmpty { return }
             for manifest in run.cluster.manifests {
                 outcomes[manifest.outcome, default: 0] += 1
@@ -46,8 +46,8 @@ import Testing
         for seed in 1...UInt64(5) {
             let one = CutRun(seed: seed, plan: .init())
             let other = CutRun(seed: seed, plan: .init())
-            #expect(one.run() == other.run())
-            #expect(one.cluster.manifests == other.cluster.manifests)
+            expectEqual(one.run(), other.run())
+            expectEqual(one.cluster.manifests, other.cluster.manifests)
         }
     }
 }

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 /// The stored format of a part, in the current and the previous version.
 @Suite struct PartFormatTests {
@@ -32,12 +33,12 @@ import Testing
 
     private func decode(_ bytes: [UInt8]) -> SnapshotPart? { bytes.withView { SnapshotPart(decoding: $0) } }
 
-    @Test func partRoundTripsWithItsTimestamps() { #expect(decode(bytes(part())) == part()) }
+    @Test func partRoundTripsWithItsTimestamps() { expectEqual(decode(bytes(part())), part()) }
 
     @Test func version1HasNoTimestamps() {
         var old = part()
         old.endedAfter = nil
-        #expect(decode(bytes(part(), version: 1)) == old)
+        expectEqual(decode(bytes(part(), version: 1)), old)
     }
 
     @Test func unknownVersionsAndTruncatedPartsAreRejected() {

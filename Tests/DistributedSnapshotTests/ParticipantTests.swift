@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import DistributedSnapshot
+@testable import TestSupport
 
 @Suite struct ParticipantTests {
     private func wall(_ milliseconds: Int64) -> WallTime { WallTime(microseconds: milliseconds * 1000) }
@@ -27,7 +28,7 @@ import Testing
                 }
             }
         }
-        #expect(ids.count == 400)
+        expectEqual(ids.count, 400)
     }
 
     @Test func exhaustedIDsAreRefused() {
@@ -58,12 +59,12 @@ import Testing
 
     @Test func invalidRequestIsRejected() {
         var one = participant()
-        #expect(refusal(&one) { $0.participants = [] } == .noParticipants)
-        #expect(refusal(&one) { $0.timeLimit = Nanoseconds(0) } == .timeLimitOutOfRange)
-        #expect(refusal(&one) { $0.timeLimit = Nanoseconds(.max) } == .timeLimitOutOfRange)
-        #expect(refusal(&one) { $0.participants = (1...65).map { NodeID($0) } } == .tooManyParticipants(limit: 64))
+        expectEqual(refusal(&one) { $0.participants = [] }, .noParticipants)
+        expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(0) }, .timeLimitOutOfRange)
+        expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(.max) }, .timeLimitOutOfRange)
+        expectEqual(refusal(&one) { $0.participants = (1...65).map { NodeID($0) } }, .tooManyParticipants(limit: 64))
         var high = participant { $0.node = NodeID(5000) }
-        #expect(refusal(&high) { _ in } == .nodeNumberTooLarge(limit: 4095))
+        expectEqual(refusal(&high) { _ in }, .nodeNumberTooLarge(limit: 4095))
         let value1 = one.takeEffects()
         let value2 = high.takeEffects()
         #expect(value1.isEmpty && value2.isEmpty)
@@ -83,14 +84,14 @@ import Testing
             }
             #expect(opening.withView { SnapshotMessage.decode($0) } != nil)
         }
-        #expect(refusal(&one) { _ in } == .tooManyMembers(limit: 1024))
+        expectEqual(refusal(&one) { _ in }, .tooManyMembers(limit: 1024))
     }
 
     @Test func concurrentSnapshotsAreLimited() {
         var one = participant { $0.recordingsMax = 2 }
         #expect(refusal(&one) { _ in } == nil)
         #expect(refusal(&one) { _ in } == nil)
-        #expect(refusal(&one) { _ in } == .tooManyOpen(limit: 2))
+        expectEqual(refusal(&one) { _ in }, .tooManyOpen(limit: 2))
     }
 
     /// A single node has no channels and holds no replies. The snapshot is complete as soon as its part is stored.
@@ -99,12 +100,13 @@ import Testing
         let id = try one.initiate(
             SnapshotRequest(participants: [NodeID(1)]), now: Now(instant: Instant(nanoseconds: 0), wall: wall(1)))
         let value3 = one.takeEffects()
-        #expect(value3 == [.record(id)])
+        expectEqual(value3, [.record(id)])
         one.recordWritten(id, digest: 4, bytes: 5, now: Instant(nanoseconds: 1))
         let summary = PartSummary(stateDigest: 4, stateBytes: 5, isStrict: true)
         let completed = one.takeEffects()
-        #expect(
-            completed == [
+        expectEqual(
+            completed,
+            [
                 .partComplete(
                     SnapshotPart(
                         id: id, nodeIncarnation: NodeIncarnation(NodeID(1), Incarnation(1)), summary: summary, endedAfter: [],
@@ -147,7 +149,7 @@ import Testing
     @Test func inputBeforeTheOpeningResetsTheLink() {
         var one = linked()
         let value4 = one.frameArrived(from: NodeID(2), colour: .none, bytes: .empty)
-        #expect(value4 == .refuse)
+        expectEqual(value4, .refuse)
         let value5 = one.takeEffects()
         #expect(resets(value5))
         var other = linked()
@@ -161,7 +163,7 @@ import Testing
         #expect(resets(value6))
         one.messageArrived(from: NodeID(2), payload: ByteView("nonsense"), now: Instant(nanoseconds: 0))
         let value7 = one.frameArrived(from: NodeID(2), colour: .none, bytes: .empty)
-        #expect(value7 == .refuse)
+        expectEqual(value7, .refuse)
         let value8 = one.takeEffects()
         #expect(value8.isEmpty)
     }
@@ -182,10 +184,10 @@ import Testing
             .init(nodeIncarnation: NodeIncarnation(NodeID(2), Incarnation(1)), isParticipant: true),
         ]
         let effects = take(.marker(marker, previous: .none), &one)
-        #expect(effects.first == .record(marker.id))
+        expectEqual(effects.first, .record(marker.id))
         #expect(take(.marker(marker, previous: .none), &one).isEmpty)
         let value9 = one.frameArrived(from: NodeID(2), colour: marker.id, bytes: .empty)
-        #expect(value9 == .deliver)
+        expectEqual(value9, .deliver)
     }
 
     private func marker(of initiator: NodeIncarnation) -> SnapshotMarker {
@@ -205,10 +207,10 @@ import Testing
         marker.timeLimit = Nanoseconds(.max)
         marker.isStrict = false
         _ = take(.marker(marker, previous: .none), &one)
-        #expect(one.nextDeadline == Instant(nanoseconds: 200_000_000))
+        expectEqual(one.nextDeadline, Instant(nanoseconds: 200_000_000))
         one.tick(now: one.nextDeadline)
         let effects = one.takeEffects()
-        #expect(effects == [.ended(marker.id, .unknown)])
+        expectEqual(effects, [.ended(marker.id, .unknown)])
     }
 
     /// The initiator knows a newer incarnation of the peer. The old incarnation's frames that still arrive count as in flight.
@@ -223,7 +225,7 @@ import Testing
             incarnations: [NodeIncarnation(NodeID(2), Incarnation(1))])
         _ = take(.opening(opening), &one)
         let verdict = one.frameArrived(from: NodeID(2), colour: late.id, bytes: ByteView("frame"))
-        #expect(verdict == .deliver)
+        expectEqual(verdict, .deliver)
         one.recordWritten(late.id, digest: 1, bytes: 1, now: Instant(nanoseconds: 1))
         one.channelClosed(NodeID(2), now: Instant(nanoseconds: 1))
         one.channelOpened(NodeID(2), incarnation: Incarnation(6), now: Instant(nanoseconds: 1))
@@ -232,9 +234,10 @@ import Testing
             if case .partComplete(let part) = effect { return part }
             return nil
         }
-        #expect(parts.first?.summary.incoming.map(\.inFlight) == [1])
-        #expect(
-            parts.first?.summary.sources == [
+        expectEqual(parts.first?.summary.incoming.map(\.inFlight), [1])
+        expectEqual(
+            parts.first?.summary.sources,
+            [
                 IncomingSource(from: NodeID(2), end: .restarted), IncomingSource(from: NodeID(3), end: .timeLimit),
             ])
     }
@@ -266,10 +269,10 @@ import Testing
         }
         for _ in 0..<20 {
             let verdict = one.frameArrived(from: NodeID(2), colour: .none, bytes: ByteView("0123456789"))
-            #expect(verdict == .deliver)
+            expectEqual(verdict, .deliver)
         }
         _ = one.takeEffects()
-        #expect(one.recordedBytes == 0)
+        expectEqual(one.recordedBytes, 0)
     }
 
     @Test func historyOfEndedSnapshotsIsBounded() throws {
@@ -295,7 +298,7 @@ import Testing
             if case .finished(let manifest) = effect { return manifest }
             return nil
         }
-        #expect(manifests.first?.missing == [.init(node: NodeID(1), reason: .recordFailed)])
-        #expect(manifests.first?.outcome == .aborted)
+        expectEqual(manifests.first?.missing, [.init(node: NodeID(1), reason: .recordFailed)])
+        expectEqual(manifests.first?.outcome, .aborted)
     }
 }

@@ -13,6 +13,6 @@ import Testing
         let scenario = CutScenario()
         #expect(try Self.folder.play(file, scenario.carryOut) == nil)
         scenario.end()
-        #expect(scenario.violations == [], "\(file)")
+        expectEqual(scenario.violations, [], "\(file)")
     }
 }

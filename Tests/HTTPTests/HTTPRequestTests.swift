@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import HTTP
+@testable import TestSupport
 
 @Suite struct HTTPRequestTests {
     private func parse(_ text: String) -> HTTPRequestParser.Outcome {
@@ -19,13 +20,13 @@ import Testing
             ("GET /%2e%2e/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n", .get, "/%2e%2e/"),
         ])
     func requestIsParsed(_ text: String, _ method: HTTPRequest.Method, _ path: String) {
-        #expect(parse(text) == .request(HTTPRequest(method, path: path)))
+        expectEqual(parse(text), .request(HTTPRequest(method, path: path)))
         // The result is the same wherever the input is split.
         var parser = HTTPRequestParser()
         for count in 1..<text.utf8.count {
-            #expect(Array(text.utf8.prefix(count)).withView { parser.next(in: $0) } == .incomplete)
+            expectEqual(Array(text.utf8.prefix(count)).withView { parser.next(in: $0) }, .incomplete)
         }
-        #expect(Array(text.utf8).withView { parser.next(in: $0) } == .request(HTTPRequest(method, path: path)))
+        expectEqual(Array(text.utf8).withView { parser.next(in: $0) }, .request(HTTPRequest(method, path: path)))
     }
 
     @Test(
@@ -40,15 +41,15 @@ import Testing
             ("GET / HTTP/1.0\r\nContent-Length: 1\r\n\r\n", .body), ("GET / HTTP/1.0\r\nContent-Length: -1\r\n\r\n", .malformed),
             ("GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", .body),
         ])
-    func invalidRequestsAreRejected(_ text: String, _ refusal: HTTPRefusal) { #expect(parse(text) == .refusal(refusal)) }
+    func invalidRequestsAreRejected(_ text: String, _ refusal: HTTPRefusal) { expectEqual(parse(text), .refusal(refusal)) }
 
     @Test func headerSizeIsLimited() {
         let line = "GET /\(String(repeating: "a", count: HTTPRequestParser.headBytesMax)) HTTP/1.0\r\n\r\n"
-        #expect(parse(line) == .refusal(.head))
-        #expect(parse(String(line.prefix(HTTPRequestParser.headBytesMax))) == .refusal(.head))
-        #expect(parse(String(line.prefix(HTTPRequestParser.headBytesMax - 1))) == .incomplete)
+        expectEqual(parse(line), .refusal(.head))
+        expectEqual(parse(String(line.prefix(HTTPRequestParser.headBytesMax))), .refusal(.head))
+        expectEqual(parse(String(line.prefix(HTTPRequestParser.headBytesMax - 1))), .incomplete)
         let many = "GET / HTTP/1.0\r\n" + String(repeating: "A: b\r\n", count: 2000) + "\r\n"
-        #expect(parse(many) == .refusal(.head))
+        expectEqual(parse(many), .refusal(.head))
     }
 
     @Test func responseHasAContentLength() {

@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 /// Mutants and coverage marks refer to the code by text, which the compiler does not check.
 @Suite struct CatalogueTests {
     @Test func everyCoverageMarkIsListed() throws {
@@ -13,7 +15,7 @@ import Testing
         let used = Set(names(try Tree.files(["Sources"]), after: "markCoverage"))
         let listed = names(
             try Tree.files(["Simulations/PlantedFaults"]).filter { $0.path.hasSuffix("CoverageMark.swift") }, after: ".init")
-        #expect(used.symmetricDifference(listed) == [])
+        expectEqual(used.symmetricDifference(listed), [])
         #expect(listed.count == used.count && used.count > 30)
     }
 
@@ -30,7 +32,7 @@ import Testing
 
     @Test func everyMutantPatternMatchesExactlyOnce() throws {
         let (status, output) = try check(Tree.root)
-        #expect(status == 0, "\(output)")
+        expectEqual(status, 0, "\(output)")
         #expect(Int(output.prefix { $0.isNumber }) ?? 0 > 140, "\(output)")
     }
 

@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 /// Project rules that can be checked automatically. Tests with deliberate violations show that the rules detect them.
 @Suite struct LintTests {
     static let pure = [
@@ -174,9 +176,9 @@ import Testing
                 "import Foundation", "package import Glibc", "@testable import Node", "let a = Int.random(in: 0..<3)",
                 "let b = list.shuffled()", "let c = Date()", "await x()", "let d = try! y()", "public struct Z {}", "print(1)",
             ])
-        #expect(LintTests.importViolations(planted).count == 3)
-        #expect(LintTests.violations(planted, LintTests.bannedInPure).count == 5)
-        #expect(LintTests.violations(planted, LintTests.bannedEverywhere).count == 2)
+        expectEqual(LintTests.importViolations(planted).count, 3)
+        expectEqual(LintTests.violations(planted, LintTests.bannedInPure).count, 5)
+        expectEqual(LintTests.violations(planted, LintTests.bannedEverywhere).count, 2)
         let fine = SourceFile(
             path: "Sources/RESP/Fine.swift",
             lines: ["import Base", "// import Foundation, Date(), try! in a comment", "let x = 1"])

@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+@testable import TestSupport
+
 /// References in docs and comments must resolve: linked files and headings, and names of source files.
 @Suite struct ReferenceTests {
     /// All pages, by their paths from the root.
@@ -77,8 +79,8 @@ import Testing
             "docs/design.md": "# Rules\n",
         ]
         let dead = try ReferenceTests.deadLinks("README.md", in: pages)
-        #expect(dead == ["docs/nowhere.md", "#no-such-part", "docs/design.md#start"].map { "README.md: \($0)" })
+        expectEqual(dead, ["docs/nowhere.md", "#no-such-part", "docs/design.md#start"].map { "README.md: \($0)" })
         let planted = "Node" + "+Planted"
-        #expect(try ReferenceTests.missingFiles("`\(planted)`, `Raft+Read`", ["Raft+Read"]) == [planted])
+        try expectEqual(ReferenceTests.missingFiles("`\(planted)`, `Raft+Read`", ["Raft+Read"]), [planted])
     }
 }

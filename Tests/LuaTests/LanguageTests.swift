@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Runs Lua programs and checks their output.
 @Suite struct LanguageTests {
@@ -44,8 +45,9 @@ import Testing
             print(generate(), generate(), generate())
             print(pcall(coroutine.wrap(function() error('inside') end)))
             """
-        #expect(
-            try LuaProgram.run(program) == [
+        try expectEqual(
+            LuaProgram.run(program),
+            [
                 "true\t3", "true\t20", "suspended", "false\ttest:4: at the end", "dead", "false\tcannot resume dead coroutine",
                 "1\t2\t3", "false\ttest:10: inside",
             ])
@@ -58,12 +60,12 @@ import Testing
             collectgarbage()
             print(t[1], t[3], t[4], t['1k'])
             """
-        #expect(try LuaProgram.run(program) == ["1x\t3x\tnil\t1y"])
+        try expectEqual(LuaProgram.run(program), ["1x\t3x\tnil\t1y"])
     }
 
     @Test func loadReturnsTheErrorOfItsReader() throws {
         let program = "print(load(function() error('no more') end)) print(string.gfind == string.gmatch, math.mod == math.fmod)"
-        #expect(try LuaProgram.run(program) == ["nil\ttest:1: no more", "true\ttrue"])
+        try expectEqual(LuaProgram.run(program), ["nil\ttest:1: no more", "true\ttrue"])
     }
 
     @Test func everyNodeSeesTheSameAddressesAndOrder() throws {
@@ -72,8 +74,8 @@ import Testing
             for k, v in pairs(t) do print(k, v) end print(print, coroutine.create(function() end))
             """
         let first = try LuaProgram.run(program)
-        #expect(first.map { $0.prefix(5) }.prefix(3) == ["zeta\t", "alpha", "beta\t"])
-        #expect(try LuaProgram.run("local x = {}\n" + program, budget: 1) == first)
+        expectEqual(first.map { $0.prefix(5) }.prefix(3), ["zeta\t", "alpha", "beta\t"])
+        try expectEqual(LuaProgram.run("local x = {}\n" + program, budget: 1), first)
     }
 
     @Test func sortBehavesAsInLua() throws {
@@ -83,8 +85,9 @@ import Testing
             table.sort(t, function(a, b) return a > b end) for i = 2, #t do ok = ok and t[i - 1] >= t[i] end print(ok)
             print(pcall(table.sort, {3, 'x', 1})) print(pcall(table.sort, {1, 2, 3, 4, 5}, function() return true end))
             """
-        #expect(
-            try LuaProgram.run(program) == [
+        try expectEqual(
+            LuaProgram.run(program),
+            [
                 "true", "true", "false\tattempt to compare string with number", "false\tinvalid order function for sorting",
             ])
     }

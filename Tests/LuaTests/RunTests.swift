@@ -20,7 +20,7 @@ import Testing
         "while true do pcall(error) end",
     ])
     func runStopsAtTheInstructionLimit(_ program: String) throws {
-        #expect(try LuaProgram.run(program, limits: RunTests.limits()) == ["exceeded: instructions"])
+        try expectEqual(LuaProgram.run(program, limits: RunTests.limits()), ["exceeded: instructions"])
     }
 
     @Test(arguments: [
@@ -39,8 +39,8 @@ import Testing
             for i = 1, 200000 do local t = {i, {i}} local s = 'text' .. i local f = function() return t end end
             local sum = 0 for i = 1, 100 do sum = sum + keep[i][1] end print(sum)
             """
-        #expect(try LuaProgram.run(program, limits: RunTests.limits(instructions: 1 << 40)) == ["5050"])
-        #expect(try LuaProgram.run(program, budget: 100, limits: RunTests.limits(instructions: 1 << 40)) == ["5050"])
+        try expectEqual(LuaProgram.run(program, limits: RunTests.limits(instructions: 1 << 40)), ["5050"])
+        try expectEqual(LuaProgram.run(program, budget: 100, limits: RunTests.limits(instructions: 1 << 40)), ["5050"])
     }
 
     @Test func weakTablesDropCollectedEntries() throws {
@@ -50,7 +50,7 @@ import Testing
             local k = setmetatable({}, {__mode = 'k'}) k[{}] = 1 k[kept] = 2 collectgarbage()
             local n = 0 for _ in pairs(k) do n = n + 1 end print(n, k[kept])
             """
-        #expect(try LuaProgram.run(program) == ["true\tnil\ttext", "1\t2"])
+        try expectEqual(LuaProgram.run(program), ["true\tnil\ttext", "1\t2"])
     }
 
     @Test func everyRunStartsFromTheSameState() throws {
@@ -77,7 +77,7 @@ import Testing
         _ = engine.resume(budget: 50)
         engine.end()
         let table = engine.globals.get(engine.heap.findName("shared"), engine.heap).table
-        #expect(table?.get(engine.heap.findName("n"), engine.heap).number == 1)
+        expectEqual(table?.get(engine.heap.findName("n"), engine.heap).number, 1)
     }
 
     @Test func sealedGlobalsAreReadOnly() throws {
@@ -97,8 +97,8 @@ import Testing
             engine.setGlobal("KEYS", Value(engine.heap.makeTable()))
             engine.call(script.function, with: [])
             switch engine.resume(budget: 1000) {
-            case .failed(let error): #expect(error.string?.text == expected)
-            case .finished(let values): #expect(values.first?.number.map { "\(Int($0))" } == expected)
+            case .failed(let error): expectEqual(error.string?.text, expected)
+            case .finished(let values): expectEqual(values.first?.number.map { "\(Int($0))" }, expected)
             default: Issue.record("\(source) ends")
             }
             engine.end()
@@ -122,8 +122,8 @@ import Testing
             Issue.record("the script must fail")
             return
         }
-        #expect(error.table?.get(engine.heap.makeString("err"), engine.heap).string?.text == "ERR no such key")
-        #expect(engine.failurePosition == Engine.Position(source: Array("user_script".utf8), line: 2))
+        expectEqual(error.table?.get(engine.heap.makeString("err"), engine.heap).string?.text, "ERR no such key")
+        expectEqual(engine.failurePosition, Engine.Position(source: Array("user_script".utf8), line: 2))
         engine.end()
     }
 
@@ -140,7 +140,7 @@ import Testing
             engine.call(functions[0], with: [])
             // Every run starts from the state that the library had after loading.
             guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the function must run"); return }
-            #expect(values.first?.number == 11)
+            expectEqual(values.first?.number, 11)
             engine.end()
         }
         engine.discard(unit)
@@ -150,7 +150,7 @@ import Testing
     @Test func pausesDoNotChangeTheResult() throws {
         let program = "local n = 0 for i = 1, 5000 do n = n + #tostring(i) end print(n, collectgarbage('count'))"
         let whole = try LuaProgram.run(program)
-        for budget in [1, 7, 100] { #expect(try LuaProgram.run(program, budget: budget) == whole) }
+        for budget in [1, 7, 100] { try expectEqual(LuaProgram.run(program, budget: budget), whole) }
     }
 
     /// Wherever a run is paused, it has the same output and instruction count, and stops at the same limit.
@@ -185,7 +185,7 @@ import Testing
         try #require(behind - before > 10_000)
         let limits = RunTests.limits(instructions: (before + behind) / 2, bytes: 64 << 20)
         let whole = try LuaProgram.measure(program, limits: limits) { 1 << 40 }
-        #expect(whole.lines == ["exceeded: instructions"])
+        expectEqual(whole.lines, ["exceeded: instructions"])
         let parts = try LuaProgram.measure(program, limits: limits) { 100 }
         #expect(parts.lines == whole.lines && parts.instructions == whole.instructions)
     }
@@ -213,8 +213,8 @@ import Testing
             case .paused: continue
             case .waiting: waits += 1
             case .finished(let values):
-                #expect(waits == 5)
-                #expect(values.map { $0.number } == [2, 3, 4, nil, nil, 6])
+                expectEqual(waits, 5)
+                expectEqual(values.map { $0.number }, [2, 3, 4, nil, nil, 6])
                 #expect(values[3].string?.text == "no answer" && values[4].isTruthy)
                 engine.end()
                 return
@@ -245,6 +245,6 @@ import Testing
         let source =
             "local rep = function(s, n) local t = {} for i = 1, n do t[i] = s end return table.concat(t) end "
             + program.replacing("('('):rep(300)", with: "rep('(', 300)")
-        #expect(try LuaProgram.onLargeStack { try LuaProgram.run(source) } == [line])
+        try expectEqual(LuaProgram.onLargeStack { try LuaProgram.run(source) }, [line])
     }
 }

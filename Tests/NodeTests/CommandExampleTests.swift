@@ -29,7 +29,7 @@ import Testing
                 shown += CommandExampleTests.text(of: reply, indentation: 0)
             }
         }
-        #expect(shown == example)
+        expectEqual(shown, example)
     }
 
     /// Formats a RESP2 reply as redis-cli does.

@@ -46,8 +46,8 @@ import Testing
         try #require(leader >= 0)
         cluster.run(milliseconds: 20)
         cluster.holds = { machine, _ in machine === cluster.machines[(leader + distance) % 3] }
-        #expect(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 4) == ":1\r\n")
-        #expect(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 25) == ":2\r\n")
+        expectEqual(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 4), ":1\r\n")
+        expectEqual(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 25), ":2\r\n")
     }
 
     @Test func uncachedEntriesAreReadFromDiskToAnnounceACommit() throws {
@@ -71,7 +71,7 @@ import Testing
             }
             cluster.run(milliseconds: 500)
             let expected = (1...30).map { ":\($0)\r\n" }.joined()
-            #expect(cluster.take(client, machine) == expected)
+            expectEqual(cluster.take(client, machine), expected)
         }
     }
 
@@ -100,10 +100,10 @@ import Testing
         let link = try #require(node.components.transport.openLink(to: follower.id))
         node.components.entries.leaderChanged()
         node.components.entries.receiveForwarded(frame.view, from: follower.id, on: link)
-        #expect(node.components.entries.proposedThrough.map(\.number) == [1])
+        expectEqual(node.components.entries.proposedThrough.map(\.number), [1])
         cluster.send("INCR n\r\n", client, follower)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, follower) == ":1\r\n:2\r\n:3\r\n")
+        expectEqual(cluster.take(client, follower), ":1\r\n:2\r\n:3\r\n")
         #expect(other.exit == nil && cluster.machines[leader].exit == nil)
     }
 
@@ -114,7 +114,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("SET a 1 PXAT 9223372036854775807\r\nSET b 1 PXAT 99999999999999999\r\nEXISTS a b\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, machine) == "+OK\r\n+OK\r\n:2\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n+OK\r\n:2\r\n")
         let node = try #require(machine.node)
         #expect(node.nextDeadline < .never)
     }
@@ -127,7 +127,7 @@ import Testing
         for slow in ["DEBUG RELOAD", "DEBUG SLEEP 0.02"] {
             cluster.send("SET a 1\r\n\(slow)\r\nGET a\r\nINCR a\r\nPING\r\n", client, machine)
             cluster.run(milliseconds: 200)
-            #expect(cluster.take(client, machine) == "+OK\r\n+OK\r\n$1\r\n1\r\n:2\r\n+PONG\r\n", "\(slow)")
+            expectEqual(cluster.take(client, machine), "+OK\r\n+OK\r\n$1\r\n1\r\n:2\r\n+PONG\r\n", "\(slow)")
         }
         // A protocol error is also reported in order.
         cluster.send("DEBUG SLEEP 0.02\r\n*x\r\n", client, machine)
@@ -155,6 +155,6 @@ import Testing
         }
         cluster.silent = []
         cluster.run(milliseconds: 2_000)
-        #expect(cluster.take(client, reader) == (0..<count).map { "$1\r\n\($0 % 10)\r\n" }.joined())
+        expectEqual(cluster.take(client, reader), (0..<count).map { "$1\r\n\($0 % 10)\r\n" }.joined())
     }
 }

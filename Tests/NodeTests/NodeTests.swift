@@ -15,12 +15,12 @@ import Testing
             let client = cluster.connect(machine)
             cluster.send("SET k\(machine.id) v\(machine.id)\r\nGET k\(machine.id)\r\n", client, machine)
             cluster.run(milliseconds: 5)
-            #expect(cluster.take(client, machine) == "+OK\r\n$2\r\nv\(machine.id)\r\n")
+            expectEqual(cluster.take(client, machine), "+OK\r\n$2\r\nv\(machine.id)\r\n")
         }
         let reader = cluster.connect(cluster.machines[0])
         cluster.send("MGET k1 k2 k3\r\n", reader, cluster.machines[0])
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(reader, cluster.machines[0]) == "*3\r\n$2\r\nv1\r\n$2\r\nv2\r\n$2\r\nv3\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[0]), "*3\r\n$2\r\nv1\r\n$2\r\nv2\r\n$2\r\nv3\r\n")
         cluster.run(milliseconds: 100)
         let digests = cluster.machines.compactMap { $0.node?.machine.digest() }
         #expect(digests.count == 3 && digests.allSatisfy { $0 == digests[0] })
@@ -37,7 +37,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("INCR n\r\n", client, machine)
         cluster.settle()
-        #expect(cluster.take(client, machine) == ":1\r\n")
+        expectEqual(cluster.take(client, machine), ":1\r\n")
         let before = node.raft.lastIndex.rawValue
         cluster.isDiskRunning = false
         for _ in 2...30 {
@@ -47,8 +47,8 @@ import Testing
         #expect(node.raft.lastIndex.rawValue == before + 1 && cluster.take(client, machine) == "")
         cluster.isDiskRunning = true
         cluster.settle()
-        #expect(node.raft.lastIndex.rawValue == before + 2)
-        #expect(cluster.take(client, machine) == (2...30).map { ":\($0)\r\n" }.joined())
+        expectEqual(node.raft.lastIndex.rawValue, before + 2)
+        expectEqual(cluster.take(client, machine), (2...30).map { ":\($0)\r\n" }.joined())
     }
 
     @Test(arguments: [false, true]) func aReplyWaitsForTheNextTurnOnlyIfAnotherWriteCanStart(hasNextWrite: Bool) throws {
@@ -64,8 +64,8 @@ import Testing
         effects.removeAll()
         if hasNextWrite { cluster.send("INCR n\r\n", client, machine) }
         node.handle(.turnEnded, now: cluster.now, into: &effects)
-        #expect(node.output(of: client)?.view.text == (hasNextWrite ? "" : ":1\r\n"))
-        #expect(effects.disk.count == (hasNextWrite ? 1 : 0))
+        expectEqual(node.output(of: client)?.view.text, hasNextWrite ? "" : ":1\r\n")
+        expectEqual(effects.disk.count, hasNextWrite ? 1 : 0)
     }
 
     /// The log asks for the larger segment only at the end of the turn in which its previous write completes.
@@ -79,7 +79,7 @@ import Testing
         cluster.holds = { held, _ in held === machine }
         let value = String(repeating: "v", count: 300_000)
         for command in ["SET a 1", "*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$300000\r\n\(value)"] {
-            #expect(cluster.ask(command, machine) == "+OK\r\n")
+            expectEqual(cluster.ask(command, machine), "+OK\r\n")
         }
         for operation in exchange(&machine.operations, with: []) {
             node.handle(.diskCompleted(number: operation.number), now: cluster.now, into: &machine.effects)
@@ -99,9 +99,9 @@ import Testing
                 "PING\r\nSET a 1\r\nGET a\r\nINCR a\r\nGET a\r\nPING x\r\nNOSUCH\r\nGET a\r\nSET a 5\r\nGET a\r\nGET\r\nECHO e\r\n",
                 client, machine)
             cluster.run(milliseconds: 20)
-            #expect(
-                cluster.take(client, machine)
-                    == "+PONG\r\n+OK\r\n$1\r\n1\r\n:2\r\n$1\r\n2\r\n$1\r\nx\r\n-ERR unknown command 'NOSUCH', with args beginning with: \r\n$1\r\n2\r\n+OK\r\n$1\r\n5\r\n-ERR wrong number of arguments for 'get' command\r\n$1\r\ne\r\n"
+            expectEqual(
+                cluster.take(client, machine),
+                "+PONG\r\n+OK\r\n$1\r\n1\r\n:2\r\n$1\r\n2\r\n$1\r\nx\r\n-ERR unknown command 'NOSUCH', with args beginning with: \r\n$1\r\n2\r\n+OK\r\n$1\r\n5\r\n-ERR wrong number of arguments for 'get' command\r\n$1\r\ne\r\n"
             )
         }
     }
@@ -115,10 +115,10 @@ import Testing
         cluster.isDiskRunning = false
         cluster.send("SET a 1\r\n", client, machine)
         cluster.run(milliseconds: 100)
-        #expect(cluster.take(client, machine) == "")
+        expectEqual(cluster.take(client, machine), "")
         cluster.isDiskRunning = true
         cluster.run(milliseconds: 200)
-        #expect(cluster.take(client, machine) == "+OK\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
     }
 
     @Test func aFollowersClientDoesNotNoticeALeaderCrash() throws {
@@ -132,7 +132,7 @@ import Testing
         for _ in 0..<10 { cluster.send("INCR n\r\n", client, follower) }
         cluster.run(milliseconds: 2000)
         let expected = (1...20).map { ":\($0)\r\n" }.joined()
-        #expect(cluster.take(client, follower) == expected)
+        expectEqual(cluster.take(client, follower), expected)
         // The old leader restarts and catches up.
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 2000)
@@ -141,7 +141,7 @@ import Testing
         let reader = cluster.connect(cluster.machines[leader])
         cluster.send("GET n\r\n", reader, cluster.machines[leader])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(reader, cluster.machines[leader]) == "$2\r\n20\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[leader]), "$2\r\n20\r\n")
     }
 
     @Test func dataSurvivesACrashOfAllNodes() throws {
@@ -151,7 +151,7 @@ import Testing
         let client = cluster.connect(cluster.machines[leader])
         for index in 0..<500 { cluster.send("SET key\(index) \(index)\r\n", client, cluster.machines[leader]) }
         cluster.run(milliseconds: 100)
-        #expect(cluster.take(client, cluster.machines[leader]).utf8.count == 500 * 5)
+        expectEqual(cluster.take(client, cluster.machines[leader]).utf8.count, 500 * 5)
         for index in 0..<3 { cluster.crash(index) }
         for machine in cluster.machines { try cluster.start(machine) }
         let next = cluster.elect()
@@ -159,7 +159,7 @@ import Testing
         let reader = cluster.connect(cluster.machines[next])
         cluster.send("DBSIZE\r\nGET key499\r\n", reader, cluster.machines[next])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(reader, cluster.machines[next]) == ":500\r\n$3\r\n499\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[next]), ":500\r\n$3\r\n499\r\n")
     }
 
     @Test func withoutAQuorumWritesAndReadsFailAfterTheGracePeriod() throws {
@@ -196,8 +196,8 @@ import Testing
         cluster.send("KV.TRANSFER-LEADER\r\n", other, machine)
         for _ in 0..<100 { cluster.send("INCR n\r\n", client, machine) }
         cluster.run(milliseconds: 100)
-        #expect(cluster.take(client, machine) == (1...100).map { ":\($0)\r\n" }.joined())
-        #expect(cluster.take(other, machine) == "+OK\r\n")
+        expectEqual(cluster.take(client, machine), (1...100).map { ":\($0)\r\n" }.joined())
+        expectEqual(cluster.take(other, machine), "+OK\r\n")
         #expect(cluster.elect() != leader)
     }
 
@@ -230,7 +230,7 @@ import Testing
         _ = cluster.take(client, machine)
         cluster.send("DEBUG RELOAD\r\nPING\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, machine) == "+OK\r\n+PONG\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n+PONG\r\n")
     }
 
     @Test func parametersThatAffectResultsAreClusterWide() throws {
@@ -241,12 +241,12 @@ import Testing
             "CONFIG SET set-max-intset-entries 7 maxclients 99\r\nCONFIG GET set-max-intset-entries\r\n", clients[0],
             cluster.machines[0])
         cluster.run(milliseconds: 100)
-        #expect(cluster.take(clients[0], cluster.machines[0]) == "+OK\r\n*2\r\n$22\r\nset-max-intset-entries\r\n$1\r\n7\r\n")
+        expectEqual(cluster.take(clients[0], cluster.machines[0]), "+OK\r\n*2\r\n$22\r\nset-max-intset-entries\r\n$1\r\n7\r\n")
         cluster.send("CONFIG GET maxclients\r\nCONFIG GET set-max-intset-entries\r\n", clients[1], cluster.machines[1])
         cluster.run(milliseconds: 10)
-        #expect(
-            cluster.take(clients[1], cluster.machines[1])
-                == "*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n*2\r\n$22\r\nset-max-intset-entries\r\n$1\r\n7\r\n")
+        expectEqual(
+            cluster.take(clients[1], cluster.machines[1]),
+            "*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n*2\r\n$22\r\nset-max-intset-entries\r\n$1\r\n7\r\n")
         cluster.send("CONFIG SET set-max-intset-entries x\r\nCONFIG SET port 1\r\n", clients[1], cluster.machines[1])
         cluster.run(milliseconds: 10)
         let refused = cluster.take(clients[1], cluster.machines[1])
@@ -267,7 +267,7 @@ import Testing
         cluster.run(milliseconds: 100)
         cluster.send("EXISTS a b\r\nDBSIZE\r\n", client, follower)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(client, follower) == ":1\r\n:1\r\n")
+        expectEqual(cluster.take(client, follower), ":1\r\n:1\r\n")
     }
 
     @Test func aHalfClosedClientGetsItsRepliesBeforeTheClose() throws {
@@ -280,7 +280,7 @@ import Testing
         follower.node?.handle(.clientInputEnded(client), now: cluster.now, into: &follower.effects)
         #expect(follower.closed.isEmpty)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, follower) == ":1\r\n$1\r\n1\r\n+PONG\r\n:2\r\n")
+        expectEqual(cluster.take(client, follower), ":1\r\n$1\r\n1\r\n+PONG\r\n:2\r\n")
         #expect(follower.closed.contains(client.rawValue))
     }
 
@@ -300,7 +300,7 @@ import Testing
         #expect(machine.effects.log.contains { $0.message.contains("it belongs to another cluster") })
         // The peer gets the reason before the link closes. Repeated attempts are not logged again.
         #expect(machine.effects.peerOutput.contains(PeerLinkID(1 << 40)))
-        #expect(machine.node?.output(of: PeerLinkID(1 << 40))?.view.text.contains("it belongs to another cluster") == true)
+        expectEqual(machine.node?.output(of: PeerLinkID(1 << 40))?.view.text.contains("it belongs to another cluster"), true)
         let lines = machine.effects.log.count
         machine.node?.handle(.peerAccepted(PeerLinkID(1 << 42), address: "x:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(PeerLinkID(1 << 42), hello.view), now: cluster.now, into: &machine.effects)

@@ -29,7 +29,7 @@ import Testing
                 parameter.expectation(insteadOf: parameter.defaultValue) == nil && parameter.expectation(insteadOf: "x") != nil)
             #expect(configuration.start(parameter.name, parameter.defaultValue) == nil)
         }
-        #expect(configuration.driver == DriverSettings(clientsMax: 10_000, keepaliveSeconds: 300, logLevel: .info))
+        expectEqual(configuration.driver, DriverSettings(clientsMax: 10_000, keepaliveSeconds: 300, logLevel: .info))
     }
 
     @Test func aChangeWithoutEffectIsLoggedOnce() throws {
@@ -39,7 +39,7 @@ import Testing
             "appendonly yes", "timeout 5", "client-output-buffer-limit \"pubsub 1mb 0 0\"", "hz 20", "hz 30",
             "client-output-buffer-limit \"normal 1mb 0 0\"",
         ] {
-            #expect(cluster.ask("CONFIG SET \(setting)", cluster.machines[0]) == "+OK\r\n")
+            expectEqual(cluster.ask("CONFIG SET \(setting)", cluster.machines[0]), "+OK\r\n")
         }
         let lines: [String] = cluster.machines[0].lines.filter { $0.contains("has no effect") }
         #expect(lines.count == 2 && lines[0].contains("'hz'") && lines[1].contains("other than 'pubsub'"), "\(lines)")

@@ -102,7 +102,7 @@ import Testing
         }
         var configuration: ServerConfiguration = ServerConfiguration()
         for parameter in NodeParameter.all { _ = configuration.start(parameter.name, parameter.defaultValue) }
-        #expect(effective(configuration) == effective(ServerConfiguration()))
+        expectEqual(effective(configuration), effective(ServerConfiguration()))
     }
 
     @Test func zeroOrMinusOneTurnsAThresholdOff() {
@@ -117,7 +117,7 @@ import Testing
         expectEqual(thresholds(slow: 0, busy: 1, latency: 1), [0, 1_000_000, 1_000_000])
         #expect(thresholds(slow: .max, busy: 1, latency: .max).allSatisfy { $0 != nil })
         _ = configuration.start("client-query-buffer-limit", "2mb")
-        #expect(configuration.requestLimits.queryBufferMax == 2 << 20)
+        expectEqual(configuration.requestLimits.queryBufferMax, 2 << 20)
     }
 
     /// Name, default, and the smallest and largest value. `int` and `long` are the limits of those C types.
@@ -143,7 +143,7 @@ import Testing
                 ParameterCheck(name: words[0], value: "\($0)")?.problem == nil
             }
             expectEqual(accepted, [false, true, true, false], "\(words[0])")
-            #expect(ParameterCheck(name: words[0], value: words[1])?.isDefault == true, "\(words[0])")
+            expectEqual(ParameterCheck(name: words[0], value: words[1])?.isDefault, true, "\(words[0])")
         }
     }
 
@@ -179,7 +179,7 @@ import Testing
             ("latency-tracking", "'yes' or 'no'"),
             ("proto-max-bulk-len", "a size from 1048576 to 536870912 bytes, such as 64mb"),
         ] {
-            #expect(NodeParameter.all.first { $0.name == name }?.expectation(insteadOf: "x") == expectation)
+            expectEqual(NodeParameter.all.first { $0.name == name }?.expectation(insteadOf: "x"), expectation)
         }
         expectEqual(NodeParameter.all.filter(\.isRepeatable).map(\.name), ["client-output-buffer-limit"])
         expectEqual(
@@ -196,6 +196,6 @@ import Testing
             "0": 0, "3": 3, "3b": 3, "3k": 3000, "3KB": 3072, "3m": 3_000_000, "3mb": 3_145_728, "3g": 3_000_000_000,
             "3gb": 3_221_225_472, "": nil, "kb": nil, "-1": nil, "1.5k": nil, "8589934592gb": nil,
         ]
-        for (text, bytes) in sizes { #expect(parseMemorySize(text) == bytes, "\(text)") }
+        for (text, bytes) in sizes { expectEqual(parseMemorySize(text), bytes, "\(text)") }
     }
 }

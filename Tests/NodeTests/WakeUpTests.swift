@@ -18,17 +18,17 @@ import Testing
 
     @Test(arguments: ["SAVE", "DEBUG RELOAD"], [("PING", "+PONG\r\n"), ("WAIT 2 0", ":2\r\n")])
     func aPipelineContinuesAfterADeferredReply(first: String, next: (command: String, reply: String)) {
-        #expect(cluster.ask("SET a \(String(repeating: "v", count: 30_000))", follower) == "+OK\r\n")
+        expectEqual(cluster.ask("SET a \(String(repeating: "v", count: 30_000))", follower), "+OK\r\n")
         let client = cluster.connect(follower)
         cluster.send("\(first)\r\n\(next.command)\r\n", client, follower)
         cluster.run(milliseconds: 1000) { follower.received[client.rawValue] != nil }
-        #expect(cluster.take(client, follower) == "+OK\r\n" + next.reply)
+        expectEqual(cluster.take(client, follower), "+OK\r\n" + next.reply)
     }
 
     @Test func aResumedWaitAsksThePeersAtOnce() {
         let client = cluster.connect(follower)
         cluster.send("WAIT 3 10\r\nWAIT 2 0\r\n", client, follower)
         cluster.run(milliseconds: 1000) { follower.received[client.rawValue] != nil }
-        #expect(cluster.take(client, follower) == ":2\r\n:2\r\n")
+        expectEqual(cluster.take(client, follower), ":2\r\n:2\r\n")
     }
 }

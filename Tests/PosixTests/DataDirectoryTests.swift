@@ -14,7 +14,7 @@ import Testing
         let temporary = try TemporaryDirectory()
         let path = "\(temporary.path)/a/b/c"
         let directory = try DataDirectory(path: path)
-        #expect(directory.path == path)
+        expectEqual(directory.path, path)
         #expect(FileManager.default.fileExists(atPath: path))
     }
 
@@ -27,17 +27,17 @@ import Testing
             try Directories.make(path) { synced.append($0) }
             return synced
         }
-        #expect(try synced("\(path)/a/b/c").suffix(3) == [path, "\(path)/a", "\(path)/a/b"])
-        #expect(try synced("\(path)/a/b/c").first == "/")
+        try expectEqual(synced("\(path)/a/b/c").suffix(3), [path, "\(path)/a", "\(path)/a/b"])
+        try expectEqual(synced("\(path)/a/b/c").first, "/")
         // An empty directory is synced again, because its creator may have crashed before the syncs.
         #expect(try synced("\(path)/a/b/c/").contains("\(path)/a/b"))
         // A non-empty directory was already durable before its contents were created.
-        #expect(try synced("\(path)/a") == [])
+        try expectEqual(synced("\(path)/a"), [])
         let before = FileManager.default.currentDirectoryPath
-        #expect(try Directories.make("\(path)/d/../e") { _ in } == ())
+        try Directories.make("\(path)/d/../e") { _ in }
         #expect(FileManager.default.fileExists(atPath: "\(path)/e") && before == FileManager.default.currentDirectoryPath)
         for (path, parent) in [("a", "."), ("a/b", "a"), ("/a", "/"), ("/a/b/", "/a"), ("/", "/"), ("./a", ".")] {
-            #expect(Directories.parent(of: path) == parent)
+            expectEqual(Directories.parent(of: path), parent)
         }
     }
 
@@ -65,9 +65,9 @@ import Testing
         let before = directory.steps.directorySyncs.load(ordering: .relaxed)
         var told: [Int] = []
         try directory.sync { done, total in told += [done, total] }
-        #expect(told == [1000, 3000, 2000, 3000, 3000, 3000])
-        #expect(directory.steps.fileSyncs.load(ordering: .relaxed) == 3)
-        #expect(directory.steps.directorySyncs.load(ordering: .relaxed) - before == 1)
+        expectEqual(told, [1000, 3000, 2000, 3000, 3000, 3000])
+        expectEqual(directory.steps.fileSyncs.load(ordering: .relaxed), 3)
+        expectEqual(directory.steps.directorySyncs.load(ordering: .relaxed) - before, 1)
     }
 
     @Test func aLockedDirectoryReportsItsOwnersPid() throws {
@@ -77,7 +77,7 @@ import Testing
             #expect(throws: PosixError.directoryInUse(path: temporary.path, process: getpid())) {
                 try DataDirectory(path: temporary.path)
             }
-            #expect(first.path == temporary.path)
+            expectEqual(first.path, temporary.path)
         }
         // The lock is released with its owner.
         _ = try DataDirectory(path: temporary.path)
@@ -91,7 +91,7 @@ import Testing
         }
         #expect(throws: PosixError.self) { try DataDirectory(path: "") }
         let error = #expect(throws: PosixError.self) { try DataDirectory(path: "/sys/coracle-test") }
-        #expect(error?.description.contains("--data") == true)
+        expectEqual(error?.description.contains("--data"), true)
     }
 
     @Test func unfinishedFilesAreRemovedAtStartUp() throws {
@@ -100,7 +100,7 @@ import Testing
         temporary.put("\(left)", Data(count: 100))
         temporary.put("log-1", Data(count: 100))
         let directory = try DataDirectory(path: temporary.path)
-        #expect(try directory.list() == [FileName("log-1")])
+        try expectEqual(directory.list(), [FileName("log-1")])
     }
 
     @Test func recoveryCanListSizeAndReadFiles() throws {
@@ -109,14 +109,14 @@ import Testing
         temporary.put("a", Data(content))
         temporary.put("b", Data([1, 2, 3]))
         let directory = try DataDirectory(path: temporary.path)
-        #expect(try Set(directory.list()) == [FileName("a"), FileName("b")])
-        #expect(try directory.size(of: FileName("a")) == 10_000)
+        try expectEqual(Set(directory.list()), [FileName("a"), FileName("b")])
+        try expectEqual(directory.size(of: FileName("a")), 10_000)
         let buffer = ByteBuffer()
         try directory.read(FileName("a"), offset: 10, count: 5000, into: buffer)
         try directory.read(FileName("b"), offset: 1, count: 100, into: buffer)
         try directory.read(FileName("a"), offset: 9_990, count: 100, into: buffer)
         try directory.read(FileName("a"), offset: 20_000, count: 100, into: buffer)
-        #expect(buffer.view.array == Array(content[10..<5010]) + [2, 3] + Array(content[9_990...]))
+        expectEqual(buffer.view.array, Array(content[10..<5010]) + [2, 3] + Array(content[9_990...]))
         directory.endRecovery()
         let path = "\(temporary.path)/missing"
         #expect(throws: StorageError.system(file: path, operation: "find", reason: "No such file or directory")) {
@@ -132,9 +132,9 @@ import Testing
         let directory = try DataDirectory(path: temporary.path)
         let first = try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
         let second = try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
-        #expect(first == second)
+        expectEqual(first, second)
         #expect(first.clusterID == DataDirectoryTests.cluster && first.nodeID == NodeID(3))
-        #expect(try directory.readIdentity() == first)
+        try expectEqual(directory.readIdentity(), first)
     }
 
     @Test func aDirectoryOfAnotherClusterOrNodeIsRefused() throws {
@@ -144,11 +144,11 @@ import Testing
         let cluster = #expect(throws: PosixError.self) {
             try directory.identity(clusterID: ClusterID(high: 9, low: 9), nodeID: NodeID(3))
         }
-        #expect(cluster?.description.contains("belongs to cluster 00000000000000010000000000000002") == true)
+        expectEqual(cluster?.description.contains("belongs to cluster 00000000000000010000000000000002"), true)
         let node = #expect(throws: PosixError.self) {
             try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(1))
         }
-        #expect(node?.description.contains("belongs to node 3") == true)
+        expectEqual(node?.description.contains("belongs to node 3"), true)
     }
 
     /// A node that starts with a different member list would compute a different quorum than its cluster.
@@ -166,17 +166,17 @@ import Testing
         do {
             // A new directory, or one from an earlier release, has no member list yet.
             let directory = try DataDirectory(path: temporary.path)
-            #expect(refusal(directory, [3, 1, 2]) == "")
+            expectEqual(refusal(directory, [3, 1, 2]), "")
             #expect(directory.steps.directorySyncs.load(ordering: .relaxed) > 0)
         }
         let directory = try DataDirectory(path: temporary.path)
-        #expect(refusal(directory, [1, 2, 3]) == "")
+        expectEqual(refusal(directory, [1, 2, 3]), "")
         for (ids, words) in [([3], "node 3"), ([1, 3], "nodes 1 and 3"), ([1, 2, 3, 4], "nodes 1, 2, 3 and 4")] {
             let text = refusal(directory, ids.map { UInt32($0) })
             #expect(text.contains("nodes 1, 2 and 3, but this node was started for a cluster of \(words); list"), "\(text)")
         }
         let bytes = temporary.bytes("members")
-        #expect(bytes.count == 32)
+        expectEqual(bytes.count, 32)
         for place in bytes.indices {
             var damaged = bytes
             damaged[place] ^= 1
@@ -214,7 +214,7 @@ import Testing
         let error = #expect(throws: PosixError.self) {
             try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
         }
-        #expect(error?.description.contains("identity file \"identity\"") == true)
+        expectEqual(error?.description.contains("identity file \"identity\""), true)
     }
 
     @Test func theDiskProbeMeasuresAndLeavesNoFiles() throws {
@@ -225,6 +225,6 @@ import Testing
             #expect(result.typical > Nanoseconds(0))
             if !wantsDirect { #expect(!result.isDirect) }
         }
-        #expect(temporary.files() == ["lock"])
+        expectEqual(temporary.files(), ["lock"])
     }
 }

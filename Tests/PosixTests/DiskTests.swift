@@ -91,10 +91,10 @@ private final class DiskHarness {
         let directory = try DataDirectory(path: temporary.path)
         let before = directory.steps.directorySyncs.load(ordering: .relaxed)
         try directory.steps.create(FileName("log"), byteCount: 3 << 20)
-        #expect(temporary.bytes("log") == [UInt8](repeating: 0, count: 3 << 20))
-        #expect(temporary.files() == ["lock", "log"])
-        #expect(directory.steps.fileSyncs.load(ordering: .relaxed) == 1)
-        #expect(directory.steps.directorySyncs.load(ordering: .relaxed) - before == 1)
+        expectEqual(temporary.bytes("log"), [UInt8](repeating: 0, count: 3 << 20))
+        expectEqual(temporary.files(), ["lock", "log"])
+        expectEqual(directory.steps.fileSyncs.load(ordering: .relaxed), 1)
+        expectEqual(directory.steps.directorySyncs.load(ordering: .relaxed) - before, 1)
     }
 
     @Test func renameAndRemoveSyncTheDirectoryOnceEach() throws {
@@ -103,11 +103,11 @@ private final class DiskHarness {
         try directory.steps.create(FileName("a"), byteCount: block)
         let before = directory.steps.directorySyncs.load(ordering: .relaxed)
         try directory.steps.rename(from: FileName("a"), to: FileName("b"))
-        #expect(temporary.files() == ["b", "lock"])
-        #expect(directory.steps.directorySyncs.load(ordering: .relaxed) - before == 1)
+        expectEqual(temporary.files(), ["b", "lock"])
+        expectEqual(directory.steps.directorySyncs.load(ordering: .relaxed) - before, 1)
         try directory.steps.remove(FileName("b"))
-        #expect(temporary.files() == ["lock"])
-        #expect(directory.steps.directorySyncs.load(ordering: .relaxed) - before == 2)
+        expectEqual(temporary.files(), ["lock"])
+        expectEqual(directory.steps.directorySyncs.load(ordering: .relaxed) - before, 2)
         #expect(throws: DiskFailure.self) { try directory.steps.remove(FileName("b")) }
     }
 
@@ -119,10 +119,10 @@ private final class DiskHarness {
             buffer.append(text: text)
             let before = directory.steps.fileSyncs.load(ordering: .relaxed)
             try directory.steps.replace(FileName("x"), with: buffer.view)
-            #expect(temporary.bytes("x") == Array(text.utf8))
-            #expect(directory.steps.fileSyncs.load(ordering: .relaxed) - before == 1)
+            expectEqual(temporary.bytes("x"), Array(text.utf8))
+            expectEqual(directory.steps.fileSyncs.load(ordering: .relaxed) - before, 1)
         }
-        #expect(temporary.files() == ["lock", "x"])
+        expectEqual(temporary.files(), ["lock", "x"])
     }
 
     /// A file gets its final name only when its contents are durable: sync the file, rename it, then sync the directory.
@@ -139,7 +139,7 @@ private final class DiskHarness {
                 defer { noted = [] }
                 return noted
             }
-            #expect(found == before + wanted, "\(what)")
+            expectEqual(found, before + wanted, "\(what)")
         }
         try steps.create(FileName("log"), byteCount: 2 * block)
         expect("log", "a segment")
@@ -155,7 +155,7 @@ private final class DiskHarness {
         expect("state-1", "a file that grew")
         // When a discarded file is reused, the removal of its old name is made durable first.
         growing.discard(FileName("state-1"))
-        #expect(noted.withLock { $0 } == [.rename(from: FileName("state-1"), to: GrowingFiles.spare)])
+        expectEqual(noted.withLock { $0 }, [.rename(from: FileName("state-1"), to: GrowingFiles.spare)])
         noted.withLock { $0 = [] }
         try write("state-2")
         let taken = FileSteps.Step.rename(from: GrowingFiles.spare, to: FileName("state-2.unfinished"))
@@ -178,7 +178,7 @@ private final class DiskHarness {
             let base = UInt8(place * 10)
             let fills: [UInt8] = [0, base + 1, base + 2, base + 3]
             let expected = fills.flatMap { [UInt8](repeating: $0, count: 2 * block) }
-            #expect(temporary.bytes(name) == expected)
+            expectEqual(temporary.bytes(name), expected)
         }
     }
 
@@ -240,9 +240,9 @@ private final class DiskHarness {
             .remove(name: FileName("gone")),
         ])
         try disk.settle()
-        #expect(disk.finished.count == 3)
-        #expect(disk.finished.first { $0.number == 1 }?.refusal?.hasSuffix("/gone: No such file or directory") == true)
-        #expect(disk.finished.first { $0.number == 2 }?.bytes?.buffer.count == block)
+        expectEqual(disk.finished.count, 3)
+        expectEqual(disk.finished.first { $0.number == 1 }?.refusal?.hasSuffix("/gone: No such file or directory"), true)
+        expectEqual(disk.finished.first { $0.number == 2 }?.bytes?.buffer.count, block)
         #expect(disk.finished.first { $0.number == 3 }?.refusal == nil, "removing a missing file succeeds")
     }
 }
@@ -255,21 +255,21 @@ private final class DiskHarness {
             .extend(name: name, offset: 0, block: filled(1)), .extend(name: name, offset: block, block: filled(2, blocks: 3)),
         ])
         try disk.settle()
-        #expect(disk.temporary.bytes("state-1.unfinished").count == 4 * block)
+        expectEqual(disk.temporary.bytes("state-1.unfinished").count, 4 * block)
         #expect(!disk.temporary.files().contains("state-1"))
         try disk.submit([.publish(name: name)])
         try disk.settle()
-        #expect(disk.temporary.files() == ["lock", "state-1"])
-        #expect(disk.temporary.bytes("state-1") == [1, 2, 2, 2].flatMap { [UInt8](repeating: $0, count: block) })
+        expectEqual(disk.temporary.files(), ["lock", "state-1"])
+        expectEqual(disk.temporary.bytes("state-1"), [1, 2, 2, 2].flatMap { [UInt8](repeating: $0, count: block) })
         // A new file of the same name replaces it atomically.
         try disk.submit([.extend(name: name, offset: 0, block: filled(7)), .publish(name: name)])
         try disk.settle()
-        #expect(disk.temporary.bytes("state-1") == [UInt8](repeating: 7, count: block))
+        expectEqual(disk.temporary.bytes("state-1"), [UInt8](repeating: 7, count: block))
         try disk.submit([
             .extend(name: name, offset: 0, block: filled(8)), .discard(name: name), .discard(name: FileName("none")),
         ])
         try disk.settle()
-        #expect(disk.temporary.files() == ["lock"])
+        expectEqual(disk.temporary.files(), ["lock"])
         #expect(disk.finished.allSatisfy { $0.refusal == nil } && disk.numbers.count == 8)
     }
 
@@ -286,21 +286,21 @@ private final class DiskHarness {
         try disk.submit([.discard(name: FileName("state-1")), .discard(name: FileName("state-2"))])
         try disk.settle()
         // The large file is kept as a spare, and the small one is removed.
-        #expect(disk.temporary.files() == ["lock", "spare.unfinished"])
+        expectEqual(disk.temporary.files(), ["lock", "spare.unfinished"])
         // A shorter file is truncated to its written length and has no old contents.
         try write("state-3", 3, pieces: 3)
-        #expect(disk.temporary.files() == ["lock", "state-3"])
-        #expect(disk.temporary.bytes("state-3") == [UInt8](repeating: 3, count: 3 << 18))
+        expectEqual(disk.temporary.files(), ["lock", "state-3"])
+        expectEqual(disk.temporary.bytes("state-3"), [UInt8](repeating: 3, count: 3 << 18))
         // An unfinished file keeps its temporary name, and a longer file extends the spare.
         try write("state-4", 4, pieces: 5)
         try disk.submit([.discard(name: FileName("state-4"))])
         try disk.submit([.extend(name: FileName("state-5"), offset: 0, block: filled(5))])
         try disk.settle()
-        #expect(disk.temporary.files() == ["lock", "state-3", "state-5.unfinished"])
+        expectEqual(disk.temporary.files(), ["lock", "state-3", "state-5.unfinished"])
         try disk.submit([.discard(name: FileName("state-5"))])
         try write("state-6", 6, pieces: 7)
-        #expect(disk.temporary.files() == ["lock", "state-3", "state-6"])
-        #expect(disk.temporary.bytes("state-6") == [UInt8](repeating: 6, count: 7 << 18))
+        expectEqual(disk.temporary.files(), ["lock", "state-3", "state-6"])
+        expectEqual(disk.temporary.bytes("state-6"), [UInt8](repeating: 6, count: 7 << 18))
         #expect(disk.finished.allSatisfy { $0.refusal == nil })
     }
 
@@ -359,7 +359,7 @@ private final class DiskHarness {
         let disk = try DiskHarness(mode: mode)
         try disk.submit([.create(name: FileName("a"), byteCount: 4 * block), .create(name: FileName("c"), byteCount: block)])
         try disk.settle()
-        #expect(disk.numbers == [1, 2])
+        expectEqual(disk.numbers, [1, 2])
         try disk.submit([
             .write(name: FileName("a"), offset: 0, block: filled(1)),
             .write(name: FileName("a"), offset: block, block: filled(2)),
@@ -370,12 +370,12 @@ private final class DiskHarness {
             .write(name: FileName("a"), offset: 3 * block, block: filled(4)),
         ])
         try disk.settle()
-        #expect(disk.numbers == [1, 2, 3, 4, 5, 6, 7, 8, 9])
-        #expect(disk.temporary.files() == ["a", "lock"])
-        #expect(disk.temporary.bytes("a") == [1, 2, 3, 4].flatMap { [UInt8](repeating: $0, count: block) })
-        #expect(disk.statistics.diskWrites == 4)
-        #expect(disk.statistics.diskFileSteps == 5)
-        #expect(disk.statistics.diskWriteTime.count == 4)
+        expectEqual(disk.numbers, [1, 2, 3, 4, 5, 6, 7, 8, 9])
+        expectEqual(disk.temporary.files(), ["a", "lock"])
+        expectEqual(disk.temporary.bytes("a"), [1, 2, 3, 4].flatMap { [UInt8](repeating: $0, count: block) })
+        expectEqual(disk.statistics.diskWrites, 4)
+        expectEqual(disk.statistics.diskFileSteps, 5)
+        expectEqual(disk.statistics.diskWriteTime.count, 4)
     }
 
     @Test func inlineWritesAreFinishedWhenAdvanceReturns() throws {
@@ -402,7 +402,7 @@ private final class DiskHarness {
         try disk.submit([.create(name: FileName("b"), byteCount: 3 * block)])
         try disk.settle()
         try write("b", blocks: 1, times: 20)
-        #expect(disk.temporary.bytes("b") == [UInt8](repeating: 1, count: block) + [UInt8](repeating: 0, count: 2 * block))
+        expectEqual(disk.temporary.bytes("b"), [UInt8](repeating: 1, count: block) + [UInt8](repeating: 0, count: 2 * block))
         #expect(disk.queue.zeroesSegments)
     }
 
@@ -418,8 +418,8 @@ private final class DiskHarness {
         ])
         #expect(!disk.queue.hasFinished)
         try disk.settle()
-        #expect(disk.numbers == [1, 2, 3])
-        #expect(disk.temporary.bytes("a").last == 2)
+        expectEqual(disk.numbers, [1, 2, 3])
+        expectEqual(disk.temporary.bytes("a").last, 2)
     }
 
     @Test func moreOperationsThanOneThreadBatchStayInOrder() throws {
@@ -428,8 +428,8 @@ private final class DiskHarness {
         try disk.settle()
         try disk.submit((0..<200).map { .write(name: FileName("a"), offset: 0, block: filled(UInt8($0))) })
         try disk.settle()
-        #expect(disk.numbers == Array(1...201))
-        #expect(disk.temporary.bytes("a") == [UInt8](repeating: 199, count: block))
+        expectEqual(disk.numbers, Array(1...201))
+        expectEqual(disk.temporary.bytes("a"), [UInt8](repeating: 199, count: block))
     }
 
     @Test(arguments: [DiskMode.async, .inline, .thread]) func aReadCompletesBeforeALaterRemove(mode: DiskMode) throws {
@@ -445,18 +445,18 @@ private final class DiskHarness {
         ])
         try disk.settle()
         let reads = disk.finished.filter { $0.bytes != nil }
-        #expect(
-            reads.map { $0.bytes?.buffer.view.array } == [[UInt8](repeating: 5, count: 50), [UInt8](repeating: 5, count: 96)])
-        #expect(disk.temporary.files() == ["lock"])
+        expectEqual(
+            reads.map { $0.bytes?.buffer.view.array }, [[UInt8](repeating: 5, count: 50), [UInt8](repeating: 5, count: 96)])
+        expectEqual(disk.temporary.files(), ["lock"])
     }
 
     @Test func aFailureOnTheThreadIsThrownToTheOwner() throws {
         let disk = try DiskHarness(mode: .thread)
         try disk.submit([.write(name: FileName("missing"), offset: 0, block: filled(1))])
         let failure = #expect(throws: DiskFailure.self) { try disk.settle() }
-        #expect(failure?.code == ENOENT)
-        #expect(failure?.file == "\(disk.temporary.path)/missing")
-        #expect(failure?.description.contains("check the disk and start it again") == true)
+        expectEqual(failure?.code, ENOENT)
+        expectEqual(failure?.file, "\(disk.temporary.path)/missing")
+        expectEqual(failure?.description.contains("check the disk and start it again"), true)
     }
 
     @Test func theModeFollowsSustainedLatencyAndIgnoresSpikes() {

@@ -2,6 +2,8 @@ import Foundation
 import Posix
 import Testing
 
+@testable import TestSupport
+
 @Suite struct MemoryLimitsTests {
     private func measure(_ files: [String: String], override: Int? = nil) throws -> MemoryLimits.Measurement {
         let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
@@ -18,7 +20,7 @@ import Testing
         return try #require(MemoryLimits(override: override, root: root.path).measure())
     }
 
-    @Test func availableRAMIsTheLimitWithoutACgroup() throws { #expect(try measure([:]).sharedFreeBytes == 1_024_000) }
+    @Test func availableRAMIsTheLimitWithoutACgroup() throws { try expectEqual(measure([:]).sharedFreeBytes, 1_024_000) }
 
     @Test func aParentCgroupLimitsAndThePageCacheIsFree() throws {
         let measured = try measure([
@@ -26,7 +28,7 @@ import Testing
             "sys/fs/cgroup/pod/memory.max": "5000\n", "sys/fs/cgroup/pod/memory.current": "4000\n",
             "sys/fs/cgroup/pod/memory.stat": "anon 1000\ninactive_file 2000\nactive_file 1000\n",
         ])
-        #expect(measured.sharedFreeBytes == 4000)
+        expectEqual(measured.sharedFreeBytes, 4000)
         #expect(try measured.pool != measure([:]).pool)
     }
 
@@ -36,7 +38,7 @@ import Testing
             "proc/self/cgroup": "0::/unit\n", "sys/fs/cgroup/unit/memory.max": max + "\n",
             "sys/fs/cgroup/unit/memory.high": high + "\n", "sys/fs/cgroup/unit/memory.current": "1000\n",
         ])
-        #expect(measured.sharedFreeBytes == free)
+        expectEqual(measured.sharedFreeBytes, free)
     }
 
     @Test func cgroupVersion1IsFoundAtTheTopOfAContainersMount() throws {
@@ -46,7 +48,7 @@ import Testing
             "sys/fs/cgroup/memory/memory.usage_in_bytes": "4000\n",
             "sys/fs/cgroup/memory/memory.stat": "total_inactive_file 500\n",
         ])
-        #expect(measured.sharedFreeBytes == 1500)
+        expectEqual(measured.sharedFreeBytes, 1500)
     }
 
     @Test func theFlagReplacesAllOtherLimits() throws {

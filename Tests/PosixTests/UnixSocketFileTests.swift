@@ -16,6 +16,6 @@ import Testing
         // A process that another test is spawning may hold a copy of the descriptor for a moment.
         let deadline = Date() + 10
         while (try? UnixSocketFile.bind(path, permissions: 0o600))?.file.remove() == nil && Date() < deadline {}
-        #expect(temporary.files() == [])
+        expectEqual(temporary.files(), [])
     }
 }

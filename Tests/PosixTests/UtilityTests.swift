@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Posix
+@testable import TestSupport
 
 @Suite struct UtilityTests {
     @Test func addressesAreParsedAndFormatted() throws {
@@ -21,7 +22,7 @@ import Testing
 
     @Test func numericAddressesResolveWithoutALookup() throws {
         for text in ["127.0.0.1:7001", "[::1]:7001", "0.0.0.0:0"] {
-            #expect(try SocketAddress.resolve(HostAndPort(text), numericOnly: true).text == text)
+            try expectEqual(SocketAddress.resolve(HostAndPort(text), numericOnly: true).text, text)
         }
         #expect(throws: PosixError.self) { try SocketAddress.resolve(HostAndPort("localhost:1"), numericOnly: true) }
     }
@@ -33,9 +34,9 @@ import Testing
         let listening = try first.listen(backlog: 1)
         defer { close(listening) }
         let error = #expect(throws: PosixError.listen(address: address.text, code: EADDRINUSE)) { try BoundSocket(address) }
-        #expect(
-            error?.description
-                == "can't listen on \(address.text): the port is in use; stop the process that uses it or choose another port")
+        expectEqual(
+            error?.description,
+            "can't listen on \(address.text): the port is in use; stop the process that uses it or choose another port")
     }
 
     private func lookUp(_ addresses: String...) throws -> LookUp {
@@ -49,8 +50,8 @@ import Testing
         let (sockets, skipped) = try BoundSocket.all(
             of: name, lookUp: lookUp("127.0.0.1:0", "192.0.2.1:0", "127.0.0.2:0"))
         let port = sockets[0].address.port
-        #expect(sockets.map(\.address.text) == ["127.0.0.1:\(port)", "127.0.0.2:\(port)"])
-        #expect(skipped == [.listen(address: "192.0.2.1:\(port)", code: EADDRNOTAVAIL)])
+        expectEqual(sockets.map(\.address.text), ["127.0.0.1:\(port)", "127.0.0.2:\(port)"])
+        expectEqual(skipped, [.listen(address: "192.0.2.1:\(port)", code: EADDRNOTAVAIL)])
         #expect(throws: PosixError.listen(address: "192.0.2.1:0", code: EADDRNOTAVAIL)) {
             try BoundSocket.all(of: name, lookUp: lookUp("192.0.2.1:0"))
         }
@@ -64,7 +65,7 @@ import Testing
     }
 
     @Test func aStarMeansAllAddressesOfBothFamilies() throws {
-        #expect(try SocketAddress.toBind(HostAndPort("*:7001")).map(\.text) == ["0.0.0.0:7001", "[::]:7001"])
+        try expectEqual(SocketAddress.toBind(HostAndPort("*:7001")).map(\.text), ["0.0.0.0:7001", "[::]:7001"])
     }
 
     @Test func bothFamiliesShareAPort() throws {
@@ -72,15 +73,15 @@ import Testing
             Issue.record("a machine has 127.0.0.1")
             return
         }
-        #expect(all.sockets.count + all.skipped.count == 2)
-        #expect(Set(all.sockets.map(\.address.port)).count == 1)
+        expectEqual(all.sockets.count + all.skipped.count, 2)
+        expectEqual(Set(all.sockets.map(\.address.port)).count, 1)
     }
 
     @Test func aMailboxIsBoundedAndKeepsItsOrder() throws {
         let mailbox = try Mailbox<Int>(capacity: 3, isWatched: false)
-        #expect((1...5).map { mailbox.post($0) } == [true, true, true, false, false])
-        #expect(mailbox.waitAndTakeAll() == [1, 2, 3])
-        #expect(mailbox.takeAll() == [])
+        expectEqual((1...5).map { mailbox.post($0) }, [true, true, true, false, false])
+        expectEqual(mailbox.waitAndTakeAll(), [1, 2, 3])
+        expectEqual(mailbox.takeAll(), [])
         mailbox.close()
         #expect(!mailbox.post(6))
         #expect(mailbox.waitAndTakeAll() == nil)
@@ -91,7 +92,7 @@ import Testing
         let worker = try WorkerThread<Int>(name: "test", capacity: 10_000) { collected.add($0) }
         for number in 0..<5000 { #expect(worker.post(number)) }
         worker.stop()
-        #expect(collected.all == Array(0..<5000))
+        expectEqual(collected.all, Array(0..<5000))
         #expect(!worker.post(1))
     }
 

@@ -2,6 +2,8 @@ import Base
 import RESP
 import Testing
 
+@testable import TestSupport
+
 @Suite struct NumberTests {
     @Test(arguments: [
         ("0", 0), ("1", 1), ("-1", -1), ("10", 10), ("9223372036854775807", Int64.max), ("-9223372036854775808", .min),
@@ -9,7 +11,7 @@ import Testing
     ])
     func integersAreParsed(_ text: String, _ value: Int64) {
         #expect(bytes(text).withView { parseInteger($0) } == value)
-        #expect(String(value) == text)
+        expectEqual(String(value), text)
     }
 
     @Test(arguments: [
@@ -20,12 +22,12 @@ import Testing
     func invalidIntegersAreRejected(_ text: String) { #expect(bytes(text).withView { parseInteger($0) } == nil) }
 
     @Test func unsignedIntegersAreParsedUpToTheMaximum() {
-        #expect(bytes("18446744073709551615").withView { parseUnsigned($0) } == .max)
+        expectEqual(bytes("18446744073709551615").withView { parseUnsigned($0) }, .max)
         #expect(bytes("18446744073709551616").withView { parseUnsigned($0) } == nil)
         #expect(bytes("-1").withView { parseUnsigned($0) } == nil)
     }
 
-    @Test(arguments: [
+    private static let doubles: [(String, Double)] = [
         ("0", 0.0), ("3", 3), ("-3", -3), ("+5", 5), ("1.5", 1.5), (".5", 0.5), ("5.", 5), ("1e5", 1e5), ("1E5", 1e5),
         ("1e+5", 1e5),
         ("1e-5", 1e-5), ("inf", .infinity), ("-inf", -.infinity), ("+InF", .infinity), ("infinity", .infinity),
@@ -36,9 +38,11 @@ import Testing
         ("0.000000000000000000000000000000000001e36", 1), ("0e999999999", 0), ("1e22", 1e22), ("1e23", 1e23),
         ("3.0e-22", 3.0e-22),
         ("1152921504606846977", 1152921504606846976), ("17.976931348623157e307", 1.7976931348623157e308),
-    ])
+    ]
+
+    @Test(arguments: doubles)
     func doublesAreParsed(_ text: String, _ value: Double) {
-        #expect(bytes(text).withView { parseDouble($0) }?.bitPattern == value.bitPattern)
+        expectEqual(bytes(text).withView { parseDouble($0) }?.bitPattern, value.bitPattern)
     }
 
     @Test(arguments: [
@@ -49,10 +53,10 @@ import Testing
     func invalidDoublesAreRejected(_ text: String) { #expect(bytes(text).withView { parseDouble($0) } == nil) }
 
     @Test func negativeZeroIsKept() {
-        #expect(bytes("-0").withView { parseDouble($0) }?.bitPattern == (-0.0).bitPattern)
+        expectEqual(bytes("-0").withView { parseDouble($0) }?.bitPattern, (-0.0).bitPattern)
     }
 
-    @Test(arguments: [
+    private static let formats: [(Double, String)] = [
         (0.0, "0"), (-0.0, "-0"), (1.1, "1.1"), (3, "3"), (-3, "-3"), (0.1, "0.1"), (1e15, "1000000000000000"),
         (1e18, "1000000000000000000"), (4611686018427387904, "4611686018427387904"), (1e19, "1e+19"), (1e20, "1e+20"),
         (-1e20, "-1e+20"), (9.3e18, "9.3e+18"), (9223372036854775808, "9223372036854776000"), (1.5e300, "1.5e+300"),
@@ -63,8 +67,10 @@ import Testing
         (0.30000000000000004, "0.30000000000000004"), (100.5, "100.5"), (-0.5, "-0.5"), (1.1234567, "1.1234567"),
         (0.0012345678, "0.0012345678"), (.infinity, "inf"), (-.infinity, "-inf"), (.nan, "nan"),
         (2.5e15 + 0.5, "2500000000000000.5"),
-    ])
-    func doublesAreFormattedAsInRedis(_ value: Double, _ text: String) { #expect(formatDouble(value) == text) }
+    ]
+
+    @Test(arguments: formats)
+    func doublesAreFormattedAsInRedis(_ value: Double, _ text: String) { expectEqual(formatDouble(value), text) }
 
     @Test func everyDoubleRoundTrips() {
         var random = RandomGenerator(seed: 42)
@@ -72,7 +78,7 @@ import Testing
             let value = Double(bitPattern: random.next())
             if value.isNaN { continue }
             let text = formatDouble(value)
-            #expect(bytes(text).withView { parseDouble($0) }?.bitPattern == value.bitPattern, "\(text)")
+            expectEqual(bytes(text).withView { parseDouble($0) }?.bitPattern, value.bitPattern, "\(text)")
             let short = Double(Int64(bitPattern: random.next()) >> 20) / 1000
             #expect(bytes(formatDouble(short)).withView { parseDouble($0) } == short)
         }
@@ -92,7 +98,7 @@ import Testing
             let place = random.index(below: digits.count + 1)
             let zeros = String(repeating: "0", count: random.index(below: 4))
             let text = "\(digits.prefix(place)).\(place == 0 ? zeros : "")\(digits.dropFirst(place))"
-            #expect(bytes(text).withView { parseDouble($0) }?.bitPattern == Double("0" + text)?.bitPattern, "\(text)")
+            expectEqual(bytes(text).withView { parseDouble($0) }?.bitPattern, Double("0" + text)?.bitPattern, "\(text)")
         }
     }
 }

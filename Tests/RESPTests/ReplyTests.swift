@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import RESP
+@testable import TestSupport
 
 @Suite struct ReplyTests {
     /// A writer call, its output in RESP2 and RESP3, and the reply that the RESP3 output parses to.
@@ -22,7 +23,7 @@ import Testing
                 buffer.removeAll()
                 ReplyWriter(buffer).integer(value)
                 ReplyWriter(buffer).bulk(decimal: value)
-                #expect(buffer.view.text == ":\(value)\r\n$\("\(value)".utf8.count)\r\n\(value)\r\n")
+                expectEqual(buffer.view.text, ":\(value)\r\n$\("\(value)".utf8.count)\r\n\(value)\r\n")
             }
         }
     }
@@ -36,7 +37,7 @@ import Testing
         writer.end(array, count: 100)
         writer.simple("OK")
         #expect(output.isEmpty)
-        #expect(writer.buffer.count == 0, "the buffer that all discarding writers share")
+        expectEqual(writer.buffer.count, 0, "the buffer that all discarding writers share")
     }
 
     static func bulk(_ text: String) -> Reply { .bulk(Array(text.utf8)) }
@@ -104,10 +105,10 @@ import Testing
         for (version, expected) in [(RESPVersion.two, sample.two), (.three, sample.three)] {
             let output = ByteBuffer(capacity: 16)
             sample.write(ReplyWriter(output, version: version))
-            #expect(output.view.text == expected, "\(sample.name)")
+            expectEqual(output.view.text, expected, "\(sample.name)")
         }
         for split in 0...sample.three.utf8.count {
-            #expect(read(sample.three, split: split) == [sample.reply], "\(sample.name) split at \(split)")
+            expectEqual(read(sample.three, split: split), [sample.reply], "\(sample.name) split at \(split)")
         }
         let output = ByteBuffer(capacity: 16)
         sample.write(ReplyWriter(output, version: .three, discards: true))
@@ -153,7 +154,7 @@ import Testing
                 }
             }
         }
-        #expect(scannedErrors == replies.map { $0.isError }, "the scanner counts what the parser reads")
+        expectEqual(scannedErrors, replies.map { $0.isError }, "the scanner counts what the parser reads")
         #expect(input.isEmpty && scanned.isEmpty)
         return replies
     }
@@ -172,8 +173,8 @@ import Testing
             .integer(5),
             .error(bytes("E")),
         ]
-        for split in 0...text.utf8.count { #expect(read(text, split: split) == expected) }
-        #expect(read(text, split: nil) == expected)
+        for split in 0...text.utf8.count { expectEqual(read(text, split: split), expected) }
+        expectEqual(read(text, split: nil), expected)
     }
 
     @Test(arguments: [
@@ -192,8 +193,8 @@ import Testing
         limits.lineBytesMax = 10
         limits.depthMax = 3
         var parser = ReplyParser(limits: limits)
-        #expect(bytes(text).withView { parser.next(in: $0) } == .failure(expected))
-        #expect(bytes("+OK\r\n").withView { parser.next(in: $0) } == .failure(expected))
+        expectEqual(bytes(text).withView { parser.next(in: $0) }, .failure(expected))
+        expectEqual(bytes("+OK\r\n").withView { parser.next(in: $0) }, .failure(expected))
     }
 
     @Test func deferredLengthsNest() {
@@ -236,7 +237,7 @@ import Testing
         CommandWriter(output).command(words)
         var parser = RequestParser()
         let arguments = Arguments()
-        #expect(parser.next(in: output.view, arguments: arguments) == .command(consumed: output.count))
-        #expect((0..<arguments.count).map { arguments[$0].array } == words)
+        expectEqual(parser.next(in: output.view, arguments: arguments), .command(consumed: output.count))
+        expectEqual((0..<arguments.count).map { arguments[$0].array }, words)
     }
 }

@@ -2,6 +2,8 @@ import Base
 import RESP
 import Testing
 
+@testable import TestSupport
+
 /// One step of a parser, in comparable form.
 enum Parsed: Equatable {
     case command([String])
@@ -47,7 +49,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         let arguments = Arguments()
         for words in [["set", "k", ""], [], ["get", String(repeating: "x", count: 100_000)], ["ping"]] {
             arguments.replace(with: words.map { Array($0.utf8) })
-            #expect((0..<arguments.count).map { arguments[$0].text } == words)
+            expectEqual((0..<arguments.count).map { arguments[$0].text }, words)
         }
     }
 
@@ -89,12 +91,12 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
     @Test(arguments: samples.indices) func everySplitGivesTheSameResult(_ index: Int) {
         let (text, expected) = RequestParserTests.samples[index]
         let whole = bytes(text)
-        #expect(parse([whole]).0 == expected)
-        #expect(parse(whole.map { [$0] }).0 == expected)
+        expectEqual(parse([whole]).0, expected)
+        expectEqual(parse(whole.map { [$0] }).0, expected)
         for split in 0...whole.count {
             let (parsed, rest) = parse([Array(whole[..<split]), Array(whole[split...])])
-            #expect(parsed == expected, "split at \(split)")
-            if case .failure? = expected.last {} else { #expect(rest == 0) }
+            expectEqual(parsed, expected, "split at \(split)")
+            if case .failure? = expected.last {} else { expectEqual(rest, 0) }
         }
     }
 
@@ -106,7 +108,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         CommandWriter(output).command(["PING"])
         let stream = output.view.array
         let pieces = stride(from: 0, to: stream.count, by: 7).map { Array(stream[$0..<min($0 + 7, stream.count)]) }
-        #expect(parse(pieces).0 == [.command(words), .command(["PING"])])
+        expectEqual(parse(pieces).0, [.command(words), .command(["PING"])])
     }
 
     @Test func incompleteReportsTheBytesNeeded() {
@@ -114,7 +116,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         let arguments = Arguments()
         let start = bytes("*2\r\n$3\r\nGET\r\n$1000\r\nabc")
         let outcome = start.withView { parser.next(in: $0, arguments: arguments) }
-        #expect(outcome == .incomplete(need: 13 + 7 + 1000 + 2))
+        expectEqual(outcome, .incomplete(need: 13 + 7 + 1000 + 2))
     }
 
     @Test func limitsAreEnforcedExactly() {
@@ -124,26 +126,26 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         limits.inlineBytesMax = 8
         limits.queryBufferMax = 40
         func only(_ text: String) -> Parsed? { parse([bytes(text)], limits: limits).0.last }
-        #expect(only("*2\r\n$3\r\nabc\r\n$3\r\nabc\r\n") == .command(["abc", "abc"]))
-        #expect(only("*3\r\n") == .failure(.invalidMultibulkLength))
-        #expect(only("*1\r\n$4\r\n") == .failure(.invalidBulkLength))
-        #expect(only("12345678\n") == .command(["12345678"]))
-        #expect(only("123456789\n") == .failure(.inlineTooBig))
-        #expect(only("123456789") == .failure(.inlineTooBig))
+        expectEqual(only("*2\r\n$3\r\nabc\r\n$3\r\nabc\r\n"), .command(["abc", "abc"]))
+        expectEqual(only("*3\r\n"), .failure(.invalidMultibulkLength))
+        expectEqual(only("*1\r\n$4\r\n"), .failure(.invalidBulkLength))
+        expectEqual(only("12345678\n"), .command(["12345678"]))
+        expectEqual(only("123456789\n"), .failure(.inlineTooBig))
+        expectEqual(only("123456789"), .failure(.inlineTooBig))
         #expect(only("12345678") == nil)
-        #expect(only("*12345678") == .failure(.multibulkCountTooBig))
-        #expect(only("*1\r\n$12345678") == .failure(.bulkCountTooBig))
-        #expect(only("a b c\n") == .failure(.invalidMultibulkLength))
+        expectEqual(only("*12345678"), .failure(.multibulkCountTooBig))
+        expectEqual(only("*1\r\n$12345678"), .failure(.bulkCountTooBig))
+        expectEqual(only("a b c\n"), .failure(.invalidMultibulkLength))
         limits.bulkBytesMax = 30
-        #expect(only("*2\r\n$1\r\na\r\n$23\r\n") == .failure(.queryTooBig(bytesMax: 40)))
+        expectEqual(only("*2\r\n$1\r\na\r\n$23\r\n"), .failure(.queryTooBig(bytesMax: 40)))
         #expect(only("*2\r\n$1\r\na\r\n$22\r\n") == nil)
     }
 
     @Test func unauthenticatedClientsHaveLowerLimits() {
         func only(_ text: String) -> Parsed? { parse([bytes(text)], authenticated: false).0.last }
-        #expect(only("*11\r\n") == .failure(.unauthenticatedMultibulkLength))
+        expectEqual(only("*11\r\n"), .failure(.unauthenticatedMultibulkLength))
         #expect(only("*10\r\n") == nil)
-        #expect(only("*1\r\n$16385\r\n") == .failure(.unauthenticatedBulkLength))
+        expectEqual(only("*1\r\n$16385\r\n"), .failure(.unauthenticatedBulkLength))
         #expect(only("*1\r\n$16384\r\n") == nil)
     }
 
@@ -152,14 +154,14 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         let arguments = Arguments()
         let first = bytes("*x\r\n").withView { parser.next(in: $0, arguments: arguments) }
         let second = bytes("*1\r\n$4\r\nPING\r\n").withView { parser.next(in: $0, arguments: arguments) }
-        #expect(first == .failure(.invalidMultibulkLength))
-        #expect(second == first)
+        expectEqual(first, .failure(.invalidMultibulkLength))
+        expectEqual(second, first)
     }
 
     @Test func errorTextsMatchRedis() {
-        #expect(ProtocolError.expectedBulk(got: UInt8(ascii: "x")).text == "ERR Protocol error: expected '$', got 'x'")
-        #expect(ProtocolError.expectedBulk(got: 10).text == "ERR Protocol error: expected '$', got ' '")
-        #expect(ProtocolError.inlineTooBig.text == "ERR Protocol error: too big inline request")
+        expectEqual(ProtocolError.expectedBulk(got: UInt8(ascii: "x")).text, "ERR Protocol error: expected '$', got 'x'")
+        expectEqual(ProtocolError.expectedBulk(got: 10).text, "ERR Protocol error: expected '$', got ' '")
+        expectEqual(ProtocolError.inlineTooBig.text, "ERR Protocol error: too big inline request")
     }
 
     @Test func argumentsGrowAndShrink() {
@@ -170,7 +172,8 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
                 arguments.removeAll(over: view)
                 for index in 0..<count { arguments.append(offset: index % 6, count: 1) }
                 #expect(arguments.count == count && arguments.byteCount == count)
-                #expect(arguments[count - 1].text == String("abcdef".utf8.map { Character(UnicodeScalar($0)) }[(count - 1) % 6]))
+                expectEqual(
+                    arguments[count - 1].text, String("abcdef".utf8.map { Character(UnicodeScalar($0)) }[(count - 1) % 6]))
             }
         }
     }

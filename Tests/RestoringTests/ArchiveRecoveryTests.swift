@@ -94,11 +94,11 @@ import Testing
         let (last, readsBefore) = (try write(), leader.reads.count)
         let entries = try log()
         #expect(entries.last?.index == last && leader.reads.count > readsBefore)
-        for machine in cluster.machines { #expect(try log(machine) == entries) }
+        for machine in cluster.machines { try expectEqual(log(machine), entries) }
         let readsAfter = leader.reads.count
         let (numbers, newest) = try page(from: last)
         #expect(newest == entries.suffix(1) && leader.reads.count == readsAfter)
-        #expect(numbers == [1, Int64(last.rawValue), Int64(last.rawValue), Int64(leader.id.rawValue)])
+        expectEqual(numbers, [1, Int64(last.rawValue), Int64(last.rawValue), Int64(leader.id.rawValue)])
     }
 
     @Test func uncommittedEntriesAreNotServed() throws {
@@ -108,8 +108,8 @@ import Testing
         cluster.send("SET lost 1\r\n", cluster.connect(leader), leader)
         cluster.run(milliseconds: 20)
         try #require(try #require(leader.node).components.replica.raft.lastIndex > last)
-        #expect(try log().last?.index == last)
-        #expect(try page(from: last).entries.count == 1)
+        try expectEqual(log().last?.index, last)
+        try expectEqual(page(from: last).entries.count, 1)
     }
 
     @Test func aReplyIsBounded() throws {
@@ -150,7 +150,7 @@ import Testing
             let (machine, leftOut) = try restore(part, to: target)
             #expect(machine.keyCount(0) == 4 && machine.nodesWithSessions.isEmpty && leftOut == ["FLUSHALL", "SET d 3"])
         }
-        #expect(try restore(part, to: .index(base)).machine.keyCount(0) == 1)
+        try expectEqual(restore(part, to: .index(base)).machine.keyCount(0), 1)
         let whole = try restore(part, to: .endOfLog).machine
         #expect(whole.appliedIndex == last && whole.keyCount(0) == 1)
         for target in [PointInTimeRecovery.Target.index(last.next), .time(cluster.now.wall)] {
@@ -169,8 +169,8 @@ import Testing
         let last = try write("SET d 1")
         files.write(try log().filter { $0.index <= before })
         files.write(try log().filter { $0.index > lost })
-        #expect(try restore(early, to: .index(before)).machine.keyCount(0) == 1)
-        #expect(try restore(late, to: .index(last)).machine.keyCount(0) == 4)
+        try expectEqual(restore(early, to: .index(before)).machine.keyCount(0), 1)
+        try expectEqual(restore(late, to: .index(last)).machine.keyCount(0), 4)
         for target in [PointInTimeRecovery.Target.index(before.next), .index(last), .time(time), .endOfLog] {
             let error = #expect(throws: ArchiveRecoveryError.self) { try restore(early, to: target) }
             guard case .gap(let gap, let index, _) = error else { throw try #require(error) }
@@ -211,8 +211,8 @@ import Testing
             return entries.filter { $0.kind == .command }.flatMap { $0.payload.withView { lister.list($0)?.commands ?? [] } }
                 .map { $0.arguments[0].uppercased() }
         }
-        #expect(find(key: "wanted") == ["MSET", "INCR", "KV.ONCE", "EVAL"])
-        #expect(find(key: long) == ["SET"])
+        expectEqual(find(key: "wanted"), ["MSET", "INCR", "KV.ONCE", "EVAL"])
+        expectEqual(find(key: long), ["SET"])
         #expect(find("flushdb") == ["FLUSHDB"] && find("del") == ["KV.ONCE"] && find("acl") == ["ACL"])
         #expect(find("incr", key: "wanted") == ["INCR"] && find("set", key: "wanted").isEmpty)
     }

@@ -84,18 +84,19 @@ struct ArchiveFiles {
         files.write(entries(1...4))
         files.write(entries(9...10))
         files.write([], first: 12)
-        #expect(
-            try files.read().gaps.map(\.description)
-                == ["entries 5 to 8 are missing from the archive", "entry 11 is missing from the archive"])
+        try expectEqual(
+            files.read().gaps.map(\.description),
+            ["entries 5 to 8 are missing from the archive", "entry 11 is missing from the archive"])
     }
 
     @Test func damagedBlockLosesOnlyItsOwnEntries() throws {
         files.write(entries(1...6))
         files[1][40 + blockBytes + 25] ^= 1
         let (found, gaps) = try files.read()
-        #expect(found == entries(1...2) + entries(5...6))
-        #expect(
-            gaps.map(\.description) == [
+        expectEqual(found, entries(1...2) + entries(5...6))
+        expectEqual(
+            gaps.map(\.description),
+            [
                 "entries 3 to 4 are unreadable: 00000000000000000001.log is damaged at offset 92: a block has a wrong checksum"
             ])
     }
@@ -118,7 +119,7 @@ struct ArchiveFiles {
     @Test func overlappingFilesYieldEachEntryOnce() throws {
         files.write(entries(1...6))
         files.write(entries(5...8))
-        #expect(try files.read().entries == entries(1...8))
+        try expectEqual(files.read().entries, entries(1...8))
     }
 
     @Test func everyChangedByteIsDetected() throws {
@@ -134,13 +135,13 @@ struct ArchiveFiles {
         let other = ArchiveFiles(ClusterID(high: 3, low: 4))
         other.write(entries(1...2))
         files[1] = other[1]
-        #expect(try files.read().gaps.first?.description.hasSuffix("belongs to cluster \(other.clusterID)") == true)
+        try expectEqual(files.read().gaps.first?.description.hasSuffix("belongs to cluster \(other.clusterID)"), true)
         files.write([], first: 1)
         files[1] += other[1].dropFirst(40)
         #expect(try files.read().entries.isEmpty)
         files.write(entries(3...4))
         files[1] = files[3]
-        #expect(try files.read().gaps.first?.description.hasSuffix("name does not match its header") == true)
+        try expectEqual(files.read().gaps.first?.description.hasSuffix("name does not match its header"), true)
     }
 
     @Test func newerFormatIsNotMistakenForDamage() throws {
@@ -154,7 +155,7 @@ struct ArchiveFiles {
     @Test func onlyFilesBeforeASnapshotMayBeDeleted() throws {
         for range in [1...4, 5...8, 9...10] as [ClosedRange<UInt64>] { files.write(entries(range)) }
         let archive = try files.archive()
-        #expect([3, 4, 7, 8, 100].map { archive.files(through: LogIndex($0)).count } == [0, 1, 1, 2, 2])
+        expectEqual([3, 4, 7, 8, 100].map { archive.files(through: LogIndex($0)).count }, [0, 1, 1, 2, 2])
     }
 
     /// Whatever happens to the files, the reader returns only original entries, in order, and names every index that it skips.
@@ -209,7 +210,7 @@ struct ArchiveFiles {
             guard let decoded = bytes.withView({ EntryRecords.decode($0, first: LogIndex(1)) }) else { continue }
             buffer.removeAll()
             EntryRecords.append(decoded, to: buffer)
-            #expect(buffer.view.array == bytes)
+            expectEqual(buffer.view.array, bytes)
         }
     }
 }

@@ -71,7 +71,7 @@ import Testing
         for target in [PointInTimeRecovery.Target.index(index), .time(time)] {
             let recovery = try recover(target)
             #expect(recovery.machine.keyCount(0) == 2 && recovery.hasQuorum && recovery.machine.nodesWithSessions.isEmpty)
-            #expect(recovery.excluded.commands.map(\.command.text) == ["FLUSHALL", "SET c 3"])
+            expectEqual(recovery.excluded.commands.map(\.command.text), ["FLUSHALL", "SET c 3"])
         }
         let whole = try recover(.endOfLog)
         #expect(whole.machine.keyCount(0) == 1 && whole.excluded.commandCount == 0)
@@ -83,7 +83,7 @@ import Testing
         try write("SET a 1")
         let error = #expect(throws: PointInTimeRecoveryError.self) { try recover(.time(WallTime(microseconds: 1_000_000))) }
         guard case .beforeCluster(let first) = error else { throw try #require(error) }
-        #expect(try recover(.time(first)).machine.time == first)
+        try expectEqual(recover(.time(first)).machine.time, first)
     }
 
     @Test func olderStateFileOrAnotherNodeReachesFurtherBack() throws {
@@ -92,12 +92,12 @@ import Testing
         let third = try write("SET c 1")
         try write("SET d 1", "SAVE", "SET e 1")
         #expect(try stopped(leader).baseIndex > first)
-        #expect(try recover(.index(third), from: [leader]).machine.keyCount(0) == 3)
+        try expectEqual(recover(.index(third), from: [leader]).machine.keyCount(0), 3)
         let early = try recover(.index(first))
         #expect(early.machine.keyCount(0) == 1 && early.source != leader.id)
         let error = #expect(throws: PointInTimeRecoveryError.self) { try recover(.index(first), from: [leader]) }
         guard case .compacted(let earliest, _) = error else { throw try #require(error) }
-        #expect(earliest == second)
+        expectEqual(earliest, second)
     }
 
     @Test func uncommittedEntriesOfADeposedLeaderAreNotApplied() throws {
@@ -107,16 +107,16 @@ import Testing
         cluster.send("SET lost1 1\r\nSET lost2 1\r\n", cluster.connect(leader), leader)
         cluster.run(milliseconds: 20)
         cluster.crash(place)
-        #expect(try recover(.endOfLog, from: [leader], allowsMinority: true).machine.keyCount(0) == 3)
+        try expectEqual(recover(.endOfLog, from: [leader], allowsMinority: true).machine.keyCount(0), 3)
         for other in others { try cluster.start(cluster.machines[other]) }
         let successor = cluster.elect()
         try #require(successor >= 0)
         try write("SET later 1", on: cluster.machines[successor])
-        #expect(try recover(.endOfLog).machine.keyCount(0) == 2)
+        try expectEqual(recover(.endOfLog).machine.keyCount(0), 2)
         // The old leader's files now contain both histories.
         try cluster.start(leader)
         cluster.run(milliseconds: 1_000)
-        #expect(try recover(.endOfLog, from: [leader], allowsMinority: true).machine.keyCount(0) == 2)
+        try expectEqual(recover(.endOfLog, from: [leader], allowsMinority: true).machine.keyCount(0), 2)
     }
 
     @Test func minorityIsRefusedBeyondItsCommitIndex() throws {
@@ -141,14 +141,14 @@ import Testing
         }
         let index = try #require(leader.node?.machine.loggedScript?.entry)
         #expect(cluster.ask("SCRIPT KILL", leader, milliseconds: 100) == "+OK\r\n" && index > before)
-        #expect(try recover(.index(index)).machine.keyCount(0) == 1)
+        try expectEqual(recover(.index(index)).machine.keyCount(0), 1)
     }
 
     @Test func largeCommandsAndTransactionsAreListed() throws {
         let value = String(repeating: "v", count: 5_000)
         let last = try write("MULTI\r\nINCR n\r\nSET \"a b\" \"\\x00\\n\"\r\nEXEC", "SET large \(value)")
         let commands = try listed().filter { $0.kind == .command || $0.kind == .transaction }
-        #expect(commands.map(\.text) == ["INCR n", #"SET "a b" "\x00\n""#, "SET large \(value.prefix(64))..."])
+        expectEqual(commands.map(\.text), ["INCR n", #"SET "a b" "\x00\n""#, "SET large \(value.prefix(64))..."])
         #expect(commands.map(\.kind) == [.transaction, .transaction, .command] && commands.last?.isTruncated == true)
         // A command is left out as a whole if its last fragment is.
         let recovery = try recover(.index(last.previous))
@@ -158,6 +158,6 @@ import Testing
     @Test func passwordHashesAreNotListed() throws {
         try write("ACL SETUSER alice on >secret", "CONFIG SET requirepass secret")
         let texts = try listed().filter { $0.kind != .internal }.map { $0.text.lowercased() }
-        #expect(texts == ["acl setuser (redacted)", "kv.set-parameter requirepass-hash (redacted)"])
+        expectEqual(texts, ["acl setuser (redacted)", "kv.set-parameter requirepass-hash (redacted)"])
     }
 }

@@ -57,7 +57,7 @@ import Testing
             let raft = try #require(machine.node?.raft)
             #expect(raft.appliedIndex == restoration.index && raft.lastIndex == restoration.index)
             #expect(raft.term >= restoration.term && machine.node?.machine.lastApplied(of: machine.id) == nil)
-            #expect(machine.node?.machine.digest() == restoration.machine.digest())
+            expectEqual(machine.node?.machine.digest(), restoration.machine.digest())
         }
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -73,16 +73,16 @@ import Testing
         let restoration = try Restoration(manifest, parts)
         #expect(restoration.guarantee == .everything && restoration.missing == [])
         let expected = try #require(old.machines[leader].node?.machine.contentDigest())
-        #expect(restoration.machine.contentDigest() == expected)
+        expectEqual(restoration.machine.contentDigest(), expected)
         let (cluster, _) = try start(restoration, nodes: nodes)
         for (index, machine) in cluster.machines.enumerated() {
             let client = cluster.connect(machine)
-            #expect(call("GET key7", cluster, index, client) == "$1\r\n7\r\n")
-            #expect(call("LLEN list", cluster, index, client) == ":3\r\n")
-            #expect(call("INCR n", cluster, index, client) == ":\(index + 1)\r\n")
+            expectEqual(call("GET key7", cluster, index, client), "$1\r\n7\r\n")
+            expectEqual(call("LLEN list", cluster, index, client), ":3\r\n")
+            expectEqual(call("INCR n", cluster, index, client), ":\(index + 1)\r\n")
             cluster.send("DEBUG RELOAD\r\n", client, machine)
             cluster.run(milliseconds: 50)
-            #expect(cluster.take(client, machine) == "+OK\r\n")
+            expectEqual(cluster.take(client, machine), "+OK\r\n")
         }
         cluster.run(milliseconds: 50)
         let digests = cluster.machines.map { $0.node?.machine.digest() }
@@ -92,7 +92,7 @@ import Testing
         for machine in cluster.machines { try cluster.start(machine) }
         let again = cluster.elect()
         try #require(again >= 0)
-        #expect(call("GET n", cluster, again, cluster.connect(cluster.machines[again])) == "$1\r\n\(nodes)\r\n")
+        expectEqual(call("GET n", cluster, again, cluster.connect(cluster.machines[again])), "$1\r\n\(nodes)\r\n")
     }
 
     @Test func aNodeWithoutFilesCatchesUp() throws {
@@ -103,7 +103,7 @@ import Testing
         let cluster = try MiniCluster(3, clusterID: newID, files: files)
         try #require(cluster.elect() >= 0)
         cluster.run(milliseconds: 2_000)
-        #expect(cluster.machines[2].node?.stateFilesInstalled == 1)
+        expectEqual(cluster.machines[2].node?.stateFilesInstalled, 1)
         let digests = cluster.machines.map { $0.node?.machine.digest() }
         #expect(digests[0] != nil && digests.allSatisfy { $0 == digests[0] })
     }
@@ -130,12 +130,12 @@ import Testing
         #expect(restoration.index == last && restoration.entriesApplied == Int(last.rawValue - applied.rawValue))
         let (cluster, newLeader) = try start(restoration, nodes: 3)
         let reader = cluster.connect(cluster.machines[newLeader])
-        #expect(call("MGET late0 late1 late2", cluster, newLeader, reader) == "*3\r\n$1\r\nx\r\n$1\r\nx\r\n$1\r\nx\r\n")
+        expectEqual(call("MGET late0 late1 late2", cluster, newLeader, reader), "*3\r\n$1\r\nx\r\n$1\r\nx\r\n$1\r\nx\r\n")
     }
 
     @Test func committedEntriesBeyondTheKnownCommitIndexAreRestored() throws {
         let (old, leader, client) = try oldCluster(1)
-        for number in 0..<5 { #expect(call("SET last\(number) x", old, leader, client) == "+OK\r\n") }
+        for number in 0..<5 { expectEqual(call("SET last\(number) x", old, leader, client), "+OK\r\n") }
         old.crash(0)
         try old.start(old.machines[0])
         old.settle()
@@ -143,9 +143,9 @@ import Testing
         let (manifest, parts) = try cut(old, from: 0, "TIMEOUT 20")
         try #require(parts[0].state.commitIndex < parts[0].state.lastIndex)
         let restoration = try Restoration(manifest, parts)
-        #expect(restoration.index == parts[0].state.lastIndex)
+        expectEqual(restoration.index, parts[0].state.lastIndex)
         let (cluster, _) = try start(restoration, nodes: 1)
-        #expect(call("GET last4", cluster, 0, cluster.connect(cluster.machines[0])) == "$1\r\nx\r\n")
+        expectEqual(call("GET last4", cluster, 0, cluster.connect(cluster.machines[0])), "$1\r\nx\r\n")
     }
 
     @Test func newIncarnationsDoNotInheritOldSessions() throws {
@@ -155,7 +155,7 @@ import Testing
         let again = old.elect()
         try #require(again >= 0)
         for index in old.machines.indices {
-            #expect(call("INCR n", old, index, old.connect(old.machines[index])) == ":\(index + 1)\r\n")
+            expectEqual(call("INCR n", old, index, old.connect(old.machines[index])), ":\(index + 1)\r\n")
         }
         let (manifest, parts) = try cut(old, from: again)
         #expect(parts.contains { $0.state.sessions.contains { $0.nodeIncarnation.incarnation >= Incarnation(2) } })
@@ -163,7 +163,7 @@ import Testing
         for node in old.machines.map(\.id) { #expect(restoration.machine.lastApplied(of: node) == nil) }
         let (cluster, _) = try start(restoration, nodes: 3)
         for (index, machine) in cluster.machines.enumerated() {
-            #expect(call("INCR fresh", cluster, index, cluster.connect(machine)) == ":\(index + 1)\r\n")
+            expectEqual(call("INCR fresh", cluster, index, cluster.connect(machine)), ":\(index + 1)\r\n")
         }
     }
 
@@ -191,7 +191,7 @@ import Testing
         size.append(integer: UInt64(100))
         apply(1, [size.view.array, Array("front".utf8)], kind: 1, first: 1)
         let withPiece = machine.digest()
-        #expect(machine.lastApplied(of: NodeID(1))?.number == 1)
+        expectEqual(machine.lastApplied(of: NodeID(1))?.number, 1)
         machine.resetSessions()
         #expect(machine.lastApplied(of: NodeID(1)) == nil && machine.digest() != withPiece)
         // A final fragment from a new incarnation with the same number doesn't complete the old command.
@@ -217,7 +217,7 @@ import Testing
         let files = files(restoration, node: 1, of: 1, budget: 1000)
         #expect(files.values.contains { $0.count > 400_000 })
         let cluster = try MiniCluster(1, clusterID: newID, files: [files])
-        #expect(cluster.machines[0].node?.machine.digest() == restoration.machine.digest())
+        expectEqual(cluster.machines[0].node?.machine.digest(), restoration.machine.digest())
     }
 
     // MARK: partial cuts
@@ -246,7 +246,7 @@ import Testing
         let restoration = try Restoration(cut.manifest, cut.parts, allowsMissing: true)
         #expect(restoration.guarantee == .majority && restoration.missing == [leader] && restoration.index == last)
         let (cluster, newLeader) = try start(restoration, nodes: 3)
-        #expect(call("GET last", cluster, newLeader, cluster.connect(cluster.machines[newLeader])) == "$1\r\nx\r\n")
+        expectEqual(call("GET last", cluster, newLeader, cluster.connect(cluster.machines[newLeader])), "$1\r\nx\r\n")
     }
 
     @Test func aMinorityRestoresOnlyUpToItsCommitIndex() throws {
@@ -254,7 +254,7 @@ import Testing
         let one = [cut.parts[0]]
         let restoration = try Restoration(cut.manifest, one, allowsMissing: true)
         #expect(restoration.guarantee == .minority && restoration.missing.count == 2)
-        #expect(restoration.index == one[0].state.commitIndex)
+        expectEqual(restoration.index, one[0].state.commitIndex)
     }
 
     @Test func theLogWithTheLaterTermIsChosen() throws {
@@ -276,7 +276,7 @@ import Testing
         extend(1, by: 1, term: Term(term.rawValue + 2))
         let restoration = try Restoration(cut.manifest, cut.parts, allowsMissing: true)
         #expect(restoration.source == cut.parts[1].state.nodeIncarnation.node && restoration.index == last.next)
-        #expect(restoration.term == Term(term.rawValue + 2))
+        expectEqual(restoration.term, Term(term.rawValue + 2))
     }
 
     // MARK: refusals
@@ -295,23 +295,23 @@ import Testing
         let first = try cut(old, from: leader)
         _ = call("SET more x", old, leader, client)
         let second = try cut(old, from: leader)
-        #expect(refusal(first) { $0.parts = [] } == .noParts)
-        #expect(refusal(first) { $0.manifest.outcome = .aborted } == .unusableSnapshot(first.manifest.id, .aborted))
+        expectEqual(refusal(first) { $0.parts = [] }, .noParts)
+        expectEqual(refusal(first) { $0.manifest.outcome = .aborted }, .unusableSnapshot(first.manifest.id, .aborted))
         let node = first.parts[1].state.nodeIncarnation.node
-        #expect(refusal(first) { $0.parts.remove(at: 1) } == .partsMissing([node]))
+        expectEqual(refusal(first) { $0.parts.remove(at: 1) }, .partsMissing([node]))
         let foreign = refusal(first) { $0.parts[1] = second.parts[1] }
-        #expect(foreign.map { "\($0)" }?.contains("node \(node): its part belongs to snapshot \(second.manifest.id)") == true)
-        #expect(refusal(first) { $0.parts.append($0.parts[1]) } == .inconsistentCut("node \(node) has two parts"))
+        expectEqual(foreign.map { "\($0)" }?.contains("node \(node): its part belongs to snapshot \(second.manifest.id)"), true)
+        expectEqual(refusal(first) { $0.parts.append($0.parts[1]) }, .inconsistentCut("node \(node) has two parts"))
         // Allowing missing parts doesn't relax the checks on the remaining ones.
         let other = refusal(first, allowsMissing: true) {
             $0.parts[1] = second.parts[1]
             $0.parts.remove(at: 0)
         }
-        #expect(other.map { "\($0)" }?.contains("node \(node)") == true)
+        expectEqual(other.map { "\($0)" }?.contains("node \(node)"), true)
         let leaders = refusal(first) { cut in
             for index in cut.parts.indices { cut.parts[index].state.role = .leader }
         }
-        #expect(leaders.map { "\($0)" }?.contains("a term has one leader") == true)
+        expectEqual(leaders.map { "\($0)" }?.contains("a term has one leader"), true)
     }
 
     @Test func entriesThatCannotBeAppliedAreRefused() throws {
@@ -327,16 +327,16 @@ import Testing
         }
         try #require(best.state.tail.count == 1)
         let index = best.state.lastIndex
-        #expect(
-            broken { $0.tail[0].payload = Payload(Array($0.tail[0].payload.dropLast())) }
-                == .notApplicable(node, "entry \(index) can't be read"))
-        #expect(
-            broken { $0.tail[0].payload = Payload([99] + $0.tail[0].payload.dropFirst()) }
-                == .notApplicable(node, "entry \(index) can't be read"))
-        #expect(
-            broken { $0.tail = [] } == .notApplicable(node, "its log has a gap between its applied state and entry \(index)"))
-        #expect(
-            broken { $0.tail[0].term = Term(900) }
-                == .notApplicable(node, "entry \(index) has a different term than its log metadata"))
+        expectEqual(
+            broken { $0.tail[0].payload = Payload(Array($0.tail[0].payload.dropLast())) },
+            .notApplicable(node, "entry \(index) can't be read"))
+        expectEqual(
+            broken { $0.tail[0].payload = Payload([99] + $0.tail[0].payload.dropFirst()) },
+            .notApplicable(node, "entry \(index) can't be read"))
+        expectEqual(
+            broken { $0.tail = [] }, .notApplicable(node, "its log has a gap between its applied state and entry \(index)"))
+        expectEqual(
+            broken { $0.tail[0].term = Term(900) },
+            .notApplicable(node, "entry \(index) has a different term than its log metadata"))
     }
 }

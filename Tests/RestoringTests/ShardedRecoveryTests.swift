@@ -43,7 +43,7 @@ import Testing
     private func check(_ states: [StateMachine]) throws -> CutVerification.Check {
         var verification = CrossShardVerification()
         for state in states { verification.add(state) }
-        #expect(verification.checks.filter { $0.items != "shares" }.flatMap(\.problems) == [])
+        expectEqual(verification.checks.filter { $0.items != "shares" }.flatMap(\.problems), [])
         return try #require(verification.checks.first { $0.items == "shares" })
     }
 
@@ -123,10 +123,10 @@ import Testing
 
     @Test func recoveredClusterCompletesACommittedTransaction() throws {
         let states = try recover(stopped(interrupted { $0.isCommitted }))
-        #expect(values(states) == ["1", "0", "0"])
+        expectEqual(values(states), ["1", "0", "0"])
         var completion = TransactionCompletion()
         completion.add(states[1])
-        #expect(completion.missingHomes(of: states[1]) == [ShardID(0)])
+        expectEqual(completion.missingHomes(of: states[1]), [ShardID(0)])
 
         let id = ClusterID(high: 77, low: 78)
         let files = states.enumerated().map { shard, state in
@@ -135,7 +135,7 @@ import Testing
         }
         let new = try MiniCluster(1, shards: 3, clusterID: id, files: files)
         new.skip(milliseconds: 1_500)
-        #expect(new.call("MGET b c a") == "*3 1 1 1")
+        expectEqual(new.call("MGET b c a"), "*3 1 1 1")
     }
 
     @Test(arguments: [false, true]) func lostShareIsReported(isCommitted: Bool) throws {
@@ -145,7 +145,7 @@ import Testing
         let problem =
             isCommitted
             ? "is committed, but shard 1 has not executed its share and never will" : "counts on locks that shard 1 does not hold"
-        #expect(try check(states).problems == ["transaction \(id) of shard 0 \(problem)"])
+        try expectEqual(check(states).problems, ["transaction \(id) of shard 0 \(problem)"])
     }
 
     @Test func lostTransactionIsReportedForEachShare() throws {
@@ -153,11 +153,11 @@ import Testing
         let store = try #require(states[0].shard?.transactions.coordinator.store)
         let transaction = try #require(store.all.first)
         store.remove(transaction)
-        #expect(
-            try check(states).problems
-                == (0..<3).map {
-                    "transaction \(transaction.id) of shard 0 has a share in shard \($0) that it will never commit or release"
-                })
+        try expectEqual(
+            check(states).problems,
+            (0..<3).map {
+                "transaction \(transaction.id) of shard 0 has a share in shard \($0) that it will never commit or release"
+            })
     }
 
     @Test func lostRequestIsReported() throws {
@@ -171,7 +171,7 @@ import Testing
         let result = TransactionVerification(
             home: .init(try #require(TransactionSummary(states[0])), received: [0, 0, 0]),
             participant: .init(other, received: [box.last, 0, 0]))
-        #expect(result.problems == ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
+        expectEqual(result.problems, ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
     }
 
     // MARK: limits
@@ -180,7 +180,7 @@ import Testing
         let cluster = try start()
         let before = ShardedRecovery.Limit(shard: ShardID(1), index: live(cluster)[1].appliedIndex)
         try #require(cluster.call("SET c 1", "SET a 1") == "+OK +OK")
-        #expect(try values(recover(stopped(cluster), limit: before)) == ["0", "0", "1"])
+        try expectEqual(values(recover(stopped(cluster), limit: before)), ["0", "0", "1"])
 
         try #require(cluster.call("MSET b 2 c 2") == "+OK")
         cluster.skip(milliseconds: 200)
@@ -191,14 +191,14 @@ import Testing
 
     @Test func everyShardNeedsDirectoriesAndAQuorum() throws {
         let cluster = try start(nodes: 3)
-        #expect(try values(recover(stopped(cluster, without: [0, 4, 8]))) == ["0", "0", "0"])
+        try expectEqual(values(recover(stopped(cluster, without: [0, 4, 8]))), ["0", "0", "0"])
         #expect(throws: ShardedRecoveryError.shardsMissing([ShardID(1)], shardCount: 3)) {
             try recover(stopped(cluster, without: [3, 4, 5]))
         }
         let minority = try stopped(cluster, without: [3, 4])
         let error = #expect(throws: ShardedRecoveryError.self) { try recover(minority) }
         guard case .shard(ShardID(1), .noQuorum) = error else { throw try #require(error) }
-        #expect(try values(recover(minority, allowsMinority: true)) == ["0", "0", "0"])
+        try expectEqual(values(recover(minority, allowsMinority: true)), ["0", "0", "0"])
     }
 
     @Test func unshardedClusterMayHaveTheIDsOfSeveralShards() throws {

@@ -19,14 +19,14 @@ import Testing
 
     @Test func aNameBelongsToOneLibrary() {
         load("a", "f", "g")
-        #expect(load("b", "F") == "-ERR Function F already exists\r\n")
-        #expect(owners("g", "F") == ["a", "a"])
+        expectEqual(load("b", "F"), "-ERR Function F already exists\r\n")
+        expectEqual(owners("g", "F"), ["a", "a"])
         load("a", "g")
-        #expect(owners("f") == ["-ERR Function not found"])
+        expectEqual(owners("f"), ["-ERR Function not found"])
         load("b", "F")
-        #expect(owners("f", "g") == ["b", "a"])
-        #expect(machine.call("FUNCTION DELETE a") == "+OK\r\n")
-        #expect(owners("g") == ["-ERR Function not found"])
+        expectEqual(owners("f", "g"), ["b", "a"])
+        expectEqual(machine.call("FUNCTION DELETE a"), "+OK\r\n")
+        expectEqual(owners("g"), ["-ERR Function not found"])
         #expect(machine.call("FUNCTION STATS").hasSuffix("libraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"))
     }
 
@@ -39,7 +39,7 @@ import Testing
         load("a", "f")
         load("b", "g")
         _ = machine.call(bytes: [Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
-        #expect(owners("f", "g") == ["b", "a"])
+        expectEqual(owners("f", "g"), ["b", "a"])
     }
 
     @Test func aLoadIsChargedOnlyForItsOwnFunctions() {

@@ -17,7 +17,7 @@ import Testing
         let machine = LogDriver()
         machine.scriptSlice = 500_000
         let got: String = machine.call(["EVAL", "local s = ' a' .. (' '):rep(1100) .. 'b ' " + script, "0"])
-        #expect(got.split(separator: "\r\n").joined(separator: "|") == reply)
+        expectEqual(got.split(separator: "\r\n").joined(separator: "|"), reply)
         #expect(machine.suspensions > 0)
     }
 

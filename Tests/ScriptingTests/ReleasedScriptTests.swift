@@ -40,12 +40,12 @@ import Testing
         where line.first != "#" {
             let parts = line.split(separator: " ", maxSplits: 1).map(String.init)
             released[parts[0]] = parts[1]
-            #expect(answers(parts[0]) == parts[1], "\(parts[0])")
+            expectEqual(answers(parts[0]), parts[1], "\(parts[0])")
         }
         for command in CommandTable.standard.commands {
             for one in [command] + command.subcommands where released[one.fullName] == nil {
-                #expect(
-                    answers(one.fullName) == released["\(command.name)|nosuch"] ?? released["nosuch"], "\(one.fullName) is new")
+                expectEqual(
+                    answers(one.fullName), released["\(command.name)|nosuch"] ?? released["nosuch"], "\(one.fullName) is new")
             }
         }
     }

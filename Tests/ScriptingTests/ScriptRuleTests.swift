@@ -17,7 +17,7 @@ import Testing
         let script = "return {redis.pcall('\\0' .. ARGV[1], 'k'), redis.pcall(ARGV[1], 'k'), redis.pcall(ARGV[1], 'k', 1)}"
         for command in CommandTable.standard.commands {
             let cold = machine.call(["EVAL_RO", script, "0", command.name])
-            #expect(machine.call(["EVAL_RO", script, "0", command.name]) == cold, "\(command.name)")
+            expectEqual(machine.call(["EVAL_RO", script, "0", command.name]), cold, "\(command.name)")
         }
     }
 
@@ -27,7 +27,7 @@ import Testing
         let (kept, compiled) = (padding + "return 1", "#!lua\n" + padding + "return 2")
         #expect(
             machine.call(["EVAL", kept, "0"]) == ":1\r\n" && machine.call(["EVAL_RO", compiled, "0"]).contains("write flag"))
-        #expect(machine.call(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
+        expectEqual(machine.call(["FUNCTION", "LOAD", library("a", padding)]), "$1\r\na\r\n")
         machine.machine.raiseVersion(to: 3)
         for _ in ["warm", "cold"] {
             #expect(machine.call(["EVAL", compiled, "0"]).contains("more than 4096 very long"))
@@ -39,7 +39,7 @@ import Testing
             machine.call(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
         #expect(machine.call(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
         // A source length that earlier releases accepted is still accepted.
-        #expect(machine.call(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")
+        expectEqual(machine.call(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]), ":1\r\n")
         func many(_ name: String) -> [String] {
             [
                 "FUNCTION", "LOAD",
@@ -78,7 +78,7 @@ import Testing
 
     @Test(arguments: ["'info'", "'memory', 'usage', 'k'"]) func theErrorForANodeSpecificCommandNamesTheRemedy(words: String) {
         let command: [String] = ["EVAL", "return redis.pcall(\(words))", "0"]
-        #expect(LogDriver(version: .fourth).call(command) == "-\(Execution.nodeSpecificError)\r\n")
+        expectEqual(LogDriver(version: .fourth).call(command), "-\(Execution.nodeSpecificError)\r\n")
         #expect(LogDriver().call(command).contains("use EVAL_RO, EVALSHA_RO or the no-writes flag"))
     }
 
@@ -90,14 +90,14 @@ import Testing
         ("redis.call(", false), ("redis.call('", false), ("redis.call('info", false), ("redis.call('memory'", false),
     ]) func callsOfNodeSpecificCommandsAreFoundInTheSource(source: String, isFound: Bool) {
         let flags: ScriptFlags = Array(source.utf8).withView { ScriptCallFinder.routingFlags(of: $0, ScriptHeader(), .standard) }
-        #expect(flags.contains(.inspectsNode) == isFound)
+        expectEqual(flags.contains(.inspectsNode), isFound)
     }
 
     @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
         let (unset, set) = (LogDriver(version: .second), LogDriver(version: .second))
         set.call("KV.SET-PARAMETER script-max-instructions 50000")
         for test in [unset, set] { test.machine.raiseVersion(to: 3) }
-        #expect([unset, set].map { $0.machine.parameter("script-max-instructions") } == ["2000000000", "50000"])
+        expectEqual([unset, set].map { $0.machine.parameter("script-max-instructions") }, ["2000000000", "50000"])
     }
 
     @Test func onceDoesNotRememberAMissingScript() {
@@ -122,7 +122,7 @@ import Testing
             end
             redis.call('setbit', 'b', 8e5, 1) return redis.call('setbit', 't', 4e3, 1)
             """
-        #expect(machine.call(["EVAL", fill, "0"]) == ":0\r\n")
+        expectEqual(machine.call(["EVAL", fill, "0"]), ":0\r\n")
         machine.call("KV.SET-PARAMETER script-max-instructions 10000")
         machine.scriptSlice = 8_000
         let cheap = [
@@ -140,7 +140,7 @@ import Testing
             let reply = machine.call(
                 ["EVAL", "for i = 1, 8 do redis.call(unpack(ARGV)) end", "0"] + command.split(separator: " ").map(String.init))
             #expect(version == .third && !isCheap ? reply.contains("which is the limit") : reply == "$-1\r\n", "\(command)")
-            if version == .second { #expect((machine.suspensions == before) == isCheap, "\(command)") }
+            if version == .second { expectEqual(machine.suspensions == before, isCheap, "\(command)") }
         }
     }
 
@@ -172,11 +172,11 @@ import Testing
         func dump(_ machine: LogDriver) -> [UInt8] {
             Array(machine.call(bytes: words("FUNCTION", "DUMP")).drop { $0 != 0x0A }.dropFirst().dropLast(2))
         }
-        #expect(run(words("FUNCTION", "RESTORE") + [dump(whole)] + words("FLUSH"), pauses: 3) == Array("+OK\r\n".utf8))
+        expectEqual(run(words("FUNCTION", "RESTORE") + [dump(whole)] + words("FLUSH"), pauses: 3), Array("+OK\r\n".utf8))
         let old = LogDriver(version: .second)
         old.call(["FUNCTION", "LOAD", library("d", "local t = {" + String(repeating: "1e20,", count: 4097) + "}")])
-        #expect(run(words("FUNCTION", "RESTORE") + [dump(old)] + words("FLUSH"), pauses: 4).first == UInt8(ascii: "-"))
-        #expect(sliced.call("FCALL c 0") == ":1\r\n")
+        expectEqual(run(words("FUNCTION", "RESTORE") + [dump(old)] + words("FLUSH"), pauses: 4).first, UInt8(ascii: "-"))
+        expectEqual(sliced.call("FCALL c 0"), ":1\r\n")
     }
 
     @Test func libraryVariableIsResetAfterManyAssignments() {
@@ -184,6 +184,6 @@ import Testing
         let source =
             "local n = {0} redis.register_function('f', function() for i = 1, 99 do n = {n[1] + 1} collectgarbage() end return n[1] end)"
         machine.call(["FUNCTION", "LOAD", library("a", source)])
-        for _ in 0..<3 { #expect(machine.call("FCALL f 0") == ":99\r\n") }
+        for _ in 0..<3 { expectEqual(machine.call("FCALL f 0"), ":99\r\n") }
     }
 }

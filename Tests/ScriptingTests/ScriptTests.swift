@@ -29,23 +29,23 @@ import Testing
     func valuesBecomeReplies(source: String, reply: String) {
         let machine = LogDriver()
         // Booleans stay booleans for RESP3 clients. RESP2 clients get integers.
-        #expect(eval(machine, source) == (reply == "#t" ? ":1" : reply))
+        expectEqual(eval(machine, source), reply == "#t" ? ":1" : reply)
     }
 
     @Test func errorsIncludeTheSourceLine() {
         let machine = LogDriver()
         machine.call("set k v")
-        #expect(
-            eval(machine, "return redis.call('LPUSH','k','x')")
-                == "-WRONGTYPE Operation against a key holding the wrong kind of value script: "
+        expectEqual(
+            eval(machine, "return redis.call('LPUSH','k','x')"),
+            "-WRONGTYPE Operation against a key holding the wrong kind of value script: "
                 + "c5e06922cfc075377f721a28605e76c8c09cfbf5, on @user_script:1.")
-        #expect(
-            eval(machine, "\n\nerror('third')")
-                == "-ERR user_script:3: third script: a5f419c9fa8e55151551bbd803ae29d5cf3788c7, on @user_script:3.")
-        #expect(eval(machine, "return redis.pcall('nosuch')") == "-ERR Unknown Redis command called from script")
-        #expect(eval(machine, "local a,b=pcall(redis.call,'nosuch') return type(b)") == "$6|string")
+        expectEqual(
+            eval(machine, "\n\nerror('third')"),
+            "-ERR user_script:3: third script: a5f419c9fa8e55151551bbd803ae29d5cf3788c7, on @user_script:3.")
+        expectEqual(eval(machine, "return redis.pcall('nosuch')"), "-ERR Unknown Redis command called from script")
+        expectEqual(eval(machine, "local a,b=pcall(redis.call,'nosuch') return type(b)"), "$6|string")
         #expect(eval(machine, "return syntax error").hasPrefix("-ERR Error compiling script (new function): user_script:1: "))
-        #expect(eval(machine, "return KEYS", "3", "a") == "-ERR Number of keys can't be greater than number of args")
+        expectEqual(eval(machine, "return KEYS", "3", "a"), "-ERR Number of keys can't be greater than number of args")
         #expect(
             eval(machine, "return redis.call('subscribe','a')").hasPrefix("-ERR This Redis command is not allowed from script "))
     }
@@ -55,36 +55,42 @@ import Testing
         let machine = LogDriver()
         #expect(
             eval(machine, "redis.call('select',3) redis.call('set','p',1) error('after')").hasPrefix("-ERR user_script:1: after"))
-        expect(machine, [("get p", "$-1")])
-        #expect(eval(machine, "redis.call('select',3) return redis.call('get','p')") == "$1|1")
+        machine.expect("get p => $-1")
+        expectEqual(eval(machine, "redis.call('select',3) return redis.call('get','p')"), "$1|1")
     }
 
     @Test func scriptsAreKnownAfterAReload() throws {
         let machine = LogDriver()
         let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
-        expect(machine, [("evalsha \(hash) 0", "-NOSCRIPT No matching script. Please use EVAL.")])
-        #expect(machine.call(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
-        for _ in 0..<3 { #expect(eval(machine, "return 2") == ":2") }
+        machine.expect("evalsha \(hash) 0 => -NOSCRIPT No matching script. Please use EVAL.")
+        expectEqual(machine.call(["script", "load", "return 1"]), "$40\r\n\(hash)\r\n")
+        for _ in 0..<3 { expectEqual(eval(machine, "return 2"), ":2") }
         machine.machine.indexSystemKeys()
         machine.machine.execution.scripting.setRunner(nil)
-        expect(
-            machine,
-            [("evalsha \(hash.uppercased()) 0", ":1"), ("script exists \(hash) zz", "*2|:1|:0"), ("script flush", "+OK")])
-        expect(machine, [("script exists \(hash)", "*1|:0")])
-        #expect(machine.machine.execution.system.count == 0)
+        machine.expect(
+            """
+            evalsha \(hash.uppercased()) 0 => :1
+            script exists \(hash) zz => *2|:1|:0
+            script flush => +OK
+            """)
+        machine.expect("script exists \(hash) => *1|:0")
+        expectEqual(machine.machine.execution.system.count, 0)
     }
 
     /// Scripts cached by EVAL are evicted by newer ones. Scripts from SCRIPT LOAD stay.
     @Test func oldestEvalScriptsAreEvicted() {
         let machine = LogDriver()
         machine.call(["script", "load", "return 'kept'"])
-        for number in 0...ScriptCache.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
-        #expect(machine.machine.execution.system.count == ScriptCache.evaluatedMax + 1)
-        #expect(machine.machine.execution.scripting.cache.evaluatedCount == ScriptCache.evaluatedMax)
+        for number in 0...ScriptCache.evaluatedMax { expectEqual(eval(machine, "return \(number)"), ":\(number)") }
+        expectEqual(machine.machine.execution.system.count, ScriptCache.evaluatedMax + 1)
+        expectEqual(machine.machine.execution.scripting.cache.evaluatedCount, ScriptCache.evaluatedMax)
         let hashes = ["return 0", "return 1", "return 'kept'"].map { text in
             String(decoding: Array(text.utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
-        expect(machine, [("script exists \(hashes.joined(separator: " "))", "*3|:0|:1|:1")])
+        machine.expect(
+            """
+            script exists \(hashes.joined(separator: " ")) => *3|:0|:1|:1
+            """)
     }
 
     /// A node that loaded a state file evicts the same scripts as a node that executed them all.
@@ -92,7 +98,7 @@ import Testing
         let machines = [LogDriver(), LogDriver()]
         func both(_ words: [String]) -> String {
             let replies = machines.map { $0.call(words) }
-            #expect(replies[0] == replies[1], "\(words[0])")
+            expectEqual(replies[0], replies[1], "\(words[0])")
             return replies[0]
         }
         for number in 0..<ScriptCache.evaluatedMax { _ = both(["eval", "return \(number)", "0"]) }
@@ -114,8 +120,8 @@ import Testing
     @Test func scriptRunsWhenTheCacheIsFull() {
         let machine = LogDriver()
         machine.machine.execution.scripting.cache.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
-        #expect(eval(machine, "return 1") == ":1")
-        expect(machine, [("script exists e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "*1|:0")])
+        expectEqual(eval(machine, "return 1"), ":1")
+        machine.expect("script exists e0e1f9fabfc9d4800c877a703b823ac0578ff8db => *1|:0")
         #expect(machine.call(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
     }
 
@@ -124,7 +130,7 @@ import Testing
         let machine = LogDriver()
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)
-        for number in 0..<140 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
+        for number in 0..<140 { expectEqual(eval(machine, "return \(number) --\(comment)"), ":\(number)") }
         #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 134)
         #expect(machine.call(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
         #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 133)
@@ -135,14 +141,18 @@ import Testing
     /// Commands that do something else when a script calls them.
     @Test func someCommandsBehaveDifferentlyInScripts() {
         let machine = LogDriver()
-        expect(machine, [("sadd s c a b 10", ":4"), ("xadd x 1-1 a b", "$3|1-1")])
+        machine.expect(
+            """
+            sadd s c a b 10 => :4
+            xadd x 1-1 a b => $3|1-1
+            """)
         // A script's writes may depend on the order of a set's members, so they are sorted.
-        #expect(eval(machine, "return redis.call('sort','s','by','nosort')") == "*4|$2|10|$1|a|$1|b|$1|c")
-        #expect(eval(machine, "return redis.call('xread','streams','x','1-1')") == "$-1")
+        expectEqual(eval(machine, "return redis.call('sort','s','by','nosort')"), "*4|$2|10|$1|a|$1|b|$1|c")
+        expectEqual(eval(machine, "return redis.call('xread','streams','x','1-1')"), "$-1")
         machine.call("xgroup create x g $")
-        #expect(eval(machine, "return redis.call('xread','block',0,'streams','x','$')") == "$-1")
-        #expect(eval(machine, "return redis.call('xreadgroup','group','g','c','block',0,'streams','x','>')") == "$-1")
-        #expect(eval(machine, "return #redis.call('xread','block',0,'streams','x','0')") == ":1")
+        expectEqual(eval(machine, "return redis.call('xread','block',0,'streams','x','$')"), "$-1")
+        expectEqual(eval(machine, "return redis.call('xreadgroup','group','g','c','block',0,'streams','x','>')"), "$-1")
+        expectEqual(eval(machine, "return #redis.call('xread','block',0,'streams','x','0')"), ":1")
         for command in ["'xread'", "'xreadgroup','group','g','c'"] {
             let reply = eval(LogDriver(version: .fourth), "return redis.call(\(command),'block',0,'streams','x','$')")
             let name = command.split(separator: "'")[0]
@@ -167,12 +177,12 @@ import Testing
             end
             return text
             """
-        #expect(eval(LogDriver(), script, "0", type) == "$\(seen.utf8.count)|\(seen)")
+        expectEqual(eval(LogDriver(), script, "0", type), "$\(seen.utf8.count)|\(seen)")
     }
 
     @Test func everyScriptEndsAtItsLimits() {
         let machine = LogDriver()
-        #expect(eval(machine, "for _ = 1, 100000 do redis.call('ping') end return 'done'") == "$4|done")
+        expectEqual(eval(machine, "for _ = 1, 100000 do redis.call('ping') end return 'done'"), "$4|done")
         #expect(
             eval(machine, "while true do end").hasPrefix(
                 "-ERR the script was stopped after \(ScriptLimits().instructions) instructions, which is the limit script: "
@@ -180,7 +190,7 @@ import Testing
         #expect(
             eval(machine, "local t = {} t[1] = t t[2] = t return t").hasPrefix(
                 "-ERR the script returned tables nested deeper than 200"))
-        #expect(eval(machine, "return redis.call('get', 'x')") == "$-1")
+        expectEqual(eval(machine, "return redis.call('get', 'x')"), "$-1")
     }
 
     @Test func readOnlyScriptsWriteNothing() {
@@ -189,9 +199,9 @@ import Testing
         #expect(machine.call(["eval_ro", "return redis.call('set','a','b')", "0"]).hasPrefix(refusal))
         #expect(eval(machine, "#!lua flags=no-writes\nreturn redis.call('set','a','b')").hasPrefix(refusal))
         #expect(eval(machine, "#!lua \"flags=no-writes\"\nreturn redis.call('set','a','b')").hasPrefix(refusal))
-        #expect(eval(machine, "#!lua \"flags=no-writes\nreturn 1") == "-ERR Invalid engine in script shebang")
-        #expect(eval(machine, "#!lua flags=nope\nreturn 1") == "-ERR Unexpected flag in script shebang: nope")
-        #expect(machine.call(["eval_ro", "return redis.call('get','a')", "0"]) == "$-1\r\n")
+        expectEqual(eval(machine, "#!lua \"flags=no-writes\nreturn 1"), "-ERR Invalid engine in script shebang")
+        expectEqual(eval(machine, "#!lua flags=nope\nreturn 1"), "-ERR Unexpected flag in script shebang: nope")
+        expectEqual(machine.call(["eval_ro", "return redis.call('get','a')", "0"]), "$-1\r\n")
     }
 
     // MARK: functions
@@ -209,28 +219,36 @@ import Testing
 
     @Test func functionsAreCalledByName() throws {
         let machine = LogDriver()
-        #expect(machine.call(["function", "load", ScriptTests.library]) == "$5\r\nstock\r\n")
-        #expect(machine.call(["function", "load", ScriptTests.library]) == "-ERR Library 'stock' already exists\r\n")
+        expectEqual(machine.call(["function", "load", ScriptTests.library]), "$5\r\nstock\r\n")
+        expectEqual(machine.call(["function", "load", ScriptTests.library]), "-ERR Library 'stock' already exists\r\n")
         machine.call("set s 5")
-        expect(
-            machine,
-            [
-                ("fcall take 1 s 3", ":2"), ("fcall TAKE 1 s 3", "-SOLD out"), ("fcall_ro left 1 s", "$1|2"),
-                ("fcall_ro take 1 s 1", "-ERR Can not execute a script with write flag using *_ro command."),
-                ("fcall nope 0", "-ERR Function not found"),
-            ])
+        machine.expect(
+            """
+            fcall take 1 s 3 => :2
+            fcall TAKE 1 s 3 => -SOLD out
+            fcall_ro left 1 s => $1|2
+            fcall_ro take 1 s 1 => -ERR Can not execute a script with write flag using *_ro command.
+            fcall nope 0 => -ERR Function not found
+            """)
         // Another node has only the source code.
         machine.machine.execution.scripting.setRunner(nil)
-        expect(machine, [("fcall take 1 s 1", ":1")])
+        machine.expect("fcall take 1 s 1 => :1")
         let payload = machine.call(bytes: ["function", "dump"].map { Array($0.utf8) })
         let start = try #require(payload.firstIndex(of: 0x0A)) + 1
-        expect(machine, [("function flush", "+OK"), ("function list", "*0")])
+        machine.expect(
+            """
+            function flush => +OK
+            function list => *0
+            """)
         let restore = ["function", "restore"].map { Array($0.utf8) } + [Array(payload[start..<payload.count - 2])]
-        #expect(machine.call(bytes: restore) == Array("+OK\r\n".utf8))
-        expect(
-            machine,
-            [("fcall take 1 s 1", ":0"), ("function delete stock", "+OK"), ("function delete stock", "-ERR Library not found")])
-        #expect(machine.machine.execution.system.count == 0)
+        expectEqual(machine.call(bytes: restore), Array("+OK\r\n".utf8))
+        machine.expect(
+            """
+            fcall take 1 s 1 => :0
+            function delete stock => +OK
+            function delete stock => -ERR Library not found
+            """)
+        expectEqual(machine.machine.execution.system.count, 0)
     }
 
     @Test func failedLibraryLoadChangesNothing() {
@@ -247,15 +265,11 @@ import Testing
             let reply = machine.call(["function", "load", "#!lua name=l\n" + body])
             #expect(reply.hasPrefix("-ERR " + error), "\(reply)")
         }
-        expect(
-            machine,
-            [
-                ("function list", "*0"),
-                (
-                    "function stats",
-                    "*4|$14|running_script|$-1|$7|engines|*2|$3|LUA|*4|$15|libraries_count|:0|$15|functions_count|:0"
-                ),
-            ])
+        machine.expect(
+            """
+            function list => *0
+            function stats => *4|$14|running_script|$-1|$7|engines|*2|$3|LUA|*4|$15|libraries_count|:0|$15|functions_count|:0
+            """)
     }
 
     @Test func blockingCommandsDoNotBlockInScripts() {
@@ -264,26 +278,38 @@ import Testing
             "'blpop','k',0", "'brpop','k',0", "'blmpop',0,1,'k','left'", "'bzpopmin','k',0", "'bzpopmax','k',0",
             "'bzmpop',0,1,'k','min'", "'blmove','k','d','left','right',0", "'brpoplpush','k','d',0",
         ]
-        for command in commands { #expect(eval(machine, "return type(redis.call(\(command)))") == "$7|boolean", "\(command)") }
-        #expect(eval(machine, "redis.setresp(3) return type(redis.call('blpop','k',0))") == "$3|nil")
-        #expect(machine.machine.waitingCommands == 0)
-        expect(machine, [("rpush l a b", ":2"), ("zadd z 1 m", ":1")])
-        #expect(eval(machine, "return redis.call('blpop','none','l',0)") == "*2|$1|l|$1|a")
-        #expect(eval(machine, "return redis.call('blmove','l','d','left','right',0)") == "$1|b")
-        #expect(eval(machine, "return redis.call('bzpopmin','z',0)") == "*3|$1|z|$1|m|$1|1")
-        #expect(eval(machine, "return redis.call('wait',1,0)") == ":0")
+        for command in commands { expectEqual(eval(machine, "return type(redis.call(\(command)))"), "$7|boolean", "\(command)") }
+        expectEqual(eval(machine, "redis.setresp(3) return type(redis.call('blpop','k',0))"), "$3|nil")
+        expectEqual(machine.machine.waitingCommands, 0)
+        machine.expect(
+            """
+            rpush l a b => :2
+            zadd z 1 m => :1
+            """)
+        expectEqual(eval(machine, "return redis.call('blpop','none','l',0)"), "*2|$1|l|$1|a")
+        expectEqual(eval(machine, "return redis.call('blmove','l','d','left','right',0)"), "$1|b")
+        expectEqual(eval(machine, "return redis.call('bzpopmin','z',0)"), "*3|$1|z|$1|m|$1|1")
+        expectEqual(eval(machine, "return redis.call('wait',1,0)"), ":0")
         #expect(eval(machine, "return redis.call('wait',1,-1)").hasPrefix("-ERR timeout is negative"))
-        #expect(eval(machine, "return redis.call('xread','block',0,'streams','s','$')") == "$-1")
+        expectEqual(eval(machine, "return redis.call('xread','block',0,'streams','s','$')"), "$-1")
     }
 
     @Test func scriptsFollowTheRulesOfTheClusterVersion() {
         let machine = LogDriver(version: .first)
         let source = "local r=redis.pcall('blpop','l',0) return redis.call('set','k',r.err or r[2])"
-        expect(machine, [("rpush l a b", ":2")])
-        #expect(eval(machine, source) == "+OK")
-        expect(machine, [("get k", "$49|ERR This Redis command is not allowed from script"), ("llen l", ":2")])
+        machine.expect("rpush l a b => :2")
+        expectEqual(eval(machine, source), "+OK")
+        machine.expect(
+            """
+            get k => $49|ERR This Redis command is not allowed from script
+            llen l => :2
+            """)
         machine.machine.raiseVersion(to: 2)
-        #expect(eval(machine, source) == "+OK")
-        expect(machine, [("get k", "$1|a"), ("llen l", ":1")])
+        expectEqual(eval(machine, source), "+OK")
+        machine.expect(
+            """
+            get k => $1|a
+            llen l => :1
+            """)
     }
 }

@@ -23,8 +23,8 @@ import Testing
             try harness.turns(1)
         }
         try harness.turn(until: "all is echoed") { zip(clients, expected).allSatisfy { $0.text == $1 } }
-        #expect(harness.statistics.accepts == 200)
-        #expect(harness.statistics.turns == harness.statistics.waits)
+        expectEqual(harness.statistics.accepts, 200)
+        expectEqual(harness.statistics.turns, harness.statistics.waits)
     }
 
     @Test(arguments: NetworkMode.available)
@@ -36,9 +36,9 @@ import Testing
         let before = (harness.statistics.reads, harness.statistics.writes)
         for client in clients { client.send("x") }
         try harness.turns(1)
-        #expect(harness.statistics.reads - before.0 == 100)
-        #expect(harness.statistics.writes - before.1 == 100)
-        for client in clients { #expect(client.text == "x") }
+        expectEqual(harness.statistics.reads - before.0, 100)
+        expectEqual(harness.statistics.writes - before.1, 100)
+        for client in clients { expectEqual(client.text, "x") }
     }
 
     @Test(.long, arguments: NetworkMode.available)
@@ -55,12 +55,12 @@ import Testing
         try harness.turn(until: "the other one is served") { other.text == "hello" }
         try harness.turns(5)
         // No write is attempted on a full socket. The one write was the other client's.
-        #expect(harness.statistics.writes == writes + 1)
+        expectEqual(harness.statistics.writes, writes + 1)
         try harness.turn(until: "the slow client has all its output") {
             slow.receive()
             return slow.received.count == large.count
         }
-        #expect(slow.received == large)
+        expectEqual(slow.received, large)
     }
 
     @Test(arguments: NetworkMode.available)
@@ -74,7 +74,7 @@ import Testing
         harness.wish { $0.closeClients.append((ConnectionID(1), afterOutput: true)) }
         try harness.turn(until: "it is closed") { harness.handler.closes(of: 1) == 1 }
         try harness.turns(5)
-        #expect(harness.handler.closes(of: 1) == 1)
+        expectEqual(harness.handler.closes(of: 1), 1)
         #expect(harness.server.clients.isEmpty && harness.server.closing.isEmpty)
         #expect(client.descriptor >= 0)
     }
@@ -95,7 +95,7 @@ import Testing
         }
         try harness.turn(until: "the socket is full") { harness.statistics.shortWrites > 0 }
         try harness.turns(5)
-        #expect(told() == 1)
+        expectEqual(told(), 1)
         try harness.turn(until: "the client has read") {
             client.receive()
             return client.received.count == 8 << 20
@@ -149,8 +149,8 @@ import Testing
             client.receive()
             return client.hasEnded
         }
-        #expect(client.text == "QUITgoodbye")
-        #expect(client.error == 0)
+        expectEqual(client.text, "QUITgoodbye")
+        expectEqual(client.error, 0)
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
     }
 
@@ -164,7 +164,7 @@ import Testing
             client.receive()
             return client.hasEnded
         }
-        #expect(client.text == "last words")
+        expectEqual(client.text, "last words")
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
     }
 
@@ -184,10 +184,10 @@ import Testing
             effects.closeClients.append((ConnectionID(1), afterOutput: true))
         }
         try harness.turn(until: "the node is notified of the close") { harness.handler.closes(of: 1) == 1 }
-        #expect(harness.handler.events.suffix(2) == [stillReads ? "output left 1" : "output lost 1", "closed 1"])
+        expectEqual(harness.handler.events.suffix(2), [stillReads ? "output left 1" : "output lost 1", "closed 1"])
         #expect(harness.server.unacknowledged.isEmpty && harness.server.awaitingAcknowledgement.isEmpty)
         client?.receive()
-        if let client { #expect(client.text == "\u{7}") }
+        if let client { expectEqual(client.text, "\u{7}") }
     }
 
     /// The client closes its connection between the read phase and the reply. That window is long if the process is paused.
@@ -217,7 +217,7 @@ import Testing
         }
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
         try harness.turns(3)
-        #expect(harness.handler.closes(of: 1) == 1)
+        expectEqual(harness.handler.closes(of: 1), 1)
     }
 
     @Test(arguments: NetworkMode.available)
@@ -232,11 +232,11 @@ import Testing
         client.send("abc")
         client.endSending()
         try harness.turns(5)
-        #expect(harness.handler.bytesFromClient[1] ?? 0 == before)
-        #expect(harness.handler.closes(of: 1) == 0)
+        expectEqual(harness.handler.bytesFromClient[1] ?? 0, before)
+        expectEqual(harness.handler.closes(of: 1), 0)
         harness.wish { $0.reading.append((ConnectionID(1), enabled: true)) }
         try harness.turn(until: "the end is seen") { harness.handler.closes(of: 1) == 1 }
-        #expect(harness.handler.bytesFromClient[1] == 3)
+        expectEqual(harness.handler.bytesFromClient[1], 3)
     }
 
     /// One event reports the last input, the FIN and the reset. TLS pauses reading when that input is a `close_notify`.
@@ -256,7 +256,7 @@ import Testing
         }
         if last.pausesReading { harness.wish { $0.reading.append((ConnectionID(1), enabled: false)) } }
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
-        if !last.pausesReading { #expect(harness.handler.bytesFromClient[1, default: 0] == last.input.count) }
+        if !last.pausesReading { expectEqual(harness.handler.bytesFromClient[1, default: 0], last.input.count) }
     }
 
     @Test(arguments: NetworkMode.available)
@@ -306,8 +306,8 @@ import Testing
             refused.receive()
             return refused.hasEnded
         }
-        #expect(refused.text == "-ERR max number of clients reached\r\n")
-        #expect(harness.statistics.refusedConnections == 1)
+        expectEqual(refused.text, "-ERR max number of clients reached\r\n")
+        expectEqual(harness.statistics.refusedConnections, 1)
         clients.removeLast()
         try harness.turn(until: "one has disconnected") { harness.handler.clientOutputs.count == 2 }
         let next = try TestClient(port: harness.clientPort)
@@ -392,7 +392,7 @@ import Testing
         #expect(harness.server.clients.isEmpty)
         // Slots are reused.
         #expect(harness.server.backend.lower.slots.count < 110)
-        #expect(harness.handler.events.filter { $0.hasPrefix("closed") }.count == 1000)
+        expectEqual(harness.handler.events.filter { $0.hasPrefix("closed") }.count, 1000)
     }
 
     @Test(arguments: NetworkMode.available)

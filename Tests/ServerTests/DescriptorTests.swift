@@ -72,6 +72,6 @@ import Testing
         let queue = try DiskQueue(
             directory: DataDirectory(path: temporary.path), mode: mode, probe: probe, statistics: statistics)
         queue.stop()
-        withExtendedLifetime(temporary) { #expect(statistics.diskMode == .thread) }
+        withExtendedLifetime(temporary) { expectEqual(statistics.diskMode, .thread) }
     }
 }

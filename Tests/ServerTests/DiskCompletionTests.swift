@@ -5,6 +5,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 @Suite struct DiskCompletionTests {
     @Test func theServerDeliversInlineCompletionsInTheSameTurn() throws {
@@ -19,7 +20,7 @@ import Testing
             $0.disk.append(DiskOperation(number: 2, action: .write(name: FileName("a"), offset: 0, block: block)))
         }
         try harness.turns(1)
-        #expect(harness.handler.diskFinished == [1, 2])
+        expectEqual(harness.handler.diskFinished, [1, 2])
     }
 
     @Test func theServerDeliversReads() throws {
@@ -32,6 +33,6 @@ import Testing
             $0.disk.append(DiskOperation(number: 2, action: .read(name: FileName("a"), offset: 0, count: 10)))
         }
         try harness.turn(until: "it is read") { harness.handler.diskFinished == [1, 2] }
-        #expect(harness.handler.events == ["read 10"])
+        expectEqual(harness.handler.events, ["read 10"])
     }
 }

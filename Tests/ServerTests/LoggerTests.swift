@@ -14,14 +14,14 @@ import Testing
             (951_868_799, "2000-02-29T23:59:59.000Z"), (1_709_164_800, "2024-02-29T00:00:00.000Z"),
             (1_735_689_599, "2024-12-31T23:59:59.000Z"), (4_102_444_800, "2100-01-01T00:00:00.000Z"),
         ] as [(Int64, String)] {
-            #expect(timestamp(WallTime(microseconds: seconds * 1_000_000)) == text)
+            expectEqual(timestamp(WallTime(microseconds: seconds * 1_000_000)), text)
         }
-        #expect(timestamp(WallTime(microseconds: 1_234)) == "1970-01-01T00:00:00.001Z")
+        expectEqual(timestamp(WallTime(microseconds: 1_234)), "1970-01-01T00:00:00.001Z")
     }
 
     @Test func logLinesAreFilteredByLevelAndSanitized() throws {
         var ends: [Int32] = [0, 0]
-        #expect(pipe(&ends) == 0)
+        expectEqual(pipe(&ends), 0)
         defer { for end in ends { close(end) } }
         let logger = Logger(level: .notice, node: "node 7", descriptor: ends[1])
         logger.log(.info, "not seen")
@@ -30,14 +30,14 @@ import Testing
         let count = read(ends[0], &bytes, bytes.count)
         let line = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
         #expect(line.hasSuffix("Z warning node 7: two lines [31m\n"))
-        #expect(line.utf8.filter { $0 == 0x0A }.count == 1)
+        expectEqual(line.utf8.filter { $0 == 0x0A }.count, 1)
         #expect(LogLine.Level(parameter: "debug") == .debug && LogLine.Level(parameter: "loud") == nil)
     }
 
     @Test(arguments: ["x", "\"\n", "😀"])
     func aLongLogLineIsCutShortAndStaysComplete(_ piece: String) throws {
         var ends: [Int32] = [0, 0]
-        #expect(pipe(&ends) == 0)
+        expectEqual(pipe(&ends), 0)
         defer { for end in ends { close(end) } }
         for (format, ending) in [(Logger.Format.text, "\n"), (.json(NodeID(7)), "\"}\n")] {
             Logger(node: "node 7", format: format, descriptor: ends[1]).log(.error, String(repeating: piece, count: 5000))
@@ -56,12 +56,12 @@ import Testing
         defer { close(file) }
         let logger = Logger(level: .info, node: "node 7", descriptor: file)
         logger.log(.info, "one")
-        #expect(rename(path, path + ".1") == 0)
+        expectEqual(rename(path, path + ".1"), 0)
         logger.log(.info, "two")
-        #expect(try logger.reopen() == path)
+        try expectEqual(logger.reopen(), path)
         logger.log(.info, "three")
         // Reopening also works if the file was not moved.
-        #expect(try logger.reopen() == path)
+        try expectEqual(logger.reopen(), path)
         logger.log(.info, "four")
         func lines(_ name: String) -> [String] {
             String(decoding: place.bytes(name), as: UTF8.self).split(separator: "\n").compactMap {
@@ -73,13 +73,13 @@ import Testing
         #expect(rename(path, path + ".2") == 0 && mkdir(path, 0o755) == 0)
         #expect(throws: PosixError.system(operation: "write to \(path)", code: EISDIR)) { try logger.reopen() }
         logger.log(.info, "five")
-        #expect(lines("node.log.2").last == "five")
+        expectEqual(lines("node.log.2").last, "five")
         #expect(try Logger(node: "node 7", descriptor: -1).reopen() == nil)
     }
 
     @Test func loggingDoesNotBlockOnAFullPipe() throws {
         var ends: [Int32] = [0, 0]
-        #expect(pipe(&ends) == 0)
+        expectEqual(pipe(&ends), 0)
         defer { for end in ends { close(end) } }
         let logger = Logger(level: .info, node: "node 7", descriptor: ends[1])
         let long = String(repeating: "x", count: 3000)

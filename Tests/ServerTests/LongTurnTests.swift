@@ -6,6 +6,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 /// Periods in which the event loop doesn't poll its sockets: deferred client polling, and turns blocked by a script.
 @Suite struct LongTurnTests {
@@ -89,7 +90,7 @@ import Testing
             return peer.received.count > 12 << 20
         }
         try readToMark(harness, peer)
-        #expect(peer.received.withView { $0.firstIndex(of: UInt8(ascii: isRead ? "p" : "!")) } == 12 << 20)
+        expectEqual(peer.received.withView { $0.firstIndex(of: UInt8(ascii: isRead ? "p" : "!")) }, 12 << 20)
     }
 
     @Test func busyKeepalivesStopWhenATurnHangs() throws {

@@ -7,6 +7,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 /// Dialling and accepting peers.
 @Suite final class PeerTests {
@@ -126,7 +127,7 @@ import Testing
         try alone.turn(until: "it fails") { !alone.handler.events.isEmpty }
         let said = alone.handler.events[0]
         #expect(said.hasPrefix("dial failed 2: \(closed): Connection refused; [::1]:\(there.peerPort): "), "\(said)")
-        #expect(alone.statistics.dialFailures == 1)
+        expectEqual(alone.statistics.dialFailures, 1)
     }
 
     @Test func aNameIsLookedUpAgainForEachDial() throws {
@@ -175,7 +176,7 @@ import Testing
         try here.turn(until: "the next dial waits") { here.server.dialler.isDialling(NodeID(2)) }
         #expect(release.post(true))
         try here.turn(until: "node 2 is reached") { here.handler.events.contains("dialled 2") }
-        #expect(stalledLookups.withLock { $0 } == 1)
+        expectEqual(stalledLookups.withLock { $0 }, 1)
     }
 
     @Test func anAnswerBetweenTwoDialsIsUsedOnceAndOnlyWhileItIsFresh() throws {
@@ -183,7 +184,7 @@ import Testing
         var dialler: Dialler = Dialler(addresses: [NodeID(2): name])
         let (early, late): (Instant, Instant) = (Instant(nanoseconds: 1), Instant(nanoseconds: 2))
         dialler.keepLateAnswer([refusing.address], for: name, until: late)
-        #expect(dialler.takeLateAnswer(for: name, early)?.map(\.text) == [refusing.address.text])
+        expectEqual(dialler.takeLateAnswer(for: name, early)?.map(\.text), [refusing.address.text])
         #expect(dialler.takeLateAnswer(for: name, early) == nil)
         dialler.keepLateAnswer([refusing.address], for: name, until: late)
         #expect(dialler.takeLateAnswer(for: name, late) == nil)
@@ -202,17 +203,17 @@ import Testing
             dialler.connecting(NodeID(2), Dialler.Attempts(address: "127.0.0.1:\(port)"), deadline: .never)
             dialler.connected(NodeID(2), Instant(nanoseconds: now * 1_000_000_000))
         }
-        #expect(order(10) == [1, 2, 3])
+        expectEqual(order(10), [1, 2, 3])
         connect(1, 10)
-        #expect(order(11) == [2, 3, 1])
+        expectEqual(order(11), [2, 3, 1])
         // A dial that connects nowhere doesn't change the order, however late the next one is.
-        #expect(order(100) == [2, 3, 1])
+        expectEqual(order(100), [2, 3, 1])
         connect(2, 100)
-        #expect(order(101) == [3, 1, 2])
+        expectEqual(order(101), [3, 1, 2])
         connect(3, 101)
-        #expect(order(200) == [3, 1, 2])
+        expectEqual(order(200), [3, 1, 2])
         connect(3, 200)
-        #expect(order(201) == [1, 2, 3])
+        expectEqual(order(201), [1, 2, 3])
     }
 
     @Test func anAddressThatDoesNotAnswerLeavesTimeForTheOthers() throws {
@@ -231,7 +232,7 @@ import Testing
         dial(here)
         try here.turn(until: "it fails") { here.handler.events.first?.hasPrefix("dial failed 2:") == true }
         try here.turns(5)
-        #expect(here.handler.events.count == 1)
+        expectEqual(here.handler.events.count, 1)
     }
 
     @Test func aNodeWithoutAddressIsNotDialled() throws {
@@ -249,7 +250,7 @@ import Testing
             peers[2].receive()
             return peers[2].hasEnded
         }
-        #expect(harness.handler.events == ["accepted 1", "accepted 2"])
+        expectEqual(harness.handler.events, ["accepted 1", "accepted 2"])
         #expect(peers[2].text.isEmpty)
     }
 

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Posix
 @testable import Server
+@testable import TestSupport
 
 extension NetworkMode {
     /// The modes that this machine supports.
@@ -34,13 +35,13 @@ extension NetworkMode {
             ring.receive(pair[1], into: input, count: 8)
             ring.send(pair[0], output.view)
             ring.receive(pair[1], into: input, count: 8)
-            #expect(ring.execute().prefix(3) == [-EAGAIN, 3, 3])
+            expectEqual(ring.execute().prefix(3), [-EAGAIN, 3, 3])
         }
-        #expect(ByteView(start: input, count: 3).text == "abc")
+        expectEqual(ByteView(start: input, count: 3).text, "abc")
         close(pair[0])
         ring.send(pair[1], output.view)
         ring.receive(pair[1], into: input, count: 8)
-        #expect(ring.execute().prefix(2) == [-EPIPE, 0])
+        expectEqual(ring.execute().prefix(2), [-EPIPE, 0])
     }
 
     @Test func bytesKeepTheirOrderThroughPausesAndFloods() throws {
@@ -72,7 +73,7 @@ extension NetworkMode {
         let harness = try Harness(.ring, backend: backend)
         let clients = try (0..<Ring.capacity + 44).map { _ in try connect(harness) }
         let texts = clients.indices.map { String(repeating: "\(1000 + $0)", count: [1, 1024, 2500][$0 % 3]) }
-        for (client, text) in zip(clients, texts) { #expect(client.send(text) == text.utf8.count) }
+        for (client, text) in zip(clients, texts) { expectEqual(client.send(text), text.utf8.count) }
         try harness.turn(until: "all is echoed") { zip(clients, texts).allSatisfy { $0.text == $1 } }
     }
 
@@ -98,9 +99,9 @@ extension NetworkMode {
         let harness = try Harness(.ring, backend: backend)
         let clients = try (0..<2).map { _ in try connect(harness) }
         let text = String(repeating: "y", count: 20_000)
-        for client in clients { #expect(client.send(text) == text.utf8.count) }
+        for client in clients { expectEqual(client.send(text), text.utf8.count) }
         try harness.turn(until: "all is echoed") { clients.allSatisfy { $0.text == text } }
-        #expect(harness.handler.turnBytesMost == 8192)
+        expectEqual(harness.handler.turnBytesMost, 8192)
     }
 
     @Test func aHalfClosedClientAmongOthersIsAnsweredAndClosed() throws {
@@ -109,7 +110,7 @@ extension NetworkMode {
         for client in clients { client.send("abc") }
         clients[2].endSending()
         try harness.turn(until: "all are answered") { clients.allSatisfy { $0.text == "abc" } && clients[2].hasEnded }
-        #expect(clients.count(where: \.hasEnded) == 1)
+        expectEqual(clients.count(where: \.hasEnded), 1)
     }
 
     @Test func aPausedClientIsReadCompletelyWhenItResumes() throws {
@@ -133,7 +134,7 @@ extension NetworkMode {
             effects.clientOutput.append(ConnectionID(1))
         }
         try harness.turns(3)
-        #expect(client.text == "A")
+        expectEqual(client.text, "A")
     }
 
     /// As in many containers, a seccomp filter makes io_uring_setup (425) or io_uring_enter (426) fail with EPERM.

@@ -92,13 +92,13 @@ import Testing
     ])
     func anInvalidCommandLineIsExplained(more: [String], expected: String) throws {
         let outcome = try run(["--id", "1", "--cluster-id", StartTests.cluster, "--data", "/nowhere"] + more)
-        #expect(outcome.code == 64)
+        expectEqual(outcome.code, 64)
         #expect(outcome.output.contains(expected), "\(outcome.output)")
     }
 
     @Test func aMissingRequiredOptionIsNamed() throws {
         let outcome = try run([])
-        #expect(outcome.code == 64)
+        expectEqual(outcome.code, 64)
         #expect(outcome.output.contains("--id"))
     }
 
@@ -113,7 +113,7 @@ import Testing
         let expected: NetworkMode = more.isEmpty && NetworkMode.available.contains(.ring) ? .ring : .epoll
         #expect(client.text.contains("multiplexing_api:\(expected.rawValue)"), "\(client.text)")
         kill(node.process.processIdentifier, SIGTERM)
-        #expect(node.outcome().code == 0)
+        expectEqual(node.outcome().code, 0)
     }
 
     @Test func aPortInUseGivesOneErrorLine() throws {
@@ -143,7 +143,7 @@ import Testing
         }
         kill(first.process.processIdentifier, SIGTERM)
         let end = first.outcome()
-        #expect(end.code == 0, "\(end.output)")
+        expectEqual(end.code, 0, "\(end.output)")
         #expect(end.output.contains("stopped"))
         let other = String(StartTests.cluster.reversed())
         expectOneLine(try run(arguments(temporary.path, cluster: other)), "it belongs to cluster \(StartTests.cluster)")
@@ -157,7 +157,7 @@ import Testing
     }
 
     func expectOneLine(_ outcome: Outcome, _ text: String) {
-        #expect(outcome.code == 1, "\(outcome.output)")
+        expectEqual(outcome.code, 1, "\(outcome.output)")
         let errors = outcome.output.split(separator: "\n").filter { $0.contains("error") }
         #expect(errors.count == 1 && outcome.output.contains(text), "\(outcome.output)")
     }

@@ -2,20 +2,21 @@ import Base
 import Testing
 
 @testable import ReferenceModel
+@testable import TestSupport
 
 private func words(_ text: String) -> Words { text.split(separator: " ").map(String.init) }
 
 @Suite struct AccessModelTests {
     private func users(_ rules: String) -> Users {
         var users: Users = Users()
-        #expect(users.execute(Users.loggedForm(of: words("ACL SETUSER ann " + rules))) == .ok)
+        expectEqual(users.execute(Users.loggedForm(of: words("ACL SETUSER ann " + rules))), .ok)
         return users
     }
 
     @Test func passwordDigestsAreRight() {
         for (text, hash) in User.passwords {
             let digest: [UInt8] = Array(text.utf8).withView { SHA256.hash($0) }
-            #expect(digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() == hash)
+            expectEqual(digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined(), hash)
         }
     }
 
@@ -24,7 +25,7 @@ private func words(_ text: String) -> Words { text.split(separator: " ").map(Str
         ("on >apple reset", false),
     ])
     func aLoginNeedsAnEnabledUserAndItsPassword(rules: String, isAccepted: Bool) {
-        #expect(users(rules)[name: "ann"]?.accepts(password: "apple") == isAccepted)
+        expectEqual(users(rules)[name: "ann"]?.accepts(password: "apple"), isAccepted)
     }
 
     @Test(arguments: [
@@ -34,14 +35,14 @@ private func words(_ text: String) -> Words { text.split(separator: " ").map(Str
         ("&c* +@all", "SUBSCRIBE c1", nil), ("&c* +@all", "PSUBSCRIBE c1*", "channel"), ("-@all", "RESET", nil),
     ])
     func oneSelectorMustAllowTheWholeCommand(rules: String, command: String, reason: String?) {
-        #expect(users(rules)[name: "ann"]?.denial(of: words(command))?.reason == reason)
+        expectEqual(users(rules)[name: "ann"]?.denial(of: words(command))?.reason, reason)
     }
 
     @Test func aUserThatIsCreatedAgainDoesNotInheritTheOldConnections() throws {
         var users: Users = users("~* +@all")
         let old: UInt64 = try #require(users[name: "ann"]).id
-        #expect(users.execute(words("ACL DELUSER ann ann")) == .integer(1))
-        #expect(users.execute(words("ACL SETUSER ann ~* +@all")) == .ok)
+        expectEqual(users.execute(words("ACL DELUSER ann ann")), .integer(1))
+        expectEqual(users.execute(words("ACL SETUSER ann ~* +@all")), .ok)
         #expect(users.denial(of: ["GET", "a"], by: old) != nil)
     }
 
@@ -49,7 +50,7 @@ private func words(_ text: String) -> Words { text.split(separator: " ").map(Str
         var users: Users = users("~*")
         let before: Answer = users.execute(["ACL", "LIST"])
         #expect(users.execute(words("ACL SETUSER ann on ~a")).isError)
-        #expect(users.execute(["ACL", "LIST"]) == before)
+        expectEqual(users.execute(["ACL", "LIST"]), before)
     }
 }
 
@@ -63,7 +64,7 @@ private func words(_ text: String) -> Words { text.split(separator: " ").map(Str
             defer { _ = session.route(words(command)) }
             return session.isSilent(words(command))
         }
-        #expect(silences == [true, true, false, true, true, true, true, false])
+        expectEqual(silences, [true, true, false, true, true, true, true, false])
     }
 
     @Test func resetEndsTheTransactionAndTheLogin() {

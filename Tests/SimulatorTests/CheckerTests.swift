@@ -3,6 +3,7 @@ import Storage
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
     do throws(Violation) {
@@ -18,9 +19,9 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         var checker = StateDigests()
         try checker.applied(NodeID(1), through: LogIndex(4), digest: 9)
         try checker.applied(NodeID(1), through: LogIndex(4), digest: 9)
-        #expect(checker.comparisons == 0)
+        expectEqual(checker.comparisons, 0)
         try checker.applied(NodeID(2), through: LogIndex(4), digest: 9)
-        #expect(checker.comparisons == 1)
+        expectEqual(checker.comparisons, 1)
     }
 
     @Test func differentDigestsAtOneIndexAreDetected() {
@@ -29,7 +30,7 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
             try checker.applied(NodeID(1), through: LogIndex(4), digest: 9)
             try checker.applied(NodeID(2), through: LogIndex(4), digest: 8)
         }
-        #expect(found == .stateDigest)
+        expectEqual(found, .stateDigest)
     }
 }
 
@@ -57,8 +58,8 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
     @Test func counterIncludesAcknowledgedIncrementsAndMayIncludeUnknownOnes() {
         let outcomes: [Simulator.Operation.Outcome] = [.reply(.integer(1)), .unknown, .refused, .reply(.integer(2)), .unknown]
         for final in 2...4 { #expect(counter(outcomes, final: Int64(final)) == nil) }
-        #expect(counter(outcomes, final: 1) == .exactlyOnce)
-        #expect(counter(outcomes, final: 5) == .exactlyOnce)
+        expectEqual(counter(outcomes, final: 1), .exactlyOnce)
+        expectEqual(counter(outcomes, final: 5), .exactlyOnce)
     }
 
     private func ledger(_ outcomes: [(String, Simulator.Operation.Outcome)], final: String) -> Violation.Kind? {
@@ -83,14 +84,14 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
             kind(.counter, { _ in .increment(1) }, [.integer(1), .integer(2)], reads: reads.map { .text($0) })
         }
         #expect(counter("2", "2") == nil)
-        #expect(counter("1", "2") == .linearizability)
-        #expect(counter("2", "1") == .exactlyOnce)
+        expectEqual(counter("1", "2"), .linearizability)
+        expectEqual(counter("2", "1"), .exactlyOnce)
         func ledger(_ reads: String...) -> Violation.Kind? {
             kind(.ledger, { .append(bytes("\($0);")) }, [.integer(2), .integer(4)], reads: reads.map { .text($0) })
         }
         #expect(ledger("0;1;", "0;1;") == nil)
-        #expect(ledger("0;", "0;1;") == .linearizability)
-        #expect(ledger("0;1;", "0;") == .exactlyOnce)
+        expectEqual(ledger("0;", "0;1;"), .linearizability)
+        expectEqual(ledger("0;1;", "0;"), .exactlyOnce)
     }
 
     @Test func anUnknownAppendMayFallBetweenConcurrentFinalReads() {
@@ -122,22 +123,22 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
             }
         }
         #expect(kind([(.length, .integer(2)), (.get, .text("a;b;")), (.length, .integer(4))]) == nil)
-        #expect(kind([(.length, .integer(0))]) == .linearizability)
-        #expect(kind([(.length, .integer(3))]) == .linearizability)
-        #expect(kind([(.length, .integer(4)), (.length, .integer(2))]) == .linearizability)
-        #expect(kind([(.get, .text("x;"))]) == .linearizability)
-        #expect(kind([(.get, .null)]) == .linearizability)
+        expectEqual(kind([(.length, .integer(0))]), .linearizability)
+        expectEqual(kind([(.length, .integer(3))]), .linearizability)
+        expectEqual(kind([(.length, .integer(4)), (.length, .integer(2))]), .linearizability)
+        expectEqual(kind([(.get, .text("x;"))]), .linearizability)
+        expectEqual(kind([(.get, .null)]), .linearizability)
     }
 
     @Test func errorsInALedgerAreFound() {
         let one: [(String, Simulator.Operation.Outcome)] = [("a;", .reply(.integer(2)))]
-        #expect(ledger(one, final: "") == .exactlyOnce)
-        #expect(ledger(one, final: "a;a;") == .exactlyOnce)
-        #expect(ledger(one, final: "a;b;") == .exactlyOnce)
-        #expect(ledger(one, final: "a;b") == .exactlyOnce)
-        #expect(ledger(one + [("b;", .refused)], final: "a;b;") == .exactlyOnce)
-        #expect(ledger(one + [("b;", .reply(.integer(6)))], final: "a;b;") == .exactlyOnce)
+        expectEqual(ledger(one, final: ""), .exactlyOnce)
+        expectEqual(ledger(one, final: "a;a;"), .exactlyOnce)
+        expectEqual(ledger(one, final: "a;b;"), .exactlyOnce)
+        expectEqual(ledger(one, final: "a;b"), .exactlyOnce)
+        expectEqual(ledger(one + [("b;", .refused)], final: "a;b;"), .exactlyOnce)
+        expectEqual(ledger(one + [("b;", .reply(.integer(6)))], final: "a;b;"), .exactlyOnce)
         // A token that was sent after the reply to "a" can't come before "a" in the ledger.
-        #expect(ledger([("a;", .reply(.integer(4))), ("b;", .unknown)], final: "b;a;") == .exactlyOnce)
+        expectEqual(ledger([("a;", .reply(.integer(4))), ("b;", .unknown)], final: "b;a;"), .exactlyOnce)
     }
 }

@@ -20,8 +20,9 @@ import Testing
         let commands = "> run 5\n> cluster 3\n> elect L\n> crash X\n> ghost GET x\n> ghost GET y"
         let text = playScenario(commands, ClusterScenario().carryOut)
         let lines = text.split(separator: "\n").filter { $0.hasPrefix("  ") }
-        #expect(
-            lines == [
+        expectEqual(
+            lines,
+            [
                 "  there is no cluster yet", "  L leads", "  no node is called X", "  no client is called ghost",
                 "  no client is called ghost",
             ], "\(text)")

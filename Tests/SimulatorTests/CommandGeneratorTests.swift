@@ -43,12 +43,12 @@ import Testing
             Issue.record("\(command.fullName) is only answered with errors: \(errors[command.fullName] ?? "it is never drawn")")
         }
         #expect(failed < count * 2 / 5, "\(failed)")
-        #expect(drawn.replay().digest() == drawn.machine.digest())
+        expectEqual(drawn.replay().digest(), drawn.machine.digest())
     }
 
     @Test func sameSeedGeneratesTheSameCommands() {
         var one = CommandGenerator(random: RandomGenerator(seed: 9))
         var other = CommandGenerator(random: RandomGenerator(seed: 9))
-        for _ in 0..<500 { #expect(one.draw() == other.draw()) }
+        for _ in 0..<500 { expectEqual(one.draw(), other.draw()) }
     }
 }

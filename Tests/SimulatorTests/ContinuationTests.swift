@@ -83,7 +83,7 @@ import Testing
             "\(String(describing: violation))")
         startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
         startingPoint.groups[0].states[0].digest ^= 1
-        #expect(Simulation(options, from: startingPoint).run().violation?.kind == .stateDigest)
+        expectEqual(Simulation(options, from: startingPoint).run().violation?.kind, .stateDigest)
     }
 
     @Test func unusableCutsAreRejected() throws {
@@ -96,7 +96,7 @@ import Testing
         var other = manifest
         other.id = SnapshotID(manifest.id.rawValue + 1)
         let error = #expect(throws: StartingPointError.self) { try StartingPoint(other, parts, log: log, random: &random) }
-        #expect(error.map { "\($0)" }?.contains("node 1: its part belongs to snapshot") == true)
+        expectEqual(error.map { "\($0)" }?.contains("node 1: its part belongs to snapshot"), true)
     }
 
     @Test(.long) func kvsimResumesFromASnapshotDirectory() throws {
@@ -105,7 +105,7 @@ import Testing
         defer { ProcessTests.remove(directory) }
         let good = try ProcessTests.run(["5", "--count", "2", "--jobs", "2", "--duration", "500", "--from", directory])
         #expect(good.code == 0 && good.output.contains("seed 6: ok") && good.output.contains(" \(parts.count) nodes"), "\(good)")
-        #expect(try ProcessTests.run(["5", "--from", directory, "--nodes", "3"]).code == 64)
+        try expectEqual(ProcessTests.run(["5", "--from", directory, "--nodes", "3"]).code, 64)
         let name = "\(directory)/node-1.part"
         var damaged = try #require(files["node-1.part"])
         damaged[damaged.count / 2] ^= 1
@@ -116,7 +116,7 @@ import Testing
         let partial = try ProcessTests.run(["5", "--from", directory])
         #expect(partial.code == 65 && partial.errors.contains("missing: node 1"), "\(partial)")
         ProcessTests.remove("\(directory)/manifest")
-        #expect(try ProcessTests.run(["5", "--from", directory]).code == 65)
+        try expectEqual(ProcessTests.run(["5", "--from", directory]).code, 65)
     }
 
     // MARK: the parts of the checks
@@ -177,8 +177,8 @@ import Testing
         history.end(refused, .refused, at: time)
         _ = invoke()
         let cut = history.operations(on: 0, sentBefore: end, answeredBefore: known)
-        #expect(cut.map(\.outcome) == [.reply(.null), .unknown, .refused])
-        #expect(history.operations(on: 0, sentBefore: end, answeredBefore: end).map(\.outcome)[1] == .reply(.null))
+        expectEqual(cut.map(\.outcome), [.reply(.null), .unknown, .refused])
+        expectEqual(history.operations(on: 0, sentBefore: end, answeredBefore: end).map(\.outcome)[1], .reply(.null))
     }
 
     @Test func keyUsesAdaptToInheritedValues() {
@@ -191,9 +191,9 @@ import Testing
             let name = String(decoding: name, as: UTF8.self)
             return name == "key:{5}" ? nil : held[name] ?? .absent
         }
-        #expect(keys.uses == [.register, .counter, .list, .register, .queue, .hash])
+        expectEqual(keys.uses, [.register, .counter, .list, .register, .queue, .hash])
         #expect(values[1] == .string(text("17")) && values[5] == .absent)
-        #expect(keys.name(5) == text("key:{5}'"), "a key with an unknown value is not used")
+        expectEqual(keys.name(5), text("key:{5}'"), "a key with an unknown value is not used")
     }
 
     @Test func committedEntriesOfAnEarlierRunAreKnown() throws {
@@ -212,7 +212,7 @@ import Testing
         let good = Log(baseIndex: LogIndex(10), terms: [2, 3, 4])
         try log.leads(NodeID(1), in: Term(4), log: good)
         try log.commits(NodeID(1), in: Term(4), after: .zero, through: LogIndex(13), log: good)
-        #expect(log.lastIndex == LogIndex(13))
+        expectEqual(log.lastIndex, LogIndex(13))
         #expect(throws: InvariantViolation.self) {
             try log.leads(NodeID(2), in: Term(5), log: Log(baseIndex: LogIndex(10), terms: [2]))
         }

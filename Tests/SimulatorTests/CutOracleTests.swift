@@ -3,6 +3,7 @@ import DistributedSnapshot
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// Short histories that exercise each check of `CutOracle`.
 @Suite struct CutOracleTests {
@@ -128,7 +129,7 @@ import Testing
         let manifest = try #require(cut.manifest)
         #expect(manifest.outcome == .complete && manifest.isStrict)
         try cut.oracle.concludes(manifest)
-        #expect(cut.oracle.framesInFlight == 1)
+        expectEqual(cut.oracle.framesInFlight, 1)
     }
 
     @Test func aMissingFrameIsFound() throws {

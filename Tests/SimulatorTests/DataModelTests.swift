@@ -1,6 +1,7 @@
 import Testing
 
 @testable import ReferenceModel
+@testable import TestSupport
 
 @Suite struct DataModelTests {
     /// Executes commands that are separated by commas, and returns the last reply.
@@ -21,7 +22,7 @@ import Testing
     ])
     func commandsReplyAsInRedis(commands: String, answer: Answer) {
         var data: Databases = Databases()
-        #expect(run(commands, &data) == answer)
+        expectEqual(run(commands, &data), answer)
     }
 
     @Test(arguments: [
@@ -31,21 +32,21 @@ import Testing
     func eventsAreInTheOrderOfRedis(commands: String, events: String) {
         var data: Databases = Databases()
         run(commands, &data)
-        #expect(data.changes.map(\.event).joined(separator: " ") == events)
+        expectEqual(data.changes.map(\.event).joined(separator: " "), events)
     }
 
     @Test func expiredKeysAndFieldsAreHiddenBeforeTheyAreRemoved() {
         var data: Databases = Databases()
         run("SET a 1 PX 5, HSET h f 1 g 2, HPEXPIRE h 4 FIELDS 1 f", &data)
         (data.now, data.changes) = (5, [])
-        #expect(run("HLEN h", &data) == .integer(1))
-        #expect(run("DBSIZE", &data) == .integer(1))
-        #expect(data.counts(of: 8) == [2, 1, 1])
+        expectEqual(run("HLEN h", &data), .integer(1))
+        expectEqual(run("DBSIZE", &data), .integer(1))
+        expectEqual(data.counts(of: 8), [2, 1, 1])
         data.removeExpired()
-        #expect(data.changes.map(\.event) == ["hexpired", "expired"])
-        #expect(data.counts(of: 8) == [1, 0, 0])
+        expectEqual(data.changes.map(\.event), ["hexpired", "expired"])
+        expectEqual(data.counts(of: 8), [1, 0, 0])
     }
 
     @Test(arguments: [("*s*0", true), ("l?st0", true), ("[m-a]*", true), ("[^l]*", false), ("list0?", false), ("list\\*", false)])
-    func globPatternsMatchAsInRedis(pattern: String, matches: Bool) { #expect(Glob(pattern).matches("list0") == matches) }
+    func globPatternsMatchAsInRedis(pattern: String, matches: Bool) { expectEqual(Glob(pattern).matches("list0"), matches) }
 }

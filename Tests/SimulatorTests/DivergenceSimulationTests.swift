@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct DivergenceSimulationTests {
     private func run(digestCheckInterval: Nanoseconds) -> RunReport {
@@ -22,6 +23,6 @@ import Testing
 
     @Test func undetectedCorruptionFailsTheRun() {
         let report = run(digestCheckInterval: .milliseconds(1_000_000))
-        #expect(report.violation?.message.hasPrefix("a corrupted replica was not detected") == true, "\(report.summary)")
+        expectEqual(report.violation?.message.hasPrefix("a corrupted replica was not detected"), true, "\(report.summary)")
     }
 }

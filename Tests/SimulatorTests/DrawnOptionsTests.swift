@@ -3,6 +3,7 @@ import Node
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct DrawnOptionsTests {
     /// The value of every field by its path. Structs of options are expanded.
@@ -28,8 +29,8 @@ import Testing
             for (name, value) in Self.fields(of: options) where value != defaults[name] { undrawn.remove(name) }
         }
         #expect(defaults["raft.inFlightMax"] != nil && defaults["limits.clientsMax"] != nil)
-        #expect(
-            undrawn.symmetricDifference(NodeOptions.undrawnFields.keys).sorted() == [],
+        expectEqual(
+            undrawn.symmetricDifference(NodeOptions.undrawnFields.keys).sorted(), [],
             "draw each field in NodeOptions+Drawn.swift, or list it in undrawnFields")
     }
 

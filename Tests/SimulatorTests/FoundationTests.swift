@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct EventQueueTests {
     @Test func eventsAreOrderedByTimeThenInsertion() {
@@ -16,7 +17,7 @@ import Testing
         expected.sort { $0 < $1 }
         var order: [Int] = []
         while let next = queue.next() { order.append(next.event) }
-        #expect(order == expected.map(\.1))
+        expectEqual(order, expected.map(\.1))
     }
 }
 
@@ -40,7 +41,7 @@ import Testing
         let time = Instant(nanoseconds: 123_456_789)
         let before = clock.now(at: time).instant
         clock.setDrift(-1000, at: time)
-        #expect(clock.now(at: time).instant == before)
+        expectEqual(clock.now(at: time).instant, before)
     }
 }
 
@@ -54,7 +55,7 @@ import Testing
                 draws.insert(generator.next())
             }
         }
-        #expect(draws.count == 12)
+        expectEqual(draws.count, 12)
     }
 
     @Test func exponentialDurationsHaveTheRequestedMean() {
@@ -82,8 +83,8 @@ import Testing
                 Array(input[start..<min(start + step, input.count)]).withView { reader.append($0) }
                 while case .reply(let reply) = reader.next() { replies.append(reply) }
             }
-            #expect(replies == expected)
-            #expect(reader.unread == 0)
+            expectEqual(replies, expected)
+            expectEqual(reader.unread, 0)
         }
     }
 

@@ -165,7 +165,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         for _ in 0..<20000 {
             let operations = randomHistory(&random)
             let expected = bruteForce(operations)
-            #expect((LinearizabilityChecker.check(operations) == .linearizable) == expected, "\(operations)")
+            expectEqual(LinearizabilityChecker.check(operations) == .linearizable, expected, "\(operations)")
             if expected { linearizable += 1 }
         }
         // The sample is useful only if it has enough of both verdicts.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 struct LoadPacerTests {
     private let start = Instant(nanoseconds: 1_000_000_000)
@@ -14,13 +15,13 @@ struct LoadPacerTests {
         ]
         for step in steps {
             let pause = pacer.pause(.milliseconds(5), events: step.events, at: start + .milliseconds(step.after))
-            #expect(pause == .milliseconds(step.pause))
+            expectEqual(pause, .milliseconds(step.pause))
         }
     }
 
     @Test func lightLoadKeepsClientsActiveAndNeverSpeedsThemUp() {
         var pacer = LoadPacer(at: start)
         let pauses = [60, 500].map { pacer.pause(.milliseconds($0), events: 20_000, at: start) }
-        #expect(pauses == [.milliseconds(400), .milliseconds(500)])
+        expectEqual(pauses, [.milliseconds(400), .milliseconds(500)])
     }
 }

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import ReferenceModel
+@testable import TestSupport
 
 /// The reference model's transactions, scripts, KV.ONCE and blocking commands, against the documented behaviour.
 @Suite struct ModelBlockingTests {
@@ -40,8 +41,8 @@ import Testing
         log.run("WATCH key", from: 1)
         log.run("WATCH other", from: 2)
         log.run(.transaction([["SET", "key", "text"], ["DEL", "key"]], watches: false, onceID: nil))
-        #expect(log.run(watchedExec, from: 1) == .nullArray)
-        #expect(log.run(watchedExec, from: 2) == .array([.status("PONG")]))
+        expectEqual(log.run(watchedExec, from: 1), .nullArray)
+        expectEqual(log.run(watchedExec, from: 2), .array([.status("PONG")]))
     }
 
     @Test func onlyAKeyThatExpiresAfterWatchAbortsTheTransaction() {
@@ -49,23 +50,23 @@ import Testing
         log.run("WATCH key", from: 1)
         log.milliseconds += 20
         log.run("WATCH key", from: 2)
-        #expect(log.run(watchedExec, from: 1) == .nullArray)
-        #expect(log.run(watchedExec, from: 2) == .array([.status("PONG")]))
+        expectEqual(log.run(watchedExec, from: 1), .nullArray)
+        expectEqual(log.run(watchedExec, from: 2), .array([.status("PONG")]))
     }
 
     @Test func aStoredReplyLastsForADay() {
-        #expect(log.run("KV.ONCE id RPUSH list a") == .integer(1))
-        #expect(log.run("KV.ONCE id RPUSH list a", from: 1) == .integer(1))
-        #expect(log.run("KV.ONCE id RPUSH list b")?.isError == true)
+        expectEqual(log.run("KV.ONCE id RPUSH list a"), .integer(1))
+        expectEqual(log.run("KV.ONCE id RPUSH list a", from: 1), .integer(1))
+        expectEqual(log.run("KV.ONCE id RPUSH list b")?.isError, true)
         log.milliseconds += 86_400_000
-        #expect(log.run("KV.ONCE id RPUSH list a") == .integer(2))
+        expectEqual(log.run("KV.ONCE id RPUSH list a"), .integer(2))
     }
 
     @Test func aFailedCallEndsAScriptAndKeepsItsWrites() {
-        #expect(log.run("EVALSHA \(Scripts.writing.sha1) 0 0") == .error("NOSCRIPT "))
+        expectEqual(log.run("EVALSHA \(Scripts.writing.sha1) 0 0"), .error("NOSCRIPT "))
         log.run(.command(["SCRIPT", "LOAD", Scripts.writing.text]))
-        #expect(log.run("EVALSHA \(Scripts.writing.sha1) 0 0 call 3 SET key a call 1 NOSUCH call 3 SET key b")?.isError == true)
-        #expect(log.run("GET key") == .text("a"))
+        expectEqual(log.run("EVALSHA \(Scripts.writing.sha1) 0 0 call 3 SET key a call 1 NOSUCH call 3 SET key b")?.isError, true)
+        expectEqual(log.run("GET key"), .text("a"))
     }
 
     @Test func blockedClientsAreServedInOrderAndInChains() {
@@ -73,16 +74,16 @@ import Testing
         #expect(log.run("BLPOP first 0.01", from: 2) == nil)
         #expect(log.run("BRPOP second 0", from: 3) == nil)
         log.run("RPUSH first a")
-        #expect(log.unblocked == [1: .text("a"), 3: .texts(["second", "a"])])
+        expectEqual(log.unblocked, [1: .text("a"), 3: .texts(["second", "a"])])
         log.milliseconds += 10
         log.run("PING")
-        #expect(log.unblocked == [2: .nullArray])
+        expectEqual(log.unblocked, [2: .nullArray])
     }
 
     @Test func allAttemptsWithOneIDGetTheSameElement() {
         for connection in 1...2 as ClosedRange<UInt64> { log.run("KV.ONCE id BLPOP list 0", from: connection) }
         log.run("RPUSH list a b")
-        #expect(log.unblocked == [1: .texts(["list", "a"]), 2: .texts(["list", "a"])])
+        expectEqual(log.unblocked, [1: .texts(["list", "a"]), 2: .texts(["list", "a"])])
         #expect(log.model.blocking.deliveries.isEmpty)
     }
 
@@ -94,6 +95,6 @@ import Testing
         log.model.identifyDelivery(of: log.model.index, to: ClientID(node: 1, incarnation: 1, connection: 1), as: 7)
         log.apply(.internalCommand(code: 16, [[7]]), from: 0)
         log.apply(.internalCommand(code: 1, [[1]]), from: 0)
-        #expect(log.run("LRANGE list 0 -1") == .texts(["a", "b", "c", "d", "f"]))
+        expectEqual(log.run("LRANGE list 0 -1"), .texts(["a", "b", "c", "d", "f"]))
     }
 }

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import ReferenceModel
+@testable import TestSupport
 
 @Suite struct ModelPubSubTests {
     private struct Cluster {
@@ -36,11 +37,11 @@ import Testing
     @Test func publishReachesEachMatchingSubscriptionOnce() {
         var cluster: Cluster = Cluster()
         for command in ["PSUBSCRIBE n* x*", "SUBSCRIBE news news", "SSUBSCRIBE news"] { cluster.run(command, by: 2) }
-        #expect(cluster.run("PUBLISH news a") == .integer(2))
-        #expect(cluster.pushes == ["message news a", "pmessage n* news a"])
-        #expect(cluster.run("SPUBLISH news b") == .integer(1))
-        #expect(cluster.run("UNSUBSCRIBE", by: 2) == .array([.push([.text("unsubscribe"), .text("news"), .integer(2)])]))
-        #expect(cluster.run("PUBSUB NUMSUB news") == .array([.text("news"), .integer(0)]))
+        expectEqual(cluster.run("PUBLISH news a"), .integer(2))
+        expectEqual(cluster.pushes, ["message news a", "pmessage n* news a"])
+        expectEqual(cluster.run("SPUBLISH news b"), .integer(1))
+        expectEqual(cluster.run("UNSUBSCRIBE", by: 2), .array([.push([.text("unsubscribe"), .text("news"), .integer(2)])]))
+        expectEqual(cluster.run("PUBSUB NUMSUB news"), .array([.text("news"), .integer(0)]))
     }
 
     @Test(arguments: ["messages 2", "bytes 70", "seconds 1"]) func aTrimmedOffsetGetsAGapNotice(limit: String) {
@@ -48,8 +49,8 @@ import Testing
         cluster.run("KV.SET-PARAMETER pubsub-history-" + limit)
         for (second, text) in ["a", "b", "c"].enumerated() { cluster.run("PUBLISH news \(text)", at: second) }
         cluster.run("KV.SUBSCRIBE news FROM 1", at: 2)
-        #expect(cluster.pushes == ["message __kv__:gap 2 news", "message news b", "message news c"])
-        #expect(cluster.run("KV.SUBSCRIBE news FROM 5", at: 2)?.isError == true)
+        expectEqual(cluster.pushes, ["message __kv__:gap 2 news", "message news b", "message news c"])
+        expectEqual(cluster.run("KV.SUBSCRIBE news FROM 5", at: 2)?.isError, true)
     }
 
     @Test func onlyEnabledEventClassesArePublished() {
@@ -57,17 +58,17 @@ import Testing
         cluster.run("KV.SET-PARAMETER notify-keyspace-events E$x")
         cluster.run("PSUBSCRIBE __key*", by: 2)
         cluster.run("SET key 1 PX 500")
-        #expect(cluster.pushes == ["pmessage __key* __keyevent@8__:set key"])
+        expectEqual(cluster.pushes, ["pmessage __key* __keyevent@8__:set key"])
         cluster.run("PING", at: 1)
-        #expect(cluster.pushes == ["pmessage __key* __keyevent@8__:expired key"])
-        #expect(cluster.model.pubSub.keyWrites.map(\.writer) == [nil])
+        expectEqual(cluster.pushes, ["pmessage __key* __keyevent@8__:expired key"])
+        expectEqual(cluster.model.pubSub.keyWrites.map(\.writer), [nil])
     }
 
     @Test func clientCachingAppliesToOneCommand() {
         var session: Session = Session()
         for words in [["CLIENT", "TRACKING", "ON", "OPTIN"], ["CLIENT", "CACHING", "YES"]] { _ = session.route(words) }
-        #expect(session.tracking?.tracksReads == true)
+        expectEqual(session.tracking?.tracksReads, true)
         _ = session.route(["GET", "key"])
-        #expect(session.tracking?.tracksReads == false)
+        expectEqual(session.tracking?.tracksReads, false)
     }
 }

@@ -104,8 +104,8 @@ import Testing
         }
         // Two workers, so three processes besides this one.
         let (code, output, _) = try Self.run(["41", "--count", "3", "--jobs", "2", "--duration", "800"])
-        #expect(code == 0)
-        #expect(output.split(separator: "\n").map(String.init).sorted() == here.sorted())
+        expectEqual(code, 0)
+        expectEqual(output.split(separator: "\n").map(String.init).sorted(), here.sorted())
     }
 
     @Test func aFailureIsShrunkToARunThatFailsAgain() throws {
@@ -116,7 +116,7 @@ import Testing
         #expect(output.contains("; 0 faults injected"), "this bug needs none")
         let again = try Self.run(line.split(separator: " ").dropFirst(2).map(String.init))
         #expect(again.output.contains("electionSafety") && output.hasSuffix(again.output))
-        #expect(try Self.run(["1", "--without", "nothing"]).code == 64)
+        try expectEqual(Self.run(["1", "--without", "nothing"]).code, 64)
     }
 
     @Test func historyHasAnInvocationAndACompletionForEachCommand() throws {
@@ -154,11 +154,11 @@ import Testing
         #expect(found.code == 0 && found.output.contains("stateDigest"))
         // A single-node run can't reveal this bug.
         let hidden = try Self.run(["1", "--count", "2", "--duration", "300", "--nodes", "1", "--fault", "secondLeader"])
-        #expect(hidden.code == 1)
-        #expect(try Self.run(["--fault", "nothing"]).code == 64)
+        expectEqual(hidden.code, 1)
+        try expectEqual(Self.run(["--fault", "nothing"]).code, 64)
         for wrong in ["1 --count 0", "\(UInt64.max) --count 2", "1 --duration \(Int64.max)", "1 --count 2 --trace", "1 --fork 9"]
         {
-            #expect(try Self.run(wrong.split(separator: " ").map(String.init)).code == 64, "\(wrong)")
+            try expectEqual(Self.run(wrong.split(separator: " ").map(String.init)).code, 64, "\(wrong)")
         }
     }
 
@@ -167,6 +167,6 @@ import Testing
         let older = try ProcessTests.run(common + ["--crowd", "--without", "waiters,bankers,keepers,huntLeaders,drills"])
         let newer = try ProcessTests.run(common + ["--stateful-clients", "--without", "blocking,bank,caching,failEachLeader"])
         #expect(older.code == 0 && older.output.contains("\"hash\""), "\(older)")
-        #expect(older.output == newer.output)
+        expectEqual(older.output, newer.output)
     }
 }

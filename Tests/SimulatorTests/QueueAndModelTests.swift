@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct QueueTests {
     private func kind(final: [String], _ build: (inout HistoryBuilder) -> Void) -> Violation.Kind? {
@@ -33,7 +34,7 @@ import Testing
             }
         }
         #expect(lost(2) == nil)
-        #expect(lost(1) == .exactlyOnce)
+        expectEqual(lost(1), .exactlyOnce)
     }
 
     @Test func errorsInAQueueAreFound() {
@@ -44,23 +45,23 @@ import Testing
             }
         }
         // Lost; duplicated; popped but still in the queue; popped twice; never pushed.
-        #expect(afterPush { _ in } == .exactlyOnce)
-        #expect(afterPush(final: ["a", "a"]) { _ in } == .exactlyOnce)
-        #expect(afterPush(final: ["a"]) { $0.run(2, .popLeft, .text("a")) } == .exactlyOnce)
-        #expect(
+        expectEqual(afterPush { _ in }, .exactlyOnce)
+        expectEqual(afterPush(final: ["a", "a"]) { _ in }, .exactlyOnce)
+        expectEqual(afterPush(final: ["a"]) { $0.run(2, .popLeft, .text("a")) }, .exactlyOnce)
+        expectEqual(
             afterPush {
                 $0.run(2, .popLeft, .text("a"))
                 $0.run(2, .popRight, .text("a"))
-            } == .exactlyOnce)
-        #expect(afterPush(final: ["a", "x"]) { _ in } == .exactlyOnce)
+            }, .exactlyOnce)
+        expectEqual(afterPush(final: ["a", "x"]) { _ in }, .exactlyOnce)
         // Refused but in the queue; popped before it was pushed; a malformed reply.
-        #expect(afterPush(final: ["a", "b"]) { $0.answer($0.send(1, .pushRight(bytes("b"))), .refused) } == .exactlyOnce)
-        #expect(
+        expectEqual(afterPush(final: ["a", "b"]) { $0.answer($0.send(1, .pushRight(bytes("b"))), .refused) }, .exactlyOnce)
+        expectEqual(
             afterPush(final: ["a"]) {
                 $0.run(2, .popLeft, .text("b"))
                 $0.run(1, .pushRight(bytes("b")), .integer(2))
-            } == .exactlyOnce)
-        #expect(afterPush(final: ["a", "b"]) { $0.run(1, .pushRight(bytes("b")), .integer(0)) } == .exactlyOnce)
+            }, .exactlyOnce)
+        expectEqual(afterPush(final: ["a", "b"]) { $0.run(1, .pushRight(bytes("b")), .integer(0)) }, .exactlyOnce)
     }
 }
 
@@ -82,8 +83,9 @@ import Testing
             .popLeft, .type,
         ])
         let all = Reply.array([.text("a"), .text("b"), .text("c")])
-        #expect(
-            got == [
+        expectEqual(
+            got,
+            [
                 .integer(1), .integer(2), .integer(3), all, .text("a"), .text("c"), .integer(1), .text("b"), .null,
                 .simple(bytes("none")),
             ])
@@ -96,9 +98,9 @@ import Testing
             .incrementField(bytes("n"), 4), .fieldCount, .fields, .deleteField(bytes("f")), .deleteField(bytes("n")), .exists,
         ])
         let all = Reply.array([.array([.text("f"), .text("x")]), .array([.text("n"), .text("4")])])
-        #expect(got[0...2] == [.integer(1), .integer(0), .text("x")])
+        expectEqual(got[0...2], [.integer(1), .integer(0), .text("x")])
         #expect(got[3].isError("ERR "))
-        #expect(got[4...] == [.integer(4), .integer(2), all, .integer(1), .integer(1), .integer(0)])
+        expectEqual(got[4...], [.integer(4), .integer(2), all, .integer(1), .integer(1), .integer(0)])
     }
 
     @Test func setsAndSortedSetsHaveMembers() {
@@ -106,8 +108,8 @@ import Testing
             .addMember(bytes("b")), .addMember(bytes("a")), .addMember(bytes("a")), .hasMember(bytes("a")), .members,
             .removeMember(bytes("a")), .memberCount, .score(bytes("a")),
         ])
-        #expect(
-            set[0...5] == [.integer(1), .integer(1), .integer(0), .integer(1), .array([.text("a"), .text("b")]), .integer(1)])
+        expectEqual(
+            set[0...5], [.integer(1), .integer(1), .integer(0), .integer(1), .array([.text("a"), .text("b")]), .integer(1)])
         #expect(set[6] == .integer(1) && set[7].isError("WRONGTYPE"))
         let sorted = replies([
             .setScore(bytes("b"), 1), .setScore(bytes("a"), 1), .addScore(bytes("b"), -2), .ranking, .score(bytes("b")),
@@ -119,14 +121,14 @@ import Testing
             .array([.text("b"), .text("-1")]),
             .integer(1), .integer(1), .array([]), .integer(0),
         ]
-        #expect(sorted == expected)
+        expectEqual(sorted, expected)
     }
 
     @Test func repliesWithoutAnOrderAreCompared() {
         let members = KeyCommand.members.canonical(.array([.text("b"), .text("a")]))
-        #expect(members == .array([.text("a"), .text("b")]))
+        expectEqual(members, .array([.text("a"), .text("b")]))
         let fields = KeyCommand.fields.canonical(.array([.text("n"), .text("1"), .text("f"), .text("2")]))
-        #expect(fields == .array([.array([.text("f"), .text("2")]), .array([.text("n"), .text("1")])]))
-        #expect(KeyCommand.listRange.canonical(.array([.text("b"), .text("a")])) == .array([.text("b"), .text("a")]))
+        expectEqual(fields, .array([.array([.text("f"), .text("2")]), .array([.text("n"), .text("1")])]))
+        expectEqual(KeyCommand.listRange.canonical(.array([.text("b"), .text("a")])), .array([.text("b"), .text("a")]))
     }
 }

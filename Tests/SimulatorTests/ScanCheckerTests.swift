@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 /// The scans that `ScanChecker` accepts, and the ones that it rejects.
 @Suite struct ScanCheckerTests {
@@ -27,8 +28,8 @@ import Testing
         try record.take(page("3", []), sentAt: at(22), at: at(23))
         record.asking(at: at(24))
         try record.take(page("0", [1, 2, 3]), sentAt: at(24), at: at(25))
-        #expect(record.completed == 1)
-        #expect(record.words(count: 5).map { String(decoding: $0, as: UTF8.self) } == ["SSCAN", "s", "0", "COUNT", "5"])
+        expectEqual(record.completed, 1)
+        expectEqual(record.words(count: 5).map { String(decoding: $0, as: UTF8.self) }, ["SSCAN", "s", "0", "COUNT", "5"])
     }
 
     @Test func anElementThatIsLeftOutIsFoundAtTheEnd() throws {
@@ -48,7 +49,7 @@ import Testing
             // Changes with an unknown outcome may or may not show. Element 0 counts as removed only once that is acknowledged.
             record.asking(at: at(30))
             try record.take(page("0", shows ? [0, 1, 2, 3, 4, 5, 6] : [1, 2, 3, 4, 5]), sentAt: at(30), at: at(32))
-            #expect(record.completed == 2)
+            expectEqual(record.completed, 2)
         }
     }
 
@@ -76,7 +77,7 @@ import Testing
         for reply in [Reply.ok, .null, .array([]), .array([.text("0"), .null]), .error(Array("ERR x".utf8))] {
             var record = record()
             let violation = #expect(throws: Violation.self) { try record.take(reply, sentAt: at(20), at: at(21)) }
-            #expect(violation?.kind == .reply)
+            expectEqual(violation?.kind, .reply)
         }
     }
 

@@ -15,8 +15,8 @@ import Testing
 
     @Test(.long) func sameShardedSeedGivesTheSameTrace() {
         let (first, second) = (options(4).run(), options(4).run())
-        #expect(first.hash == second.hash)
-        #expect(first.statistics == second.statistics)
+        expectEqual(first.hash, second.hash)
+        expectEqual(first.statistics, second.statistics)
     }
 
     /// A KV.ONCE is answered at once. After `hours`, a read sees a second copy of its token, and a day later the run ends.
@@ -32,6 +32,6 @@ import Testing
         now = now + .milliseconds(24 * 3_600_000)
         var kind: Violation.Kind?
         do { try history.check(final: [["a", "a"]], slack: .milliseconds(1)) } catch { kind = error.kind }
-        #expect(kind == (isAllowed ? nil : .exactlyOnce))
+        expectEqual(kind, isAllowed ? nil : .exactlyOnce)
     }
 }

@@ -3,6 +3,7 @@ import Storage
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct SimulatedDiskTests {
     private let name = FileName("log")
@@ -39,9 +40,9 @@ import Testing
             }
             times.append(time)
         }
-        #expect(times == times.sorted())
+        expectEqual(times, times.sorted())
         for number in 1...5 { _ = try disk.complete(number: UInt64(number)) }
-        #expect(try fills(disk) == [0, 7, 7, 7, 7, 7, 0, 0])
+        try expectEqual(fills(disk), [0, 7, 7, 7, 7, 7, 0, 0])
         #expect(!disk.isBusy)
     }
 
@@ -54,10 +55,10 @@ import Testing
             _ = try disk.complete(number: 1)
             try disk.crash(.any)
             let fills = try fills(disk)
-            #expect(fills.prefix(2) == [1, 1])
+            expectEqual(fills.prefix(2), [1, 1])
             #expect(fills[2..<5].allSatisfy { $0 == 0 || $0 == 2 })
             // The third had not begun.
-            #expect(fills.suffix(3) == [0, 0, 0])
+            expectEqual(fills.suffix(3), [0, 0, 0])
             #expect(!disk.isBusy)
         }
     }
@@ -67,11 +68,11 @@ import Testing
         _ = try disk.submit(write(1, block: 0, count: 2, fill: 1), at: start)
         disk.leaveWriteInCache()
         try disk.crash(.lost)
-        #expect(try fills(disk) == [1, 1, 0])
+        try expectEqual(fills(disk), [1, 1, 0])
         _ = try disk.submit(write(1, block: 1, count: 2, fill: 2), at: start)
         _ = try disk.complete(number: 1)
         disk.dropCache()
-        #expect(try fills(disk) == [0, 2, 2])
+        try expectEqual(fills(disk), [0, 2, 2])
     }
 
     @Test func writeInFlightIsLostOrCompleteOrTorn() throws {
@@ -82,7 +83,7 @@ import Testing
             try disk.crash(.any)
             outcomes.insert(try fills(disk))
         }
-        #expect(outcomes.count == 8)
+        expectEqual(outcomes.count, 8)
     }
 
     @Test func fileExistsOnceItsCreationCompletes() throws {
@@ -91,7 +92,7 @@ import Testing
         _ = try disk.submit(DiskOperation(number: 1, action: .create(name: fresh, byteCount: 8192)), at: start)
         #expect(throws: StorageError.self) { _ = try disk.size(of: fresh) }
         _ = try disk.complete(number: 1)
-        #expect(try disk.size(of: fresh) == 8192)
+        try expectEqual(disk.size(of: fresh), 8192)
     }
 
     @Test func aCreationThatACrashInterruptsLeavesAllNothingOrATemporaryFile() throws {
@@ -102,14 +103,14 @@ import Testing
             try disk.crash(.any)
             outcomes.insert(try disk.list().map(\.text).sorted())
         }
-        #expect(outcomes == [["log"], ["fresh", "log"], ["fresh.new", "log"]])
+        expectEqual(outcomes, [["log"], ["fresh", "log"], ["fresh.new", "log"]])
     }
 
     @Test func aFullDiskRefusesToCreate() throws {
         let disk = disk()
         disk.capacity = 9 * 4096
         let operation = DiskOperation(number: 1, action: .create(name: FileName("fresh"), byteCount: 8192))
-        #expect(try disk.submit(operation, at: start) == .full)
+        try expectEqual(disk.submit(operation, at: start), .full)
     }
 
     @Test func operationsAgainstTheContractAreFound() {
@@ -122,11 +123,11 @@ import Testing
         }
         let short = DiskBlock(capacity: 4096)
         short.buffer.append([1, 2, 3])
-        #expect(kind(DiskOperation(number: 1, action: .write(name: name, offset: 0, block: short))) == .diskContract)
-        #expect(kind(write(1, block: 8, fill: 1), completing: true) == .diskContract)
+        expectEqual(kind(DiskOperation(number: 1, action: .write(name: name, offset: 0, block: short))), .diskContract)
+        expectEqual(kind(write(1, block: 8, fill: 1), completing: true), .diskContract)
         let missing = FileName("missing")
-        #expect(kind(DiskOperation(number: 1, action: .remove(name: missing)), completing: true) == .diskContract)
-        #expect(kind(DiskOperation(number: 1, action: .read(name: missing, offset: 0, count: 4096))) == .diskContract)
+        expectEqual(kind(DiskOperation(number: 1, action: .remove(name: missing)), completing: true), .diskContract)
+        expectEqual(kind(DiskOperation(number: 1, action: .read(name: missing, offset: 0, count: 4096))), .diskContract)
     }
 
     @Test func modifyingABlockDuringItsWriteIsDetected() {
@@ -137,7 +138,7 @@ import Testing
             if case .write(_, _, let block) = operation.action { block.buffer.overwrite(at: 9, integer: UInt8(2)) }
             _ = try disk.complete(number: 1)
         }
-        #expect(found == .diskContract)
+        expectEqual(found, .diskContract)
     }
 
     @Test func bitRotSparesTheNewestWrites() throws {

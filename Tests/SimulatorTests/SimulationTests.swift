@@ -19,7 +19,7 @@ import Testing
         let report = SimulationTests.run(SimulationTests.options(seed))
         #expect(report.violation == nil, "\(report.summary)")
         #expect(report.statistics.acknowledged > 0 && report.statistics.elections > 0)
-        #expect(report.statistics.undecided == 0)
+        expectEqual(report.statistics.undecided, 0)
     }
 
     @Test(.long) func sameSeedGivesTheSameTrace() {
@@ -30,9 +30,9 @@ import Testing
                 simulation.tracer = { lines[turn].append($0) }
                 return simulation.run()
             }
-            #expect(reports[0].hash == reports[1].hash)
-            #expect(reports[0].statistics == reports[1].statistics)
-            #expect(lines[0] == lines[1])
+            expectEqual(reports[0].hash, reports[1].hash)
+            expectEqual(reports[0].statistics, reports[1].statistics)
+            expectEqual(lines[0], lines[1])
         }
     }
 
@@ -48,12 +48,12 @@ import Testing
         }
         let fork = try #require(traces[1].firstIndex { $0.hasSuffix("forks from its seed") })
         #expect(fork > 10 && traces.allSatisfy { $0.prefix(fork) == traces[0].prefix(fork) })
-        #expect(Set(traces.map { $0.filter { !$0.hasSuffix("forks from its seed") } }).count == 3)
+        expectEqual(Set(traces.map { $0.filter { !$0.hasSuffix("forks from its seed") } }).count, 3)
     }
 
     @Test(.long) func differentSeedsGiveDifferentHashes() {
         let hashes = Set((1...4).map { SimulationTests.run(SimulationTests.options(UInt64($0))).hash.value })
-        #expect(hashes.count == 4)
+        expectEqual(hashes.count, 4)
     }
 
     /// `forgetWrites` fails an assertion in a node, which would stop the test process. Run it with `kvsim --fault`.
@@ -125,7 +125,7 @@ import Testing
             return options.run().violation
         }
         let seed: UInt64 = try #require((1...20).first { run($0, breaksBound: true) != nil })
-        #expect(run(seed, breaksBound: true)?.kind == .linearizability)
+        expectEqual(run(seed, breaksBound: true)?.kind, .linearizability)
         #expect(run(seed, breaksBound: false) == nil)
     }
 

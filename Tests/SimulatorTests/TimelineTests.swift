@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Simulator
+@testable import TestSupport
 
 @Suite struct TimelineTests {
     /// The rows of the diagram, without its header.
@@ -16,8 +17,9 @@ import Testing
             "1.2 s node 1 votes for node 3 in term 1", "1.3 s node 3 is leader in term 1",
             "1.4 s node 2 installs a state file of node 3 through entry 9", "1.5 s node 1 crashes", "1.5 s node 1 is down",
         ]
-        #expect(
-            picture(trace).suffix(4) == [
+        expectEqual(
+            picture(trace).suffix(4),
+            [
                 "       1.2  |---->:   node 1 votes for node 3 in term 1",
                 "       1.3  |  |  L   node 3 is leader in term 1",
                 "       1.4  |  |<-#   node 2 installs a state file of node 3 through entry 9",
@@ -27,7 +29,7 @@ import Testing
 
     @Test func timelineShowsTheClusterThatFailed() {
         let trace = ["1.0 s node 1 starts", "    1.5 s node 1 crashes"]
-        #expect(picture(trace) == ["       1.5  X   node 1 crashes"])
-        #expect(picture(trace + ["1.1 s " + ContinuationRunner.endOfContinuation]) == ["       1.0  o   node 1 starts"])
+        expectEqual(picture(trace), ["       1.5  X   node 1 crashes"])
+        expectEqual(picture(trace + ["1.1 s " + ContinuationRunner.endOfContinuation]), ["       1.0  o   node 1 starts"])
     }
 }

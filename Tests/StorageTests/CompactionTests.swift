@@ -28,22 +28,22 @@ import Testing
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(1))
         rig.settle()
         #expect(rig.disk.files.count < before - 4)
-        #expect(rig.log.diskBytes == rig.disk.files.values.reduce(0) { $0 + $1.count })
+        expectEqual(rig.log.diskBytes, rig.disk.files.values.reduce(0) { $0 + $1.count })
         #expect(rig.disk.errors.isEmpty)
         let next = try rig.recovered()
         let group = try #require(next.found.state.groups[0])
-        #expect(group.hardState == HardState(term: Term(3), vote: NodeID(2)), "term and vote outlive their segment")
+        expectEqual(group.hardState, HardState(term: Term(3), vote: NodeID(2)), "term and vote outlive their segment")
         #expect(group.base == LogIndex(25) && group.baseTerm == Term(1))
-        #expect(group.entries == (26...30).map { entry($0, bytes: 3000) })
-        #expect(next.found.state.groups[2]?.hardState == HardState(term: Term(8)))
-        #expect(next.found.state.groups[2]?.last == LogIndex(5))
-        #expect(next.found.state.incarnation == Incarnation(4))
-        #expect(next.log.readable(group: .first) == LogIndex(26)...LogIndex(30))
+        expectEqual(group.entries, (26...30).map { entry($0, bytes: 3000) })
+        expectEqual(next.found.state.groups[2]?.hardState, HardState(term: Term(8)))
+        expectEqual(next.found.state.groups[2]?.last, LogIndex(5))
+        expectEqual(next.found.state.incarnation, Incarnation(4))
+        expectEqual(next.log.readable(group: .first), LogIndex(26)...LogIndex(30))
         #expect(try readBack(next, from: 25) == nil)
-        #expect(try readBack(next, from: 26, bytesMax: 1) == [entry(26, bytes: 3000)])
+        try expectEqual(readBack(next, from: 26, bytesMax: 1), [entry(26, bytes: 3000)])
         next.append(GroupID(2), entries: [entry(6)])
         next.settle()
-        #expect(try next.recovered().found.state.groups[2]?.entries == [entry(6)])
+        try expectEqual(next.recovered().found.state.groups[2]?.entries, [entry(6)])
     }
 
     @Test func recycledSegmentsAreReusedAndTheirOldFramesIgnored() throws {
@@ -57,12 +57,12 @@ import Testing
             }
             return false
         }
-        #expect(recycled.count == 1, "one spare existed, and one more is kept")
+        expectEqual(recycled.count, 1, "one spare existed, and one more is kept")
         for index in 31...45 {
             rig.append(entries: [entry(UInt64(index), bytes: 3000)])
             rig.settle()
             let next = try rig.recovered()
-            #expect(next.found.state.groups[0]?.entries == (29...UInt64(index)).map { entry($0, bytes: 3000) })
+            expectEqual(next.found.state.groups[0]?.entries, (29...UInt64(index)).map { entry($0, bytes: 3000) })
             #expect(next.report.tornTail == nil)
         }
         #expect(rig.disk.errors.isEmpty)
@@ -111,9 +111,9 @@ import Testing
         #expect(rig.log.trimAbandoned())
         #expect(left.keys.allSatisfy { rig.disk.files[$0] == nil } && rig.disk.errors.isEmpty)
         let next = try rig.recovered()
-        #expect(next.found.state.groups[0]?.entries == [entry(31)])
-        #expect(next.found.state.groups[0]?.hardState == HardState(term: Term(3), vote: NodeID(2)))
-        #expect(next.found.state.incarnation == Incarnation(4))
+        expectEqual(next.found.state.groups[0]?.entries, [entry(31)])
+        expectEqual(next.found.state.groups[0]?.hardState, HardState(term: Term(3), vote: NodeID(2)))
+        expectEqual(next.found.state.incarnation, Incarnation(4))
     }
 
     @Test func compactingPastTheEndEmptiesTheLog() throws {
@@ -123,10 +123,10 @@ import Testing
         rig.log.compact(group: .first, through: LogIndex(100), term: Term(7))
         rig.append(entries: [entry(101, term: 7)])
         rig.settle()
-        #expect(rig.log.readable(group: .first) == LogIndex(101)...LogIndex(101))
+        expectEqual(rig.log.readable(group: .first), LogIndex(101)...LogIndex(101))
         let next = try rig.recovered()
-        #expect(next.found.state.groups[0]?.entries == [entry(101, term: 7)])
-        #expect(next.found.state.groups[0]?.baseTerm == Term(7))
+        expectEqual(next.found.state.groups[0]?.entries, [entry(101, term: 7)])
+        expectEqual(next.found.state.groups[0]?.baseTerm, Term(7))
     }
 
     @Test func aCrashBetweenRemovalsLeavesAContiguousLog() throws {

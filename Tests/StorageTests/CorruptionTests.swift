@@ -34,7 +34,7 @@ import Testing
         let rig = try CorruptionTests.smallLog(sealed: sealed)
         let last = try CorruptionTests.lastFrame(rig)
         let original = rig.disk.files
-        #expect(original.count == 3)
+        expectEqual(original.count, 3)
         var outcomes: (refused: Int, harmless: Int, cut: Int) = (0, 0, 0)
         for file in rig.disk.names {
             for position in 0..<(original[file]?.count ?? 0) {
@@ -62,8 +62,8 @@ import Testing
             }
         }
         // Every byte of the headers and records counts; padding and unused blocks don't.
-        #expect(outcomes.refused == 2 * 68 + (sealed ? 5 : 4) * frameBytes - 32)
-        #expect(outcomes.cut == (sealed ? 48 : frameBytes))
+        expectEqual(outcomes.refused, 2 * 68 + (sealed ? 5 : 4) * frameBytes - 32)
+        expectEqual(outcomes.cut, sealed ? 48 : frameBytes)
     }
 
     /// Frame header, hard state, entry of 100 bytes (its padding does not count), commit hint (from the second frame on).
@@ -76,15 +76,15 @@ import Testing
                 rig.append(entries: [entry(UInt64(index))])
                 rig.settle()
             }
-            #expect(rig.disk.files.count == 5)
+            expectEqual(rig.disk.files.count, 5)
             rig.disk.files[missing] = nil
             do {
                 _ = try rig.recovered()
                 Issue.record("a log without \(missing) was accepted")
             } catch StorageError.damaged(let file, let offset, let reason) {
                 let first = missing.hasSuffix("1")
-                #expect(file == (first ? "log-0000000000000002" : missing.replacingLast()))
-                #expect(offset == (first ? 0 : 16384))
+                expectEqual(file, first ? "log-0000000000000002" : missing.replacingLast())
+                expectEqual(offset, first ? 0 : 16384)
                 #expect(reason.contains("missing"))
             }
         }
@@ -179,13 +179,13 @@ import Testing
         rig.append(entries: [entry(4)])
         rig.flush()
         rig.step()
-        #expect(try rig.recovered().report.segments == 2)
+        try expectEqual(rig.recovered().report.segments, 2)
         rig.disk.files["log-0000000000000002"]?[50] ^= 1
         let next = try rig.recovered()
         #expect(next.report.segments == 1 && next.found.records == Array(rig.appended.prefix(3)))
         next.append(entries: [entry(4)])
         next.settle()
-        #expect(try next.recovered().found.records == rig.appended)
+        try expectEqual(next.recovered().found.records, rig.appended)
     }
 
     @Test func corruptLastFrameIsRejectedOnceTheNextSegmentHasStarted() throws {
@@ -214,7 +214,7 @@ import Testing
         let next = try rig.recovered()
         next.settle()
         #expect(next.disk.files["log-0000000000000007.new"] == nil)
-        #expect(next.disk.files.count == 3 + 6)
+        expectEqual(next.disk.files.count, 3 + 6)
         #expect(next.found.records == rig.appended && next.disk.errors.isEmpty)
     }
 
@@ -235,7 +235,7 @@ import Testing
         rig.append(entries: [Entry(term: Term(1), index: LogIndex(2), kind: .command, payload: payload)])
         rig.flush()
         rig.disk.tear(rig.queue[0].action, sectorBytes: 4096) { $0 == 1 }
-        #expect(try rig.recovered().found.records == Array(rig.appended.prefix(1)))
+        try expectEqual(rig.recovered().found.records, Array(rig.appended.prefix(1)))
     }
 }
 

@@ -113,7 +113,7 @@ import Testing
         let next = try rig.recovered()
         let found = next.found.records
         #expect(found.count >= rig.durableRecords, "\(context)")
-        #expect(found == Array(rig.appended.prefix(found.count)), "\(context)")
+        expectEqual(found, Array(rig.appended.prefix(found.count)), "\(context)")
         let last = next.found.state.groups[0]?.last.rawValue ?? 0
         next.append(entries: [entry(last + 1, term: 9, bytes: 5000), entry(last + 2, term: 9)])
         next.settle()
@@ -121,7 +121,7 @@ import Testing
         next.settle()
         #expect(next.reported.count == 2 && next.disk.errors.isEmpty, "\(context): \(next.disk.errors)")
         let again = try next.recovered()
-        #expect(again.found.records == found + next.appended, "\(context)")
+        expectEqual(again.found.records, found + next.appended, "\(context)")
         #expect(again.report.tornTail == nil, "\(context)")
         #expect(again.disk.names.allSatisfy { !$0.hasSuffix(".new") }, "\(context)")
     }
@@ -139,7 +139,7 @@ import Testing
                 rig.flush()
                 rig.disk.tear(rig.queue[0].action, sectorBytes: 4096) { first >> UInt64($0) & 1 == 1 }
                 let next = try LogRig(rig.disk, options: LogOptions(segmentBytes: 64 << 10, frameBytesMax: 32 << 10))
-                #expect(next.found.records.count == (first == 7 ? 4 : 1))
+                expectEqual(next.found.records.count, first == 7 ? 4 : 1)
                 if first == 7 { continue }
                 next.settle()
                 next.append(entries: [entry(2, term: 2, bytes: 4016), entry(3, term: 2, bytes: 4064), entry(4, bytes: 4064)])
@@ -167,7 +167,7 @@ import Testing
         next.settle()
         for _ in 0..<3 {
             let again = try next.recovered()
-            #expect(again.found.records == next.appended)
+            expectEqual(again.found.records, next.appended)
             again.settle()
         }
         #expect(rig.disk.errors.isEmpty)

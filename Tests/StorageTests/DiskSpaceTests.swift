@@ -20,10 +20,10 @@ import Testing
     }
 
     @Test func optionsHaveTheirDocumentedDefaults() {
-        #expect(
-            LogOptions()
-                == LogOptions(segmentBytes: 67_108_864, spareSegments: 1, recycledSegmentsMax: 4, frameBytesMax: 4_194_304))
-        #expect([LogOptions.entryBytesMax, StateFileFormat.chunkBytes] == [629_145_600, 262_144])
+        expectEqual(
+            LogOptions(), LogOptions(segmentBytes: 67_108_864, spareSegments: 1, recycledSegmentsMax: 4, frameBytesMax: 4_194_304)
+        )
+        expectEqual([LogOptions.entryBytesMax, StateFileFormat.chunkBytes], [629_145_600, 262_144])
     }
 
     @Test func theLogKnowsItsSizeAtEveryStep() throws {
@@ -48,7 +48,7 @@ import Testing
         let rig: LogRig = try LogRig()
         rig.append(entries: [entry(1, bytes: 8), entry(2, bytes: 8192 - 48 - 40 - 32 + extra)])
         rig.settle()
-        #expect(try rig.recovered().report.frames == frames)
+        try expectEqual(rig.recovered().report.frames, frames)
     }
 
     @Test func compactionKeepsAtLeastTheRequestedBytes() {
@@ -62,19 +62,19 @@ import Testing
                 at: .init(segment: UInt64(number / 4 * 2 + 2), offset: offset, payloadBytes: 8 * (number % 4) + 1))
             sizes.append(40 + 8 * (number % 4))
         }
-        for first in 3...18 { #expect(index.bytes(from: UInt64(first)) == sizes.dropFirst(max(0, first - 5)).reduce(0, +)) }
+        for first in 3...18 { expectEqual(index.bytes(from: UInt64(first)), sizes.dropFirst(max(0, first - 5)).reduce(0, +)) }
         for kept in stride(from: 4, through: 640, by: 4) {
             let last: Int = (4...16).last { sizes.dropFirst($0 - 4).reduce(0, +) >= kept } ?? 0
-            #expect(index.lastIndex(keeping: kept) == (kept >= 624 ? 0 : UInt64(last)), "\(kept)")
+            expectEqual(index.lastIndex(keeping: kept), kept >= 624 ? 0 : UInt64(last), "\(kept)")
         }
-        #expect((1...7).map(index.last(throughSegment:)) == [nil, 8, 8, 12, 12, 16, 16])
+        expectEqual((1...7).map(index.last(throughSegment:)), [nil, 8, 8, 12, 12, 16, 16])
     }
 
     @Test func withLittleSpaceTheLastSpareIsKeptForCompaction() throws {
         let rig: LogRig = try LogRig()
         rig.log.keepsFewSpares = true
         fill(rig, 1...4)
-        #expect(sizes(rig).count == 4, "two segments and two spares")
+        expectEqual(sizes(rig).count, 4, "two segments and two spares")
         rig.log.segmentsAllowed = 0
         fill(rig, 5...9)
         #expect(rig.log.isIdle && !rig.log.isOutOfSegments && sizes(rig).count == 4)
@@ -91,10 +91,10 @@ import Testing
         fill(rig, 1...16)
         rig.log.compact(group: .first, through: LogIndex(15), term: Term(1))
         rig.settle()
-        #expect(sizes(rig).count == 1 + 4)
+        expectEqual(sizes(rig).count, 1 + 4)
         rig.log.keepsFewSpares = true
         rig.settle()
-        #expect(sizes(rig).count == 1 + 2)
+        expectEqual(sizes(rig).count, 1 + 2)
     }
 
     @Test(arguments: [(0, [256, 256]), (1, [512, 256]), (2, [512, 512])]) func segmentsAreCreatedOnlyWithinTheAllowance(
@@ -131,7 +131,7 @@ import Testing
         #expect(rig.queue.isEmpty && rig.log.isOutOfSegments && rig.log.diskBytes == 0)
         rig.log.allowNewSegments()
         rig.settle()
-        #expect(rig.reported == [.incarnation(Incarnation(1))])
+        expectEqual(rig.reported, [.incarnation(Incarnation(1))])
     }
 
     @Test(arguments: [(true, false), (false, true), (false, false)]) func theNodesOwnRecordsOutliveTheirSegment(
@@ -148,7 +148,7 @@ import Testing
         rig.log.append(isDiverged: isDiverged)
         rig.log.append(commitHint: LogIndex(9), group: .first)
         rig.settle()
-        #expect(rig.reported == (isResyncing ? [.resyncState, .resyncState] : [.resyncState]))
+        expectEqual(rig.reported, isResyncing ? [.resyncState, .resyncState] : [.resyncState])
         rig.log.append(knownState: state)
         rig.log.append(isResyncing: isResyncing)
         rig.log.append(isDiverged: isDiverged)
@@ -187,10 +187,9 @@ import Testing
             do { _ = try bytes.withView { try rig.log.entriesRead(number: number, bytes: $0) } } catch {
                 failure = error as? StorageError
             }
-            #expect(
-                failure
-                    == reason.map { .damaged(file: "log-0000000000000001", offset: 4144, reason: "can't read entry 1: \($0)") })
+            expectEqual(
+                failure, reason.map { .damaged(file: "log-0000000000000001", offset: 4144, reason: "can't read entry 1: \($0)") })
         }
-        #expect(try [48 + 111, 48 + 112].map { try readBack(rig, from: 1, bytesMax: $0)?.count } == [1, 2])
+        try expectEqual([48 + 111, 48 + 112].map { try readBack(rig, from: 1, bytesMax: $0)?.count }, [1, 2])
     }
 }

@@ -15,16 +15,17 @@ import Testing
         rig.settle()
         let bytes = try #require(rig.disk.files["log-0000000000000001"])
         let header = bytes.prefix(68).map { String($0, radix: 16) }.joined(separator: " ")
-        #expect(
-            header == "43 4f 52 41 43 4c 4f 47 2 0 0 0 3 0 0 0 1 0 0 0 0 0 0 0 2 0 0 0 0 0 0 0 ed 5e 0 0 0 0 0 0 "
+        expectEqual(
+            header,
+            "43 4f 52 41 43 4c 4f 47 2 0 0 0 3 0 0 0 1 0 0 0 0 0 0 0 2 0 0 0 0 0 0 0 ed 5e 0 0 0 0 0 0 "
                 + "1 0 0 0 0 0 0 0 1 0 0 0 0 0 0 0 0 40 0 0 0 0 0 0 ab 3 3e ec")
-        #expect(bytes.withView { CRC32C.checksum($0) } == 4_269_749_052)
+        expectEqual(bytes.withView { CRC32C.checksum($0) }, 4_269_749_052)
     }
 
     @Test func identityRoundTripsAndRejectsCorruption() throws {
         let identity = NodeIdentity(clusterID: ClusterID(high: .max, low: 7), nodeID: NodeID(9), salt: 0x1234_5678_9ABC_DEF0)
         let bytes = identity.encode()
-        #expect(try bytes.withView { (view) throws(StorageError) in try NodeIdentity.decode(view) } == identity)
+        try expectEqual(bytes.withView { (view) throws(StorageError) in try NodeIdentity.decode(view) }, identity)
         for position in bytes.indices {
             var flipped = bytes
             flipped[position] ^= 0x10
@@ -40,8 +41,8 @@ import Testing
     }
 
     @Test func fileNamesAreParsedStrictly() {
-        #expect(LogFormat.fileName(segment: 0xAB) == FileName("log-00000000000000ab"))
-        #expect(LogFormat.segmentNumber(of: FileName("log-00000000000000ab")) == 0xAB)
+        expectEqual(LogFormat.fileName(segment: 0xAB), FileName("log-00000000000000ab"))
+        expectEqual(LogFormat.segmentNumber(of: FileName("log-00000000000000ab")), 0xAB)
         for name in [
             "log-00000000000000AB", "log-ab", "log-+0000000000000ab", "lag-00000000000000ab", "log-", "", "log-00000000000000abc",
         ] {
@@ -85,13 +86,13 @@ import Testing
                     next += 1
                 }
             }
-            #expect(index.count == model.count)
+            expectEqual(index.count, model.count)
             if !model.isEmpty {
-                #expect(index.last == next - 1)
-                #expect(index.firstSegment == model[index.first]?.segment)
+                expectEqual(index.last, next - 1)
+                expectEqual(index.firstSegment, model[index.first]?.segment)
                 for _ in 0..<20 {
                     let probe = index.first + generator.next(below: UInt64(index.count))
-                    #expect(index.location(of: probe) == model[probe])
+                    expectEqual(index.location(of: probe), model[probe])
                 }
             }
             #expect(index.location(of: next) == nil)

@@ -125,7 +125,7 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
             for records in logs {
                 let expected: String =
                     reason.isEmpty ? "" : "1 is damaged at offset \(4096 + 48 + 32 * (records.count - 1)): \(reason)"
-                #expect(refusal([1: segment(1, Frame(records: records))]) == expected)
+                expectEqual(refusal([1: segment(1, Frame(records: records))]), expected)
             }
         }
     }
@@ -180,7 +180,7 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
                 "1 is damaged at offset 0: it holds entries that are needed, but the log was trimmed past it"
             ),
         ]
-        for (files, expected) in rows { #expect(refusal(files) == expected) }
+        for (files, expected) in rows { expectEqual(refusal(files), expected) }
     }
 
     /// An inconsistent frame is a torn write at the end of the log, and corruption before another frame.
@@ -200,15 +200,15 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
         for (bad, reason) in rows {
             let rig: LogRig = try LogRig(disk([1: segment(1, bad)]))
             let size: Int = bad.extraBytes > 4096 ? 16_384 : 4096
-            #expect(
-                rig.report.tornTail?.description
-                    == reason.map {
-                        "\(name(1)): truncated frame 1, \(size) bytes at offset 4096, which was never completed (\($0))"
-                    })
+            expectEqual(
+                rig.report.tornTail?.description,
+                reason.map {
+                    "\(name(1)): truncated frame 1, \(size) bytes at offset 4096, which was never completed (\($0))"
+                })
             #expect(rig.found.records.isEmpty && rig.report.frames == 0)
             let damage: String =
                 "1 is damaged at offset 4096: frame 1 is damaged (\(reason ?? "its header is unreadable")), and frame 2 follows at offset 8192"
-            #expect(refusal([1: segment(1, bad, frame())]) == damage)
+            expectEqual(refusal([1: segment(1, bad, frame())]), damage)
         }
         #expect(refusal([1: segment(1, Frame(records: [], sequence: 2))]).hasSuffix("and frame 2 follows at offset 4096"))
     }
@@ -218,16 +218,16 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
             let first: [UInt8] = segment(1, frame(peer(index: 1), peer(1), record(.standing, 3 - flags)), frame())
             let rig: LogRig = try LogRig(
                 disk([1: first, 2: segment(2, first: 3, frame(peer(vote: 4), record(.standing, flags))), 3: [], 4: [0]]))
-            #expect(rig.report == RecoveryReport(segments: 2, frames: 3, records: 5, bytes: 32_768))
+            expectEqual(rig.report, RecoveryReport(segments: 2, frames: 3, records: 5, bytes: 32_768))
             #expect(rig.found.lastProgress == (32_768, 32_768) && rig.found.progressCalls == 5)
             #expect(rig.log.isResyncing == (flags & 1 == 1) && rig.log.isDiverged == (flags > 1))
             let state: KnownPeerState = rig.log.knownState(of: NodeID(2))
-            #expect(
+            expectEqual(
                 [
                     state.incarnation.rawValue, state.term.rawValue, state.index.rawValue, state.votedIn.rawValue,
                     state.knownIn.rawValue,
-                ] == [7, 8, 3, 4, 5])
-            #expect([1, 2, 3].map { rig.log.hasKnownState(NodeID($0)) } == [true, true, false])
+                ], [7, 8, 3, 4, 5])
+            expectEqual([1, 2, 3].map { rig.log.hasKnownState(NodeID($0)) }, [true, true, false])
         }
     }
 
@@ -235,7 +235,7 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
         let rig: LogRig = try LogRig(disk([1: segment(version: version, frame())]))
         rig.append(incarnation: 1)
         rig.settle()
-        #expect(try rig.recovered().report.segments == (version == 1 ? 2 : 1))
+        try expectEqual(rig.recovered().report.segments, version == 1 ? 2 : 1)
     }
 
     @Test func unusedFilesOfTheRightSizeBecomeSpares() throws {
@@ -255,8 +255,9 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
             peer(vote: 4),
         ]
         let seen: String = "seen by this node's incarnation 5"
-        #expect(
-            try listing([1: segment(1, Frame(records: records), frame())]) == [
+        try expectEqual(
+            listing([1: segment(1, Frame(records: records), frame())]),
+            [
                 "0+16384 #1 segment", "4096+4096 #1 frame; 16 records",
                 "4144+40 #1 entry; group 6; index 1; term 2; command, 1 bytes; [9]",
                 "4184+32 #1 entry; group 6; index 2; term 2; empty, 0 bytes",
@@ -284,8 +285,9 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
             9: segment(9, first: 10),
         ]
         let unknown: String = "bad(\"a record's type 10 is unknown\")"
-        #expect(
-            try listing(files) == [
+        try expectEqual(
+            listing(files),
+            [
                 "0+16384 #4 segment", "4096+4096 #4 frame; seal", "8192+4096 #5 unreadable; bad(\"there is no readable frame\")",
                 "12288+4096 #6 frame; seal; bad(\"expected frame 5\")", "0+16384 #8 segment; bad(\"expected frame 7\")",
                 "4096+4096 #8 frame; 2 records; \(unknown)", "4144+32 #8 incarnation; 1", "4176+32 #8 unreadable; \(unknown)",
@@ -298,11 +300,10 @@ func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> [UInt8] {
                 "0+16384 #1 segment; bad(\"\(name(8)) does not belong to this node: it belongs to node 4, this is node 3\")",
                 "0+16384 #10 segment",
             ])
-        #expect(
-            try listing([1: segment(1, Frame(records: [], sequence: 2))]).last
-                == "4096+4096 #2 frame; seal; bad(\"expected frame 1\")")
+        try expectEqual(
+            listing([1: segment(1, Frame(records: [], sequence: 2))]).last, "4096+4096 #2 frame; seal; bad(\"expected frame 1\")")
         var details: [String] = []
         _ = try LogInspector.inspect(disk([1: segment(1)]), identity: LogRig.identity) { details.append($0.detail) }
-        #expect(details == ["cluster \(LogRig.identity.clusterID), node 3, segment 1"])
+        expectEqual(details, ["cluster \(LogRig.identity.clusterID), node 3, segment 1"])
     }
 }

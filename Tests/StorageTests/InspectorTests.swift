@@ -30,8 +30,9 @@ import Testing
         let rig = try filled()
         let (records, refusal) = try inspect(rig)
         #expect(refusal == nil)
-        #expect(
-            records.map(\.kind) == [
+        expectEqual(
+            records.map(\.kind),
+            [
                 .segment, .frame, .incarnation, .hardState, .entry, .commitHint, .frame, .entry, .entry, .segment, .frame,
                 .entry, .segment,
             ])
@@ -52,8 +53,8 @@ import Testing
         } else {
             Issue.record("the corruption was not reported")
         }
-        #expect(records.filter { $0.verdict == .bad("a record's checksum is wrong") }.map(\.kind) == [.frame, .unreadable])
-        #expect(records.suffix(4).map(\.kind) == [.segment, .frame, .entry, .segment])
+        expectEqual(records.filter { $0.verdict == .bad("a record's checksum is wrong") }.map(\.kind), [.frame, .unreadable])
+        expectEqual(records.suffix(4).map(\.kind), [.segment, .frame, .entry, .segment])
         // Corrupts a frame header. The later frames are still found.
         rig.disk.files["log-0000000000000001"]?[4096] ^= 1
         (records, refusal) = try inspect(rig)
@@ -73,6 +74,6 @@ import Testing
         rig.disk.tear(rig.queue[0].action, sectorBytes: 512) { $0 != 2 }
         let (records, refusal) = try inspect(rig)
         #expect(refusal == nil)
-        #expect(records.last { $0.kind == .frame }?.verdict == .unused("never completed: a record's checksum is wrong"))
+        expectEqual(records.last { $0.kind == .frame }?.verdict, .unused("never completed: a record's checksum is wrong"))
     }
 }

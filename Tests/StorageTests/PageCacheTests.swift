@@ -42,7 +42,7 @@ import Testing
         for _ in 0..<count where !next.queue.isEmpty { next.step() }
         let after = try LogRig(durable)
         if next.durableRecords > 0 {
-            #expect(after.found.records == next.found.records + next.appended, "\(what)")
+            expectEqual(after.found.records, next.found.records + next.appended, "\(what)")
         }
         #expect(cache.errors.isEmpty && durable.errors.isEmpty, "\(what): \(cache.errors + durable.errors)")
         return next.queue.isEmpty
@@ -61,7 +61,7 @@ import Testing
             return
         }
         #expect(offset == 12_288 && block.buffer.count == 4096)
-        #expect(rig.disk.files[name]?[offset..<offset + block.buffer.count].elementsEqual(block.buffer.view.array) == true)
+        expectEqual(rig.disk.files[name]?[offset..<offset + block.buffer.count].elementsEqual(block.buffer.view.array), true)
         // An empty log has nothing to rewrite.
         if case .write? = try LogRig().queue.first?.action { Issue.record("an empty log must not start with a write") }
     }

@@ -46,10 +46,10 @@ import Testing
         var written: DiskBlock?
         if case .write(_, _, let block) = rig.queue.first?.action { written = block }
         let block = try #require(written)
-        #expect(block.buffer.view.start + SharedPayload.headroomBytes == start)
+        expectEqual(block.buffer.view.start + SharedPayload.headroomBytes, start)
         #expect(pool.buffer(forBytes: 10_000) !== block.buffer)
         rig.settle()
-        #expect(try readBack(rig, from: 1) == [entry(1, bytes: 10_000)])
+        try expectEqual(readBack(rig, from: 1), [entry(1, bytes: 10_000)])
         #expect(pool.buffer(forBytes: 10_000) === block.buffer)
     }
 }

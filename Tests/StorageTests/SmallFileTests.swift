@@ -18,8 +18,8 @@ import Testing
             return body + checksum(body)
         }
         let (one, two): ([UInt8], [UInt8]) = (fields((7, 4)), fields((7, 4), (300, 4)))
-        #expect(MemberList([300, 7, 300].map { NodeID($0) }).encode() == file(count: 2, two))
-        #expect(try file(count: 2, two).withView { try MemberList.decode($0) }.ids == [NodeID(7), NodeID(300)])
+        expectEqual(MemberList([300, 7, 300].map { NodeID($0) }).encode(), file(count: 2, two))
+        try expectEqual(file(count: 2, two).withView { try MemberList.decode($0) }.ids, [NodeID(7), NodeID(300)])
         let damaged: String = "members is damaged at offset 0: "
         let rows: [([UInt8], String)] = [
             (file(count: 1, one), ""), (file(count: 0, [0, 0, 0]), damaged + "it is not a member list file"),
@@ -32,9 +32,9 @@ import Testing
             (file(count: 1, two), damaged + "it has 28 bytes, which does not match its number of members"),
             (file(count: 1, one + [0]), damaged + "it has 25 bytes, which does not match its number of members"),
         ]
-        for (bytes, expected) in rows { #expect(failure(bytes) { try MemberList.decode($0) } == expected) }
+        for (bytes, expected) in rows { expectEqual(failure(bytes) { try MemberList.decode($0) }, expected) }
         let descriptions: [String] = (0...3).map { count in MemberList((0..<count).map { NodeID($0 + 1) }).description }
-        #expect(descriptions == ["node none", "node 1", "nodes 1 and 2", "nodes 1, 2 and 3"])
+        expectEqual(descriptions, ["node none", "node 1", "nodes 1 and 2", "nodes 1, 2 and 3"])
     }
 
     @Test func anIdentityIsCheckedFieldByField() {
@@ -42,7 +42,7 @@ import Testing
             let body: [UInt8] = Array(magic.utf8) + fields((version, 4), (3, 4), (1, 8), (2, 8), (0x5EED, 8))
             return body + checksum(body)
         }
-        #expect(LogRig.identity.encode() == file())
+        expectEqual(LogRig.identity.encode(), file())
         let rows: [([UInt8], String)] = [
             (file() + [0], "identity is damaged at offset 0: it has 45 bytes instead of 44"),
             (file(magic: "CORACLIE"), "identity is damaged at offset 0: it is not an identity file"),
@@ -54,8 +54,8 @@ import Testing
 
     @Test func numbersInFileNamesHaveALimit() {
         for (digits, isValid) in [("4000000000000000", true), ("4000000000000001", false)] {
-            #expect((LogFormat.segmentNumber(of: FileName("log-\(digits)")) != nil) == isValid)
-            #expect(StateFileFormat.isUnfinished(FileName("state-00000001-\(digits).new")) == isValid)
+            expectEqual(LogFormat.segmentNumber(of: FileName("log-\(digits)")) != nil, isValid)
+            expectEqual(StateFileFormat.isUnfinished(FileName("state-00000001-\(digits).new")), isValid)
         }
         #expect(!StateFileFormat.isUnfinished(FileName("state-00000001-0000000000000001.old")))
         #expect(!LogFormat.isUnfinished(FileName("log-0000000000000001.old")) && !LogFormat.isUnfinished(FileName("other.new")))
@@ -92,7 +92,7 @@ import Testing
             time: WallTime(microseconds: 10), snapshot: 11, configuration: Configuration(voters: [NodeID(3)]))
         var writer: StateFileWriter = StateFileWriter(name: FileName("f"), header: expected)
         [UInt8]([1, 2]).withView { writer.append($0, to: .database) }
-        #expect(writer.byteCount == 4096 + 32 + 2)
+        expectEqual(writer.byteCount, 4096 + 32 + 2)
         writer.finish()
         let disk: MemoryDisk = MemoryDisk()
         for action in writer.takeOperations() + [writer.publish] { disk.perform(action) }
@@ -129,12 +129,12 @@ import Testing
                 let found: String = failure(bytes) { view in
                     var reader: StateFileReader = StateFileReader(file: "f", clusterID: expected.clusterID, nodeID: nil)
                     reader.append(view)
-                    while try reader.next() != nil { #expect(reader.received == bytes.count) }
+                    while try reader.next() != nil { expectEqual(reader.received, bytes.count) }
                     try reader.finish()
-                    #expect(reader.header == expected)
+                    expectEqual(reader.header, expected)
                     return 0
                 }
-                #expect(found == (reason.isEmpty ? "" : "f is damaged at offset \(reason)"))
+                expectEqual(found, reason.isEmpty ? "" : "f is damaged at offset \(reason)")
             }
         }
     }

@@ -33,7 +33,7 @@ private struct Rig {
         disk.perform(writer.publish)
         #expect(disk.errors.isEmpty)
         let bytes = disk.files[name] ?? []
-        #expect(bytes.count == writer.byteCount)
+        expectEqual(bytes.count, writer.byteCount)
         return bytes
     }
 
@@ -68,11 +68,11 @@ private struct Rig {
     func sectionsRoundTrip(count: Int) throws {
         let content = Rig.bytes(count)
         let file = Rig.file([(.group, [1, 2, 3]), (.database, content), (.manifest, content)])
-        #expect(file.count % LogOptions.blockBytes == 0)
+        expectEqual(file.count % LogOptions.blockBytes, 0)
         for pieceBytes in [1 << 20, 4096, 333] {
             let found = try Rig.read(file, pieceBytes: pieceBytes)
-            #expect(found.header == Rig.header)
-            #expect(found.sections[1] == [1, 2, 3])
+            expectEqual(found.header, Rig.header)
+            expectEqual(found.sections[1], [1, 2, 3])
             #expect(found.sections[2] ?? [] == content && found.sections[4] ?? [] == content)
         }
     }
@@ -111,7 +111,7 @@ private struct Rig {
         let stranger = Rig.file([(.database, Rig.bytes(20_000, seed: 9))], header: other, chunkBytes: 4096)
         let block = 4096
         func blocks(_ numbers: [Int]) -> [UInt8] { numbers.flatMap { Array(file[$0 * block..<($0 + 1) * block]) } }
-        #expect(file.count == 7 * block)
+        expectEqual(file.count, 7 * block)
         _ = try Rig.read(blocks([0, 1, 2, 3, 4, 5, 6]))
         for order in [[0, 2, 1, 3, 4, 5, 6], [0, 1, 3, 4, 5, 6], [0, 1, 1, 2, 3, 4, 5, 6], [0, 6], [0, 1, 2, 3, 4, 5]] {
             #expect(throws: StorageError.self) { try Rig.read(blocks(order)) }
@@ -128,7 +128,7 @@ private struct Rig {
     @Test func inconsistentFieldsWithValidChecksumsAreRejected() throws {
         let file = Rig.file([(.database, Rig.bytes(9_000))], chunkBytes: 4096)
         let block = 4096
-        #expect(file.count == 5 * block)
+        expectEqual(file.count, 5 * block)
         /// Returns the file with one field of a chunk changed and the chunk's checksum recomputed.
         func forged(_ chunk: Int, at offset: Int, by change: UInt8 = 1) -> [UInt8] {
             var bytes = file
@@ -141,7 +141,7 @@ private struct Rig {
             for byte in 0..<4 { bytes[start + byte] = UInt8(truncatingIfNeeded: checksum >> UInt32(8 * byte)) }
             return bytes
         }
-        #expect(forged(4, at: 32, by: 0) == file)
+        expectEqual(forged(4, at: 32, by: 0), file)
         // The trailer: chunks, bytes, digest, and a longer payload.
         for offset in [32, 40, 48, 55, 4] {
             #expect(throws: StorageError.self, "byte \(offset) of the trailer") { try Rig.read(forged(4, at: offset)) }
@@ -177,9 +177,9 @@ private struct Rig {
 
     @Test func fileNamesRoundTrip() {
         let name = StateFileFormat.fileName(group: GroupID(5), index: LogIndex(0x1234))
-        #expect(name.text == "state-00000005-0000000000001234")
-        #expect(StateFileFormat.stateFile(name)?.index == LogIndex(0x1234))
-        #expect(StateFileFormat.stateFile(name)?.group == GroupID(5))
+        expectEqual(name.text, "state-00000005-0000000000001234")
+        expectEqual(StateFileFormat.stateFile(name)?.index, LogIndex(0x1234))
+        expectEqual(StateFileFormat.stateFile(name)?.group, GroupID(5))
         #expect(StateFileFormat.isUnfinished(name.temporary) && StateFileFormat.stateFile(name.temporary) == nil)
         for text in [
             "state-5-1234", "state-00000005-000000000000123G", "log-0000000000001234", "state-00000005-0000000000001234x",
@@ -197,7 +197,7 @@ private struct Rig {
         let end = StateFileFormat.headerBytes - 4
         buffer.overwrite(at: end, integer: CRC32C.checksum(buffer.view.slice(0, end)))
         let found = try StateFileHeader.decode(buffer.view, file: "state")
-        #expect(found.configuration == Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)], learners: [NodeID(9)]))
+        expectEqual(found.configuration, Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)], learners: [NodeID(9)]))
     }
 
     /// All members fit in a header, even with the longest addresses.
@@ -209,7 +209,7 @@ private struct Rig {
         header.configuration = Configuration(voters: members, addresses: addresses)
         let buffer = ByteBuffer()
         header.encode(into: buffer)
-        #expect(try StateFileHeader.decode(buffer.view, file: "state") == header)
+        try expectEqual(StateFileHeader.decode(buffer.view, file: "state"), header)
     }
 }
 
@@ -226,16 +226,16 @@ private struct Rig {
         rig.append(entries: [entry(11, term: 3)])
         rig.settle()
         #expect(rig.disk.errors.isEmpty)
-        #expect(rig.log.readable(group: .first) == LogIndex(11)...LogIndex(11))
+        expectEqual(rig.log.readable(group: .first), LogIndex(11)...LogIndex(11))
         #expect(rig.log.base(of: .first).index == LogIndex(10) && rig.log.base(of: .first).term == Term(3))
         let next = try rig.recovered()
-        #expect(next.found.state.groups[0]?.entries == [entry(11, term: 3)])
-        #expect(next.found.state.groups[0]?.base == LogIndex(10))
+        expectEqual(next.found.state.groups[0]?.entries, [entry(11, term: 3)])
+        expectEqual(next.found.state.groups[0]?.base, LogIndex(10))
         next.append(entries: [entry(12, term: 3)])
         next.settle()
         let last = try next.recovered()
-        #expect(last.found.state.groups[0]?.entries == [entry(11, term: 3), entry(12, term: 3)])
-        #expect(last.found.state.groups[0]?.hardState?.term == Term(3))
+        expectEqual(last.found.state.groups[0]?.entries, [entry(11, term: 3), entry(12, term: 3)])
+        expectEqual(last.found.state.groups[0]?.hardState?.term, Term(3))
     }
 
     @Test func theTailIsMeasuredInBytes() throws {
@@ -246,8 +246,8 @@ private struct Rig {
         }
         let all = rig.log.bytes(after: .zero, of: .first)
         #expect(all >= 30 * 3000 && all < 30 * 4096)
-        #expect(rig.log.bytes(after: LogIndex(30), of: .first) == 0)
-        #expect(rig.log.lastIndex(keeping: all, of: .first) == .zero)
+        expectEqual(rig.log.bytes(after: LogIndex(30), of: .first), 0)
+        expectEqual(rig.log.lastIndex(keeping: all, of: .first), .zero)
         for kept in stride(from: 1, to: all, by: 1777) {
             let index = rig.log.lastIndex(keeping: kept, of: .first)
             #expect(rig.log.bytes(after: index, of: .first) >= kept)
@@ -255,6 +255,6 @@ private struct Rig {
         }
         rig.log.compact(group: .first, through: LogIndex(20), term: Term(1))
         rig.settle()
-        #expect(rig.log.bytes(after: .zero, of: .first) == rig.log.bytes(after: LogIndex(20), of: .first))
+        expectEqual(rig.log.bytes(after: .zero, of: .first), rig.log.bytes(after: LogIndex(20), of: .first))
     }
 }

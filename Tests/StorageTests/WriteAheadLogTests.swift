@@ -14,12 +14,12 @@ import Testing
         rig.append(hardState: HardState(term: Term(2), vote: nil))
         rig.settle()
         #expect(rig.log.isIdle)
-        #expect(rig.reported.count == 4)
+        expectEqual(rig.reported.count, 4)
         let next = try rig.recovered()
-        #expect(next.found.records == rig.appended)
+        expectEqual(next.found.records, rig.appended)
         #expect(next.report.tornTail == nil)
-        #expect(next.report.records == 8)
-        #expect(next.found.lastProgress.done == next.found.lastProgress.total)
+        expectEqual(next.report.records, 8)
+        expectEqual(next.found.lastProgress.done, next.found.lastProgress.total)
         #expect(rig.disk.errors.isEmpty)
     }
 
@@ -30,9 +30,9 @@ import Testing
         rig.append(incarnation: 1)
         // The first segment must exist before anything is written to it.
         #expect(rig.flush() == nil)
-        #expect(rig.queue.count == 1)
+        expectEqual(rig.queue.count, 1)
         rig.settle()
-        #expect(rig.reported == [.incarnation(Incarnation(1))])
+        expectEqual(rig.reported, [.incarnation(Incarnation(1))])
     }
 
     @Test func appendsAreBatchedWhileAFrameIsWritten() throws {
@@ -43,16 +43,16 @@ import Testing
         rig.append(entries: [entry(2)])
         rig.append(entries: [entry(3)])
         #expect(rig.flush() == nil)
-        #expect(rig.log.pendingBytes == 8192)
+        expectEqual(rig.log.pendingBytes, 8192)
         // The header of the new segment, the frame, the creation of the next spare.
         #expect(rig.queue.first { $0.number == first } != nil)
         while rig.reported.isEmpty { rig.step() }
-        #expect(rig.reported == [.persist(group: .first, sequence: 1)])
+        expectEqual(rig.reported, [.persist(group: .first, sequence: 1)])
         rig.settle()
-        #expect(rig.reported.count == 3)
+        expectEqual(rig.reported.count, 3)
         let next = try rig.recovered()
-        #expect(next.report.frames == 2)
-        #expect(next.found.records == rig.appended)
+        expectEqual(next.report.frames, 2)
+        expectEqual(next.found.records, rig.appended)
     }
 
     @Test func operationNumbersAreDense() throws {
@@ -68,7 +68,7 @@ import Testing
                 numbers += rig.queue.dropFirst(before - 1).map(\.number)
             }
         }
-        #expect(numbers == Array(1...UInt64(numbers.count)))
+        expectEqual(numbers, Array(1...UInt64(numbers.count)))
     }
 
     @Test func spareSegmentIsCreatedAhead() throws {
@@ -79,8 +79,8 @@ import Testing
             #expect(rig.flush() != nil, "the next segment is always ready when creations keep up")
             rig.settle()
         }
-        #expect(rig.disk.files.count == 41 / 3 + 2)
-        #expect(try rig.recovered().found.records == rig.appended)
+        expectEqual(rig.disk.files.count, 41 / 3 + 2)
+        try expectEqual(rig.recovered().found.records, rig.appended)
         #expect(rig.disk.errors.isEmpty)
     }
 
@@ -101,7 +101,7 @@ import Testing
             rig.flush()
             turn()
         } while rig.log.isIdle
-        #expect(creations.count == 1)
+        expectEqual(creations.count, 1)
         let before = rig.reported.count
         for _ in 0..<5 {
             index += 1
@@ -110,10 +110,10 @@ import Testing
         }
         rig.queue = creations + rig.queue
         rig.settle()
-        #expect(rig.reported.count == before + 6)
+        expectEqual(rig.reported.count, before + 6)
         let next = try rig.recovered()
-        #expect(next.found.records == rig.appended)
-        #expect(next.report.frames == 4, "three in the first segment, and one with six batched appends")
+        expectEqual(next.found.records, rig.appended)
+        expectEqual(next.report.frames, 4, "three in the first segment, and one with six batched appends")
     }
 
     @Test func aPersistLargerThanAFrameIsReportedWhenItsLastFrameIsDurable() throws {
@@ -126,8 +126,8 @@ import Testing
         rig.step()
         #expect(rig.reported.isEmpty)
         rig.settle()
-        #expect(rig.reported == [.persist(group: .first, sequence: 1), .persist(group: .first, sequence: 2)])
-        #expect(try rig.recovered().found.records == rig.appended)
+        expectEqual(rig.reported, [.persist(group: .first, sequence: 1), .persist(group: .first, sequence: 2)])
+        try expectEqual(rig.recovered().found.records, rig.appended)
     }
 
     @Test func anOversizedEntryGetsItsOwnSegment() throws {
@@ -143,13 +143,13 @@ import Testing
         }
         #expect(rig.disk.errors.isEmpty)
         let next = try rig.recovered()
-        #expect(next.found.records == rig.appended)
-        #expect(try readBack(next, from: 2, bytesMax: 10) == [entry(2, bytes: 100_000)])
+        expectEqual(next.found.records, rig.appended)
+        try expectEqual(readBack(next, from: 2, bytesMax: 10), [entry(2, bytes: 100_000)])
         next.settle()
         next.append(entries: [entry(21)])
         next.settle()
         #expect(next.disk.errors.isEmpty)
-        #expect(try next.recovered().found.records == rig.appended + next.appended)
+        try expectEqual(next.recovered().found.records, rig.appended + next.appended)
     }
 
     @Test func appendAtALowerIndexReplacesTheSuffix() throws {
@@ -161,15 +161,15 @@ import Testing
         // This replaces the entries of the frame that is still in flight.
         rig.append(hardState: HardState(term: Term(2)), entries: [entry(8, term: 2), entry(9, term: 2)])
         rig.settle()
-        #expect(rig.log.readable(group: .first) == LogIndex(1)...LogIndex(9))
-        #expect(try readBack(rig, from: 8) == [entry(8, term: 2), entry(9, term: 2)])
+        expectEqual(rig.log.readable(group: .first), LogIndex(1)...LogIndex(9))
+        try expectEqual(readBack(rig, from: 8), [entry(8, term: 2), entry(9, term: 2)])
         #expect(try readBack(rig, from: 10) == nil)
         rig.append(entries: [entry(1, term: 3)])
         rig.settle()
         let next = try rig.recovered()
-        #expect(next.found.state.groups[0]?.entries == [entry(1, term: 3)])
-        #expect(next.log.readable(group: .first) == LogIndex(1)...LogIndex(1))
-        #expect(next.found.records == rig.appended)
+        expectEqual(next.found.state.groups[0]?.entries, [entry(1, term: 3)])
+        expectEqual(next.log.readable(group: .first), LogIndex(1)...LogIndex(1))
+        expectEqual(next.found.records, rig.appended)
     }
 
     @Test func entriesAreReadBackInBatches() throws {
@@ -185,12 +185,12 @@ import Testing
                 var next: UInt64 = 1
                 while next <= 100 {
                     let entries = try #require(try readBack(log, from: next, bytesMax: bytesMax))
-                    #expect(entries == (next..<next + UInt64(entries.count)).map { entry($0, bytes: Int(10 * $0)) })
+                    expectEqual(entries, (next..<next + UInt64(entries.count)).map { entry($0, bytes: Int(10 * $0)) })
                     #expect(!entries.isEmpty && (bytesMax > 1 || entries.count == 1))
                     next += UInt64(max(1, entries.count))
                 }
             }
-            #expect(try readBack(log, group: GroupID(7), from: 50, bytesMax: 1) == [entry(50, term: 9, bytes: 77)])
+            try expectEqual(readBack(log, group: GroupID(7), from: 50, bytesMax: 1), [entry(50, term: 9, bytes: 77)])
             #expect(try readBack(log, from: 101) == nil)
             #expect(try readBack(log, from: 0) == nil)
             #expect(try readBack(log, group: GroupID(1), from: 1) == nil)
@@ -204,7 +204,7 @@ import Testing
         rig.flush()
         #expect(try readBack(rig, from: 1) == nil)
         rig.settle()
-        #expect(try readBack(rig, from: 1) == [entry(1)])
+        try expectEqual(readBack(rig, from: 1), [entry(1)])
     }
 
     @Test func readDuringATruncationReturnsTheRemainingEntries() throws {
@@ -254,8 +254,8 @@ import Testing
         rig.append(commitHint: LogIndex(1))
         rig.append(commitHint: LogIndex(1))
         rig.settle()
-        #expect(rig.reported.count == 4)
-        #expect(try rig.recovered().found.records == rig.appended)
+        expectEqual(rig.reported.count, 4)
+        try expectEqual(rig.recovered().found.records, rig.appended)
     }
 
     @Test func aSealIsWrittenOnce() throws {
@@ -273,6 +273,6 @@ import Testing
         #expect(next.log.isIdle)
         next.append(entries: [entry(2)])
         next.settle()
-        #expect(try next.recovered().report.frames == 3)
+        try expectEqual(next.recovered().report.frames, 3)
     }
 }

@@ -40,10 +40,17 @@ func expectFields(_ fields: [String: String], _ expected: String, sourceLocation
     }
 }
 
-/// Compares a value with a list of literals. `#expect` with `==` takes much longer to compile for that.
+/// Use it instead of `#expect(a == b)`, which takes ten times as long to compile. `#_sourceLocation` would triple the time.
 func expectEqual<Value: Equatable>(
-    _ value: Value, _ expected: Value, _ comment: Comment? = nil, sourceLocation: SourceLocation = #_sourceLocation
+    _ value: Value, _ expected: Value, _ comment: Comment? = nil, fileID: String = #fileID, filePath: String = #filePath,
+    line: Int = #line
 ) {
+    if value == expected { return }
+    let location = SourceLocation(fileID: fileID, filePath: filePath, line: line, column: 1)
+    expectEqual(value, expected, comment, sourceLocation: location)
+}
+
+func expectEqual<Value: Equatable>(_ value: Value, _ expected: Value, _ comment: Comment? = nil, sourceLocation: SourceLocation) {
     #expect(value == expected, comment, sourceLocation: sourceLocation)
 }
 
@@ -56,9 +63,10 @@ func expectLines(_ lines: [String], _ patterns: String..., sourceLocation: Sourc
 extension String {
     /// Whether the text equals `pattern`, in which `…` stands for any text.
     func fits(_ pattern: String) -> Bool {
+        if self == pattern { return true }
         let parts: [[UInt8]] = pattern.split(separator: "…", omittingEmptySubsequences: false).map { Array($0.utf8) }
         var rest: ArraySlice<UInt8> = Array(utf8)[...]
-        guard parts.count > 1, let first = parts.first, let last = parts.last else { return self == pattern }
+        guard parts.count > 1, let first = parts.first, let last = parts.last else { return false }
         guard rest.starts(with: first) else { return false }
         rest = rest.dropFirst(first.count)
         for part in parts.dropFirst().dropLast() {

@@ -4,6 +4,8 @@ import Testing
 import Administration
 import Client
 
+@testable import TestSupport
+
 @Suite struct BenchTests {
     @Test func percentilesAreOffByLessThanOnePercent() {
         var random = RandomGenerator(seed: 7)
@@ -31,14 +33,14 @@ import Client
         histogram.record(.max)
         #expect(histogram.max == .max && histogram.percentile(1) >= 1 << 42)
         histogram.record(0)
-        #expect(histogram.percentile(0) == 0)
+        expectEqual(histogram.percentile(0), 0)
     }
 
     @Test func fixedRateRequestsAreDueInGroups() {
         for rate in [1.0, 3, 999, 1000, 1001, 12_345, 1e6] {
             let start = Instant(nanoseconds: 5)
             let pace = Pace(requestsPerSecond: rate, start: start)
-            #expect(pace.due(at: start) == 0)
+            expectEqual(pace.due(at: start), 0)
             #expect(abs(Double(pace.due(at: start + .milliseconds(10_000))) - rate * 10) <= 1)
             var last = start
             for request in 0..<UInt64(50) {
@@ -59,7 +61,7 @@ import Client
         let ratio = ThroughputRatio([round(90), round(80), round(100)], over: [round(100), round(100), round(80)])
         #expect(ratio?.median == 0.9 && ratio?.min == 0.8 && ratio?.max == 1.25)
         #expect(ThroughputRatio([], over: []) == nil)
-        #expect(RoundStatistics.median([round(1), round(2), round(9)]) == round(2))
+        expectEqual(RoundStatistics.median([round(1), round(2), round(9)]), round(2))
     }
 
     @Test func infoFieldsAreParsed() {
@@ -71,6 +73,6 @@ import Client
     @Test func numbersAreGrouped() {
         #expect(grouped(0) == "0" && grouped(999) == "999" && grouped(1000) == "1,000")
         #expect(grouped(1_234_567.8) == "1,234,568" && grouped(-123_456) == "-123,456")
-        #expect(BenchText.row("a", ["1", "22"]) == "a" + String(repeating: " ", count: 33) + "          1         22\n")
+        expectEqual(BenchText.row("a", ["1", "22"]), "a" + String(repeating: " ", count: 33) + "          1         22\n")
     }
 }

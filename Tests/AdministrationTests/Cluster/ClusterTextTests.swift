@@ -6,20 +6,22 @@ import Testing
 import Administration
 import Client
 
+@testable import TestSupport
+
 @Suite struct AddressTests {
     @Test(arguments: [
         ("127.0.0.1:7001", "127.0.0.1:7001"), ("7001", "127.0.0.1:7001"), (":7001", "127.0.0.1:7001"),
         ("localhost:1", "localhost:1"),
         ("[::1]:65535", "[::1]:65535"),
     ])
-    func addressesAreParsed(_ text: String, _ expected: String) { #expect(Address(argument: text)?.description == expected) }
+    func addressesAreParsed(_ text: String, _ expected: String) { expectEqual(Address(argument: text)?.description, expected) }
 
     @Test(arguments: ["", "localhost", "a:0", "a:65536", "::1:5", "a:b", "a:", "0"])
     func invalidAddressesAreRejected(_ text: String) { #expect(Address(argument: text) == nil) }
 
     @Test func serverListsAreParsed() {
-        #expect(ServerList(argument: "7001")?.description == "127.0.0.1:7001")
-        #expect(ServerList(argument: "a:1,[::1]:2")?.description == "a:1,[::1]:2")
+        expectEqual(ServerList(argument: "7001")?.description, "127.0.0.1:7001")
+        expectEqual(ServerList(argument: "a:1,[::1]:2")?.description, "a:1,[::1]:2")
         for text in ["", ",", "a:1,", "a:1,,b:2", "a:1,b"] { #expect(ServerList(argument: text) == nil, "\(text)") }
     }
 }
@@ -29,10 +31,10 @@ import Client
 
     @Test func newClusterUsesConsecutivePorts() throws {
         let file = try ClusterFile(.init(nodes: 2, clientPort: 7201, peerPort: 7251), clusterID: id)
-        #expect(file.nodes.map { $0.client.description } == ["127.0.0.1:7201", "127.0.0.1:7202"])
-        #expect(file.nodes.map { $0.peer.description } == ["127.0.0.1:7251", "127.0.0.1:7252"])
-        #expect(file.clusterID == "00000000000000010000000000000002")
-        #expect(try ClusterFile(.init(), clusterID: id).nodes.count == 3)
+        expectEqual(file.nodes.map { $0.client.description }, ["127.0.0.1:7201", "127.0.0.1:7202"])
+        expectEqual(file.nodes.map { $0.peer.description }, ["127.0.0.1:7251", "127.0.0.1:7252"])
+        expectEqual(file.clusterID, "00000000000000010000000000000002")
+        try expectEqual(ClusterFile(.init(), clusterID: id).nodes.count, 3)
     }
 
     @Test func overlappingOrOutOfRangePortsAreRejected() {
@@ -46,7 +48,7 @@ import Client
         let old = try ClusterFile(.init(nodes: 3), clusterID: id)
         var file = old
         try file.move(to: .init(clientPort: 7001))
-        #expect(file == old)
+        expectEqual(file, old)
         try file.move(to: .init(clientPort: 7301))
         #expect(file.nodes.map(\.client.port) == [7301, 7302, 7303] && file.nodes.map(\.peer.port) == [7101, 7102, 7103])
         #expect(file.clusterID == old.clusterID && file.nodes.map(\.directory) == old.nodes.map(\.directory))
@@ -79,9 +81,9 @@ import Client
             }
             """
         let file = try ClusterFile(JSONValue(Array(old.utf8)))
-        #expect(file.nodes.map { "\($0.id) \($0.client) \($0.peer) \($0.directory)" } == ["1 127.0.0.1:7001 [::1]:7101 node-1"])
+        expectEqual(file.nodes.map { "\($0.id) \($0.client) \($0.peer) \($0.directory)" }, ["1 127.0.0.1:7001 [::1]:7101 node-1"])
         #expect(file.options == ["--direct-io", "a \"b\" / ä😀"] && file.logLevel == "info")
-        #expect(try ClusterFile(JSONValue(Array(file.json.text.utf8))) == file)
+        try expectEqual(ClusterFile(JSONValue(Array(file.json.text.utf8))), file)
     }
 
     @Test(arguments: [
@@ -96,7 +98,7 @@ import Client
     ])
     func parseErrorsNameTheProblem(_ text: String, _ expected: String) {
         let error = #expect(throws: Failure.self) { try ClusterFile(JSONValue(Array(text.utf8))) }
-        #expect(error?.message.contains(expected) == true, "\(error?.message ?? "")")
+        expectEqual(error?.message.contains(expected), true, "\(error?.message ?? "")")
     }
 
     @Test func repliesBecomeJSON() {
@@ -104,7 +106,7 @@ import Client
             .init(.bulk(Array("a".utf8)), .array([.integer(1), .double(1.5), .null, .boolean(true)])),
             .init(.integer(7), .set([.simple(Array("x\"y".utf8))])),
         ])
-        #expect(JSON.document(reply) == #"{"a":[1,1.5,null,true],"7":["x\"y"]}"#)
+        expectEqual(JSON.document(reply), #"{"a":[1,1.5,null,true],"7":["x\"y"]}"#)
     }
 }
 
@@ -140,14 +142,15 @@ import Client
 
     @Test func leaderWithTheHighestTermWins() throws {
         let status = try status()
-        #expect(status.leader?.id == 1)
+        expectEqual(status.leader?.id, 1)
         #expect(status.lag(of: status.nodes[1]) == 40 && status.lag(of: status.nodes[2]) == nil)
     }
 
     @Test func theTableLinesUp() throws {
         let lines = StatusText.table(try status()).split(separator: "\n", omittingEmptySubsequences: false)
-        #expect(
-            lines == [
+        expectEqual(
+            lines,
+            [
                 "NODE  CLIENT ADDRESS  PID  STATE    ROLE    TERM  LEADER  COMMIT  APPLIED  LAG  LOG      CLIENTS  KEYS",
                 "1     127.0.0.1:7001  41   running  leader  5     1       90      90       0    3.0 MiB  2        7",
                 "2     127.0.0.1:7002  42   running  leader  4     2       60      50       40   -        -        -",
@@ -159,15 +162,16 @@ import Client
 
     @Test func jsonHasTheDocumentedNames() throws {
         let text = StatusText.json(ClusterStatus([try status().nodes[0], try status().nodes[2]]))
-        #expect(
-            text == """
-                {"nodes":[{"id":1,"client":"127.0.0.1:7001","peer":"127.0.0.1:7101","pid":41,"state":"running","role":"leader",\
-                "term":5,"leader":1,"commitIndex":90,"appliedIndex":90,"lastIndex":91,"lag":0,"logBytes":3145728,\
-                "connectedClients":2,"keys":7,"usedMemory":10},{"id":3,"client":"127.0.0.1:7003","peer":null,"pid":null,\
-                "state":"stopped","role":null,"term":null,"leader":null,"commitIndex":null,"appliedIndex":null,"lastIndex":null,\
-                "lag":null,"logBytes":null,"connectedClients":null,"keys":null,"reason":"say \\"no\\"\\n"}]}
+        expectEqual(
+            text,
+            """
+            {"nodes":[{"id":1,"client":"127.0.0.1:7001","peer":"127.0.0.1:7101","pid":41,"state":"running","role":"leader",\
+            "term":5,"leader":1,"commitIndex":90,"appliedIndex":90,"lastIndex":91,"lag":0,"logBytes":3145728,\
+            "connectedClients":2,"keys":7,"usedMemory":10},{"id":3,"client":"127.0.0.1:7003","peer":null,"pid":null,\
+            "state":"stopped","role":null,"term":null,"leader":null,"commitIndex":null,"appliedIndex":null,"lastIndex":null,\
+            "lag":null,"logBytes":null,"connectedClients":null,"keys":null,"reason":"say \\"no\\"\\n"}]}
 
-                """)
+            """)
     }
 
     @Test func nonKvdStatusRepliesAreRejected() {
@@ -187,11 +191,11 @@ import Client
 @Suite struct NodeProcessTests {
     @Test func reusedPidIsNotMistakenForTheProcess() throws {
         let own = try #require(NodeProcess(id: ProcessIDs.own))
-        #expect(own.state == .running)
-        #expect(NodeProcess(text: own.text) == own)
+        expectEqual(own.state, .running)
+        expectEqual(NodeProcess(text: own.text), own)
         var other = own
         other.startTicks += 1
-        #expect(other.state == .stopped)
+        expectEqual(other.state, .stopped)
         #expect(!other.signal(0) && own.signal(0))
     }
 
@@ -199,26 +203,26 @@ import Client
         ("S (kvd) S", 5, NodeProcess.State.running), ("kvd", 1, .running), ("kvd) Z (", 1, .running),
     ])
     func processNameMayContainAnyCharacter(_ name: String, threads: Int, state: NodeProcess.State) {
-        #expect(NodeProcess.Stat(line: line(name, "R", threads: threads)) == .init(line: line("kvd", "S", threads: 1)))
-        #expect(NodeProcess.Stat(line: line(name, "R", threads: threads))?.state == state)
+        expectEqual(NodeProcess.Stat(line: line(name, "R", threads: threads)), .init(line: line("kvd", "S", threads: 1)))
+        expectEqual(NodeProcess.Stat(line: line(name, "R", threads: threads))?.state, state)
     }
 
     /// The main thread of a killed process may exit while another thread waits for the disk. The ports stay open until then.
     @Test func processStopsOnlyWithItsLastThread() {
-        #expect(NodeProcess.Stat(line: line("kvd", "Z", threads: 5))?.state == .ending)
-        #expect(NodeProcess.Stat(line: line("kvd", "Z", threads: 1))?.state == .stopped)
-        #expect(NodeProcess.Stat(line: line("kvd", "X", threads: 1))?.state == .stopped)
-        #expect(NodeProcess.Stat(line: line("kvd", "T", threads: 5))?.state == .paused)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "Z", threads: 5))?.state, .ending)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "Z", threads: 1))?.state, .stopped)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "X", threads: 1))?.state, .stopped)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "T", threads: 5))?.state, .paused)
         #expect(NodeProcess.Stat(line: "7 (kvd) S 1 2") == nil && NodeProcess.Stat(line: "") == nil)
     }
 
     /// Right after `kill -9`, the state letter still shows a sleeping process.
     @Test func pendingSIGKILLCountsAsExiting() {
-        #expect(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 8))?.state == .ending)
-        #expect(NodeProcess.Stat(line: line("kvd", "T", threads: 5, pending: 1 << 8))?.state == .ending)
-        #expect(NodeProcess.Stat(line: line("kvd", "R", threads: 5, flags: 0x40_0004))?.state == .ending)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 8))?.state, .ending)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "T", threads: 5, pending: 1 << 8))?.state, .ending)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "R", threads: 5, flags: 0x40_0004))?.state, .ending)
         // A pending SIGTERM does not count, because the node handles it later.
-        #expect(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 14))?.state == .running)
+        expectEqual(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 14))?.state, .running)
     }
 
     /// A line in the format of /proc/ID/stat.

@@ -79,7 +79,7 @@ import Testing
     }
 
     @Test func everyCommandIsListed() {
-        #expect(Set(Tool.command.actions.map { $0.joined(separator: " ") }) == Set(OptionTests.commands.keys))
+        expectEqual(Set(Tool.command.actions.map { $0.joined(separator: " ") }), Set(OptionTests.commands.keys))
     }
 
     @Test(arguments: OptionTests.commands.keys.sorted())
@@ -118,7 +118,7 @@ import Testing
         ]
         for option in valued {
             for line in ["del k \(option) 1", "del k \(option)=1", "del \(option) 1 k", "del k \(option)"] {
-                #expect(found(line) == option, "\(line)")
+                expectEqual(found(line), option, "\(line)")
                 if option != "--server" { #expect(found(line, isQuoted: true) == nil, "\(line)") }
             }
         }
@@ -166,10 +166,10 @@ import Testing
         try process.run()
         ended.wait()
         // The listeners close each connection at once, so every command fails.
-        #expect(process.terminationStatus == (command.acceptsServer ? 1 : 64))
-        #expect((named.stop() > 0) == command.acceptsServer)
-        #expect(local.stop() == 0)
-        #expect(try FileManager.default.contentsOfDirectory(atPath: place).sorted() == before)
+        expectEqual(process.terminationStatus, command.acceptsServer ? 1 : 64)
+        expectEqual(named.stop() > 0, command.acceptsServer)
+        expectEqual(local.stop(), 0)
+        try expectEqual(FileManager.default.contentsOfDirectory(atPath: place).sorted(), before)
     }
 }
 

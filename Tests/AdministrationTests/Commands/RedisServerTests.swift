@@ -4,25 +4,27 @@ import Testing
 
 import Client
 
+@testable import TestSupport
+
 /// Runs the kvctl binary against a real redis-server. Skipped if none is installed.
 @Suite(.serialized, .enabled(if: RedisServer.isInstalled, "redis-server is not installed"))
 struct RedisServerTests {
     @Test func repliesArePrintedAndErrorsGiveAnExitCode() throws {
         let server = try RedisServer()
         defer { server.stop() }
-        #expect(try server.kvctl(["--no-raw", "rpush", "l", "a b", "c"]) == Outcome(code: 0, output: "(integer) 2\n", error: ""))
-        #expect(
-            try server.kvctl(["--no-raw", "lrange", "l", "0", "-1"])
-                == Outcome(code: 0, output: "1) \"a b\"\n2) \"c\"\n", error: ""))
-        #expect(try server.kvctl(["lrange", "l", "0", "-1"]) == Outcome(code: 0, output: "a b\nc\n", error: ""))
-        #expect(try server.kvctl(["-3", "--no-raw", "config", "get", "save"]).output == "1# \"save\" => \"\"\n")
-        #expect(try server.kvctl(["--json", "config", "get", "save"]).output == "{\"save\":\"\"}\n")
+        try expectEqual(
+            server.kvctl(["--no-raw", "rpush", "l", "a b", "c"]), Outcome(code: 0, output: "(integer) 2\n", error: ""))
+        try expectEqual(
+            server.kvctl(["--no-raw", "lrange", "l", "0", "-1"]), Outcome(code: 0, output: "1) \"a b\"\n2) \"c\"\n", error: ""))
+        try expectEqual(server.kvctl(["lrange", "l", "0", "-1"]), Outcome(code: 0, output: "a b\nc\n", error: ""))
+        try expectEqual(server.kvctl(["-3", "--no-raw", "config", "get", "save"]).output, "1# \"save\" => \"\"\n")
+        try expectEqual(server.kvctl(["--json", "config", "get", "save"]).output, "{\"save\":\"\"}\n")
         let wrong = try server.kvctl(["get", "l"])
         #expect(wrong.code == 1 && wrong.output.isEmpty && wrong.error.hasPrefix("WRONGTYPE"))
-        #expect(try server.kvctl(["status"]).code == 1)
+        try expectEqual(server.kvctl(["status"]).code, 1)
         // Only SHUTDOWN treats a closed connection as success.
-        #expect(try server.kvctl(["shutdown", "nosave"]) == Outcome(code: 0, output: "", error: ""))
-        #expect(try server.kvctl(["shutdown", "nosave"]).code == 1)
+        try expectEqual(server.kvctl(["shutdown", "nosave"]), Outcome(code: 0, output: "", error: ""))
+        try expectEqual(server.kvctl(["shutdown", "nosave"]).code, 1)
     }
 
     @Test func aBenchmarkCountsEveryRequestAndEveryError() throws {
@@ -40,7 +42,7 @@ struct RedisServerTests {
         let counts = try server.kvctl(["info", "commandstats"]).output
         #expect(counts.contains("cmdstat_set:calls=1450,") && counts.contains("cmdstat_exec:calls=90,"))
         // Every SET fails now: the errors are counted and the first is shown.
-        #expect(try server.kvctl(["config", "set", "maxmemory", "1"]).code == 0)
+        try expectEqual(server.kvctl(["config", "set", "maxmemory", "1"]).code, 0)
         let failing = try server.kvctl(["bench", "--requests", "100", "--clients", "3", "--json"])
         #expect(failing.code == 1 && failing.output.contains("\"errors\":100,\"firstError\":\"OOM"))
         let pair = try server.kvctl([

@@ -2,6 +2,8 @@ import Administration
 import Base
 import Testing
 
+@testable import TestSupport
+
 /// `kvctl check-redis`: the assessment of a server, and the conversion of a redis.conf.
 @Suite struct RedisCheckTests {
     private static let secretHash: String = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"
@@ -29,28 +31,31 @@ import Testing
 
     @Test func everyDirectiveIsConvertedOrExplained() {
         let converted: RedisConfiguration = convert(RedisCheckTests.sample)
-        #expect(
-            converted.options == [
+        expectEqual(
+            converted.options,
+            [
                 "listen 10.0.0.9:6380", "unix-socket \"/run/my redis.sock\"", "client-output-buffer-limit \"pubsub 16mb 4mb 30\"",
             ])
-        #expect(
-            converted.commands == [
+        expectEqual(
+            converted.commands,
+            [
                 "CONFIG SET maxmemory 1gb", "CONFIG SET hash-max-listpack-entries 20", "CONFIG SET notify-keyspace-events \"\"",
                 "ACL SETUSER app reset on #\(RedisCheckTests.secretHash) ~app:* +get",
                 "ACL SETUSER default resetpass #\(RedisCheckTests.secretHash)",
             ])
-        #expect(converted.omitted.map(\.line) == [2, 5, 9, 10, 13, 15, 16, 17])
-        #expect(converted.omitted[1].reason == "line 6 overrides it")
+        expectEqual(converted.omitted.map(\.line), [2, 5, 9, 10, 13, 15, 16, 17])
+        expectEqual(converted.omitted[1].reason, "line 6 overrides it")
         #expect(!"\(converted.omitted)".contains("secret"))
     }
 
     @Test func listenersKeepRedisDefaults() {
-        #expect(convert("").options == ["listen 0.0.0.0:6379"])
-        #expect(
-            convert("bind ::1\ntls-port 6380\ntls-ca-cert-file ca.crt").options == [
+        expectEqual(convert("").options, ["listen 0.0.0.0:6379"])
+        expectEqual(
+            convert("bind ::1\ntls-port 6380\ntls-ca-cert-file ca.crt").options,
+            [
                 "listen [::1]:6380", "plain-listen [::1]:6379", "tls-ca-file ca.crt", "client-tls mutual",
             ])
-        #expect(convert("port 0\ntls-port 1\ntls-auth-clients no").options == ["listen 0.0.0.0:1", "client-tls required"])
+        expectEqual(convert("port 0\ntls-port 1\ntls-auth-clients no").options, ["listen 0.0.0.0:1", "client-tls required"])
     }
 
     @Test func damagedFilesNeverYieldBrokenLines() {
@@ -85,11 +90,12 @@ import Testing
         survey.users = ["user default on nopass ~* &* alldbs +@all", "user app on +nosuch"].map { Array($0.utf8) }
         survey.refusals = [("SCAN", "NOPERM")]
         let assessment = RedisAssessment(survey)
-        #expect(
-            assessment.findings.filter(\.isProblem).map(\.name) == [
+        expectEqual(
+            assessment.findings.filter(\.isProblem).map(\.name),
+            [
                 "json.get", "client|nosuch", "ReJSON-RL", "16", "maxmemory-policy", "app",
             ])
-        #expect(assessment.findings.filter { !$0.isProblem }.map(\.name) == ["psync", "ReJSON", "timeout", "SCAN"])
+        expectEqual(assessment.findings.filter { !$0.isProblem }.map(\.name), ["psync", "ReJSON", "timeout", "SCAN"])
         #expect(assessment.supportedCommands == 2 && assessment.memoryBytes == 2304 << 20)
     }
 }

@@ -7,6 +7,8 @@ import Testing
 import Administration
 import Transfer
 
+@testable import TestSupport
+
 @Suite struct RebalanceTests {
     private static let noData: [Int] = Array(repeating: 0, count: KeySlot.count)
     /// The first eighth of the slots has about half of the data.
@@ -21,7 +23,7 @@ import Transfer
             #expect(map.owns(move.slots, move.source))
             map = map.assigning(move.slots, to: move.target, epoch: 0)
         }
-        #expect(Set(moves.map { [$0.source, $0.target] }).count == moves.count)
+        expectEqual(Set(moves.map { [$0.source, $0.target] }).count, moves.count)
         return map.shards.map(map.slots)
     }
 
@@ -43,7 +45,7 @@ import Transfer
         let moves = RebalancePlanner(slots: even(2), bytes: bytes).emptyLastShard()
         let excess = { MoveCapacity.excess(of: moves, slotBytes: bytes, shardBytes: [8 << 20, 8 << 20], limit: $0) }
         #expect(excess(0) == nil && excess(16 << 20) == nil)
-        #expect(excess(12 << 20) == "shard 0 would have 16.0 MiB of data, and maxmemory is 12.0 MiB")
+        expectEqual(excess(12 << 20), "shard 0 would have 16.0 MiB of data, and maxmemory is 12.0 MiB")
     }
 
     @Test func keysAreLimitedOnlyBeforeClusterVersion6() {
@@ -51,13 +53,13 @@ import Transfer
             "# A\r\ncluster_version:\(version)\r\nnode_memory_limit_bytes:\(limit)\r\nnode_memory_used_bytes:500\r\n"
         }
         #expect(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(6, limit: 600)]) == nil)
-        #expect(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(5, limit: 900)]) == 20)
-        #expect(MoveCapacity.keyBytesMax(infos: [info(5, limit: 0), info(5, limit: 1 << 40)]) == 64 << 20)
+        expectEqual(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(5, limit: 900)]), 20)
+        expectEqual(MoveCapacity.keyBytesMax(infos: [info(5, limit: 0), info(5, limit: 1 << 40)]), 64 << 20)
     }
 
     @Test func emptyClusterIsDividedBySlots() {
         let moves: [PlannedMove] = RebalancePlanner(slots: [.all, SlotSet()], bytes: Self.noData).rebalance()
-        #expect(applying(moves, to: [.all, SlotSet()]).map(\.description) == ["0-8191", "8192-16383"])
+        expectEqual(applying(moves, to: [.all, SlotSet()]).map(\.description), ["0-8191", "8192-16383"])
     }
 
     @Test(arguments: [1, 2, 3, 15, 40]) func newShardGetsItsShareAndNothingElseMoves(count: Int) {
@@ -111,7 +113,7 @@ import Transfer
     }
 
     @Test func leadersAreSpreadOverHosts() throws {
-        #expect(try placement([["a", "b", "c"], ["a", "b", "c"], ["a", "b", "c"]]).betterLeaders == [2, 10003])
+        try expectEqual(placement([["a", "b", "c"], ["a", "b", "c"], ["a", "b", "c"]]).betterLeaders, [2, 10003])
         #expect(try placement([["a", "b", "c"], ["b", "a", "c"]]).betterLeaders.isEmpty)
         #expect(try placement([["a", "a", "a"], ["a", "a", "a"]]).betterLeaders.isEmpty)
     }
@@ -132,6 +134,6 @@ import Transfer
         var observer: ScriptObserver = ScriptObserver(commands: .standard)
         observer.take(#"1.000001 [0 127.0.0.1:5] "evalsha" "abc" "# + declared, from: 0)
         observer.take("1.000002 [0 lua] " + call, from: 0)
-        #expect(observer.findings.map { $0.contains(finding) } == (finding.isEmpty ? [] : [true]))
+        expectEqual(observer.findings.map { $0.contains(finding) }, finding.isEmpty ? [] : [true])
     }
 }

@@ -5,6 +5,8 @@ import Testing
 import Administration
 import Client
 
+@testable import TestSupport
+
 @Suite struct ShardTests {
     private func cluster(shards: Int) throws -> ClusterFile {
         try ClusterFile(.init(shards: shards), clusterID: try #require(ClusterID(text: "0123456789abcdef0123456789abcdef")))
@@ -13,10 +15,10 @@ import Client
     @Test func onlyAShardedClusterUsesFormat2() throws {
         for (shards, format) in [(1, 1), (3, 2)] {
             let file: ClusterFile = try cluster(shards: shards)
-            #expect(file.format == format)
-            #expect(try ClusterFile(JSONValue(Array(file.json.text.utf8))) == file)
+            expectEqual(file.format, format)
+            try expectEqual(ClusterFile(JSONValue(Array(file.json.text.utf8))), file)
         }
-        #expect(try cluster(shards: 2).nodes.map(\.id) == [1, 2, 3, 10001, 10002, 10003])
+        try expectEqual(cluster(shards: 2).nodes.map(\.id), [1, 2, 3, 10001, 10002, 10003])
     }
 
     @Test(arguments: [1, 2]) func removingAnAddedShardRestoresTheFile(shards: Int) throws {
@@ -24,13 +26,13 @@ import Client
         var file: ClusterFile = original
         file.appendShard()
         file.appendNode(client: Address(port: 8001), peer: Address(port: 8101)) { "node-\($0)" }
-        #expect(file.format == 3)
-        #expect(try ClusterFile(file.json) == file)
-        #expect(file.nodes.last?.id == shards * 10_000 + 1)
-        #expect(file.peerOptions(of: file.nodes[0]) == original.peerOptions(of: original.nodes[0]))
-        #expect(file.peerOptions(of: try #require(file.nodes.last)).last == "--new-shard")
+        expectEqual(file.format, 3)
+        try expectEqual(ClusterFile(file.json), file)
+        expectEqual(file.nodes.last?.id, shards * 10_000 + 1)
+        expectEqual(file.peerOptions(of: file.nodes[0]), original.peerOptions(of: original.nodes[0]))
+        expectEqual(file.peerOptions(of: try #require(file.nodes.last)).last, "--new-shard")
         file.removeLastShard()
-        #expect(file.json.text == original.json.text)
+        expectEqual(file.json.text, original.json.text)
     }
 
     @Test func format2RejectsInvalidNodes() throws {
@@ -53,7 +55,7 @@ import Client
             let file: ClusterFile = try cluster(shards: shards)
             return (try? ShardChoice(number: number, node: node).shard(of: file.shardCount))?.rawValue
         }
-        #expect(try [shard(2, nil), shard(nil, 10002), shard(1, 10002), shard(nil, 10002, of: 1)] == [2, 1, 1, 0])
+        try expectEqual([shard(2, nil), shard(nil, 10002), shard(1, 10002), shard(nil, 10002, of: 1)], [2, 1, 1, 0])
         let refused: [Int?] = try [shard(nil, nil), shard(3, nil), shard(0, 10002), shard(nil, 30001), shard(1, nil, of: 1)]
         #expect(refused.allSatisfy { $0 == nil })
     }
@@ -69,7 +71,7 @@ import Client
             return ClusterStatus(nodes, shardCount: file.shardCount).leaderlessShards
         }
         #expect(leaderless([1: 2, 10001: 10001, 20003: 20001]) == nil)
-        #expect(leaderless([1: 2, 20003: 20001]) == "shard 1 has no leader")
-        #expect(leaderless([1: 2]) == "shards 1, 2 have no leader")
+        expectEqual(leaderless([1: 2, 20003: 20001]), "shard 1 has no leader")
+        expectEqual(leaderless([1: 2]), "shards 1, 2 have no leader")
     }
 }

@@ -6,6 +6,8 @@ import Administration
 import Client
 import Transfer
 
+@testable import TestSupport
+
 @Suite struct SnapshotInfoTests {
     private func map(_ fields: [(String, Reply)]) -> Reply {
         .array(fields.flatMap { [.bulk(Array($0.0.utf8)), $0.1] })
@@ -25,7 +27,7 @@ import Transfer
         #expect(info.id == "77" && info.state == "partial" && !info.isStrict && info.part == "stored")
         #expect(info.partBytes == 4096 && info.manifestBytes == 8192 && info.inFlight == 5)
         #expect(info.parts == [2] && info.missing == [.init(node: 3, reason: "never heard of")])
-        #expect(SnapshotInfo.text(info.missing) == "node 3: never heard of")
+        expectEqual(SnapshotInfo.text(info.missing), "node 3: never heard of")
     }
 
     @Test func invalidStatusRepliesAreRejected() {
@@ -81,24 +83,25 @@ import Transfer
                 "old", "00", 1_795_273_445_000,
                 [summary(1, "leader", applied: 10, digest: "x"), summary(2, "follower", applied: 10, digest: "x")]),
             after: side("new", "00", 1_795_273_446_250, [summary(1, "follower", applied: 20, digest: "y")]), data: data())
-        #expect(
-            difference.text == """
-                old: snapshot 5, 2026-11-21 15:04:05.000 UTC, complete, strict (point in time)
-                new: snapshot 5, 2026-11-21 15:04:06.250 UTC, complete, strict (point in time)
-                the same cluster, 1.250 s later
-                NODE  INCARNATION   ROLE                 TERM          COMMIT         APPLIED        KEYS          DIGEST
-                1     1             leader -> follower   3             10 -> 20       10 -> 20       2             differs
-                2     1 -> missing  follower -> missing  3 -> missing  10 -> missing  10 -> missing  2 -> missing  -
-                data, as restored: entry 10 of node 1 -> entry 20 of node 1
-                  new can't be restored (a reason); comparing the applied state of node 1 instead
-                  2 keys added, 0 removed, 1 changed, 1,234 unchanged
-                  added:
-                    "a": hash, 2 fields, version 8
-                    … and 1 more (--keys)
-                  changed:
-                    database 3 "c": string, 1 byte, version 2 -> string, 7 bytes, version 10, expires 2026-11-21 15:04:05.678
+        expectEqual(
+            difference.text,
+            """
+            old: snapshot 5, 2026-11-21 15:04:05.000 UTC, complete, strict (point in time)
+            new: snapshot 5, 2026-11-21 15:04:06.250 UTC, complete, strict (point in time)
+            the same cluster, 1.250 s later
+            NODE  INCARNATION   ROLE                 TERM          COMMIT         APPLIED        KEYS          DIGEST
+            1     1             leader -> follower   3             10 -> 20       10 -> 20       2             differs
+            2     1 -> missing  follower -> missing  3 -> missing  10 -> missing  10 -> missing  2 -> missing  -
+            data, as restored: entry 10 of node 1 -> entry 20 of node 1
+              new can't be restored (a reason); comparing the applied state of node 1 instead
+              2 keys added, 0 removed, 1 changed, 1,234 unchanged
+              added:
+                "a": hash, 2 fields, version 8
+                … and 1 more (--keys)
+              changed:
+                database 3 "c": string, 1 byte, version 2 -> string, 7 bytes, version 10, expires 2026-11-21 15:04:05.678
 
-                """)
+            """)
     }
 
     @Test func keyVersionsAreOmittedAcrossClusters() {
@@ -114,7 +117,7 @@ import Transfer
         for text in [
             "1970-01-02T00:00:00Z", "1970-01-02 00:00:00.0+00:00", "1970-01-02T05:30:00+05:30", "1970-01-01T16:00:00-08:00",
         ] {
-            #expect(Timestamp(argument: text)?.milliseconds == 86_400_000, "\(text)")
+            expectEqual(Timestamp(argument: text)?.milliseconds, 86_400_000, "\(text)")
         }
         for text in ["1970-01-02T00:00:00", "1970-01-02T00:00:00+24:00", "1970-01-02", "+01:00", "-1:0", ""] {
             #expect(Timestamp(argument: text) == nil, "\(text)")
@@ -123,7 +126,7 @@ import Transfer
 
     @Test func timesAreFormattedInUTC() {
         #expect(UTC.text(milliseconds: 0) == "1970-01-01 00:00:00.000" && UTC.text(milliseconds: -1) == "1969-12-31 23:59:59.999")
-        #expect(UTC.name(milliseconds: 1_795_273_445_678) == "20261121T150405Z")
+        expectEqual(UTC.name(milliseconds: 1_795_273_445_678), "20261121T150405Z")
     }
 }
 
@@ -146,7 +149,7 @@ import Transfer
     @Test func layoutFollowsTheClocks() {
         let layout = picture([1_000_100, 1_000_000, nil], [marker(2, 1, 0), marker(1, 2, 230), marker(3, 1, 5)]).layout()
         #expect(layout.records == [1: 100, 2: 0] && layout.shifts.isEmpty && layout.end == 230)
-        #expect(layout.arrivals == [100, 230, nil])
+        expectEqual(layout.arrivals, [100, 230, nil])
     }
 
     /// Node 2 recorded on node 1's marker, but its clock is slow. It is shifted, and so is node 3, which recorded on node 2's.
@@ -158,8 +161,8 @@ import Transfer
         for (marker, arrival) in zip(picture.markers, layout.arrivals) {
             #expect(arrival ?? -1 >= layout.records[marker.from] ?? .infinity, "\(marker)")
         }
-        #expect(layout.shifts == [2: 400, 3: 300])
-        #expect(picture.clockNotes(layout).count == 2)
+        expectEqual(layout.shifts, [2: 400, 3: 300])
+        expectEqual(picture.clockNotes(layout).count, 2)
         #expect(picture.clockNotes(layout)[0].contains("node 2") && picture.clockNotes(layout)[0].contains("400 µs"))
     }
 
@@ -202,9 +205,9 @@ import Transfer
 
 @Suite struct ProgressBarTests {
     @Test func bytesAreShown() {
-        #expect(
-            ProgressBar.line("fetching", bytes: 1 << 20, of: 2 << 20)
-                == "fetching [###############---------------]  50 %  1.0 MiB of 2.0 MiB")
+        expectEqual(
+            ProgressBar.line("fetching", bytes: 1 << 20, of: 2 << 20),
+            "fetching [###############---------------]  50 %  1.0 MiB of 2.0 MiB")
         #expect(ProgressBar.line("fetching", bytes: 0, of: 0).contains("100 %"))
     }
 }
@@ -224,7 +227,7 @@ import Transfer
         "20261121T150405Z-7529932049822516225", "20261121T150405Z-7-partial", "20261121T150405Z-7.removing",
         "20261121T150405Z-7-partial.removing",
         "20261121T150405Z.unfinished",
-    ]) func backupNamesRoundTrip(_ text: String) { #expect(BackupName(text)?.text == text) }
+    ]) func backupNamesRoundTrip(_ text: String) { expectEqual(BackupName(text)?.text, text) }
 
     @Test(arguments: [
         "", "notes", "20261121T150405Z", "20261121T150405Z-", "20261121T150405Z-0", "20261121T150405Z-07", "20261121T150405Z-x",
@@ -232,7 +235,7 @@ import Transfer
         "2026-11-21T15:04:05Z-7", "20261121T150405Z-7.old", "20261121T150405Z-7-partial-partial",
         "20261121T150405Z.unfinished.removing",
         "20261121T150405Z-18446744073709551616", "x20261121T150405Z-7",
-    ]) func otherNamesAreNotBackups(_ text: String) { #expect(BackupName(text).map { $0.text == text } ?? false == false) }
+    ]) func otherNamesAreNotBackups(_ text: String) { expectEqual(BackupName(text).map { $0.text == text } ?? false, false) }
 
     private func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
         BackupName.surplus(
@@ -246,11 +249,11 @@ import Transfer
         let (a, b, c, d) = ("20260101T000000Z-5", "20260102T000000Z-6", "20250101T000000Z-7", "20260103T000000Z-8")
         let partial = ["20260101T000000Z-1-partial", "20260101T000000Z-2-partial"]
         let all = [d, b, "20260101T000000Z.unfinished", c, a, "20260101T000000Z-4.removing"] + partial
-        #expect(surplus(all, keep: 2, newest: d) == [a, b])
-        #expect(surplus(all, keep: 1, newest: d) == [a, b, c])
+        expectEqual(surplus(all, keep: 2, newest: d), [a, b])
+        expectEqual(surplus(all, keep: 1, newest: d), [a, b, c])
         #expect(surplus(all, keep: 4, newest: d).isEmpty && surplus(all, keep: 9, newest: d).isEmpty)
-        #expect(surplus(all, keep: 1, newest: partial[1]) == [partial[0]])
+        expectEqual(surplus(all, keep: 1, newest: partial[1]), [partial[0]])
         // The snapshot just taken is never deleted, whatever its ID.
-        #expect(surplus(all, keep: 1, newest: a) == [b, c, d])
+        expectEqual(surplus(all, keep: 1, newest: a), [b, c, d])
     }
 }

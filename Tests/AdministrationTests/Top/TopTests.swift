@@ -4,6 +4,8 @@ import Testing
 import Administration
 import Client
 
+@testable import TestSupport
+
 /// The rates that `kvctl top` computes from two samples of the counters.
 @Suite struct TopTests {
     private func view(_ later: String) -> TopView {
@@ -16,7 +18,7 @@ import Client
 
     @Test func ratesCoverTheLastInterval() {
         let view = view("run_id:a\nused_cpu_user:2\ncmdstat_set:calls=300,usec=100900,failed_calls=4\ncmdstat_info:calls=9")
-        #expect(view.lines.last?.text == "set      100    0.50 ms  2")
+        expectEqual(view.lines.last?.text, "set      100    0.50 ms  2")
         #expect(view.json.contains(#""commandsPerSecond":100.00,"meanMicroseconds":500.00,"errorsPerSecond":2.00,"cores":0.50"#))
     }
 

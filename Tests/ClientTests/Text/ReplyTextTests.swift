@@ -3,6 +3,8 @@ import Testing
 
 import Client
 
+@testable import TestSupport
+
 /// The expected texts are what redis-cli 7.0 prints with --no-raw and --raw.
 @Suite struct ReplyTextTests {
     private static func bulk(_ text: String) -> Reply { .bulk(Array(text.utf8)) }
@@ -37,8 +39,8 @@ import Client
 
     @Test(arguments: samples.indices) func outputMatchesRedisCli(_ index: Int) {
         let (reply, formatted, raw) = ReplyTextTests.samples[index]
-        #expect(ReplyText.formatted(reply) == formatted)
-        #expect(String(decoding: ReplyText.raw(reply), as: UTF8.self) == raw)
+        expectEqual(ReplyText.formatted(reply), formatted)
+        expectEqual(String(decoding: ReplyText.raw(reply), as: UTF8.self), raw)
     }
 
     @Test func humanReadableRepliesArePrintedRaw() {

@@ -16,15 +16,15 @@ import Testing
     }
 
     @Test func aBatchIsAppliedOnceAndInOrder() {
-        #expect(machine.call("kv.import begin 7 0") == "$0\r\n\r\n")
-        #expect(apply(1, "incr n", "select 3", "rpush list a") == "+OK\r\n")
-        #expect(apply(1, "incr n", "select 3", "rpush list a") == "+OK\r\n")
+        expectEqual(machine.call("kv.import begin 7 0"), "$0\r\n\r\n")
+        expectEqual(apply(1, "incr n", "select 3", "rpush list a"), "+OK\r\n")
+        expectEqual(apply(1, "incr n", "select 3", "rpush list a"), "+OK\r\n")
         #expect(apply(3, "incr n").hasPrefix("-ERR batch 3 is out of order"))
-        #expect(machine.call("get n") == "$1\r\n1\r\n")
+        expectEqual(machine.call("get n"), "$1\r\n1\r\n")
         machine.database = 3
-        #expect(machine.call("llen list") == ":1\r\n")
-        #expect(apply(2, "incr n") == "+OK\r\n")
-        #expect(machine.call("exists n") == ":0\r\n", "a batch starts in database 0")
+        expectEqual(machine.call("llen list"), ":1\r\n")
+        expectEqual(apply(2, "incr n"), "+OK\r\n")
+        expectEqual(machine.call("exists n"), ":0\r\n", "a batch starts in database 0")
     }
 
     /// The source has executed the pops, so none may be refused for a reply that nobody reads.
@@ -32,8 +32,8 @@ import Testing
         machine.call("kv.import begin 7 0")
         for _ in 0..<10 { machine.call(["rpush", "queue", String(repeating: "-", count: 30_000)]) }
         machine.machine.execution.budget.workBytes = 40_000
-        #expect(apply(1, "lpop queue", "lpop queue", "lpop queue", "rpop queue 6") == "+OK\r\n")
-        #expect(machine.call("llen queue") == ":1\r\n")
+        expectEqual(apply(1, "lpop queue", "lpop queue", "lpop queue", "rpop queue 6"), "+OK\r\n")
+        expectEqual(machine.call("llen queue"), ":1\r\n")
         #expect(apply(2, "incr queue").contains("WRONGTYPE"))
     }
 
@@ -51,36 +51,36 @@ import Testing
         CommandWriter(buffer).command(["set", "k", "v"])
         machine.call("kv.import begin 7 0")
         machine.scriptSlice = slice
-        #expect(machine.call(["kv.import", "apply", "7", "1", "p", buffer.view.text]) == "+OK\r\n")
+        expectEqual(machine.call(["kv.import", "apply", "7", "1", "p", buffer.view.text]), "+OK\r\n")
         machine.scriptSlice = .max
         #expect(machine.call("function list") == source.call("function list") && machine.call("exists k") == ":1\r\n")
     }
 
     @Test func aSecondImporterGetsThePositionAndLocksOutTheFirst() {
         machine.call("kv.import begin 7 0")
-        #expect(apply(1, "incr n") == "+OK\r\n")
-        #expect(machine.call("kv.import begin 8 1") == "$2\r\np1\r\n")
+        expectEqual(apply(1, "incr n"), "+OK\r\n")
+        expectEqual(machine.call("kv.import begin 8 1"), "$2\r\np1\r\n")
         let superseded: String = "-\(ImportState.supersededError)\r\n"
-        #expect(apply(2, "incr n") == superseded)
-        #expect(machine.call("kv.import begin 7 0") == superseded)
-        #expect(machine.call("kv.import end 7 2") == superseded)
-        #expect(apply(1, "incr n", importer: 8) == "+OK\r\n")
-        #expect(machine.call("kv.import begin 8 1") == "$2\r\np1\r\n")
-        #expect(apply(1, "incr n", importer: 8) == "+OK\r\n")
-        #expect(machine.call("get n") == "$1\r\n2\r\n")
+        expectEqual(apply(2, "incr n"), superseded)
+        expectEqual(machine.call("kv.import begin 7 0"), superseded)
+        expectEqual(machine.call("kv.import end 7 2"), superseded)
+        expectEqual(apply(1, "incr n", importer: 8), "+OK\r\n")
+        expectEqual(machine.call("kv.import begin 8 1"), "$2\r\np1\r\n")
+        expectEqual(apply(1, "incr n", importer: 8), "+OK\r\n")
+        expectEqual(machine.call("get n"), "$1\r\n2\r\n")
     }
 
     @Test func nothingRestartsAnImportOnAClusterThatIsInUse() {
         machine.call("kv.import begin 7 0")
-        #expect(apply(1, "set a 1") == "+OK\r\n")
+        expectEqual(apply(1, "set a 1"), "+OK\r\n")
         #expect(machine.call("kv.import end 7 3").hasPrefix("-ERR batch 3 is out of order"))
-        for _ in 0..<2 { #expect(machine.call("kv.import end 7 2") == "+OK\r\n") }
+        for _ in 0..<2 { expectEqual(machine.call("kv.import end 7 2"), "+OK\r\n") }
         let inactive: String = "-\(ImportState.inactiveError)\r\n"
-        #expect(apply(3, "flushall") == inactive)
-        #expect(machine.call("kv.import begin 7 0") == inactive)
+        expectEqual(apply(3, "flushall"), inactive)
+        expectEqual(machine.call("kv.import begin 7 0"), inactive)
         #expect(machine.call("kv.import begin 8 1").hasPrefix("-ERR the cluster has keys"))
         machine.call("flushall")
-        #expect(machine.call("kv.import begin 8 1") == "$0\r\n\r\n")
+        expectEqual(machine.call("kv.import begin 8 1"), "$0\r\n\r\n")
     }
 
     @Test(arguments: ["lpush a x", "json.set a $ 1", "select 16", "eval return(1) 0", "acl setuser u", "kv.import end", "get a"])
@@ -89,9 +89,9 @@ import Testing
         let error: String = apply(1, "set a 1", command, "set b 1")
         #expect(error.hasPrefix("-ERR the import failed at \"\(command.prefix { $0 != " " })\""))
         #expect(apply(1, "set b 1") == error && apply(2, "set b 1") == error && machine.call("kv.import end 7 2") == error)
-        #expect(machine.call("exists b") == ":0\r\n")
+        expectEqual(machine.call("exists b"), ":0\r\n")
         #expect(machine.call("kv.import status").contains("failed"))
-        #expect(machine.call("kv.import begin 8 1") == "$0\r\n\r\n")
+        expectEqual(machine.call("kv.import begin 8 1"), "$0\r\n\r\n")
     }
 
     @Test(arguments: ["set a 1\r\n", "*2\r\n$3\r\ndel\r\n", "*0\r\n"])
@@ -103,29 +103,29 @@ import Testing
     @Test func nothingExpiresUntilTheImportEnds() {
         machine.call("kv.import begin 7 0")
         let soon: Int64 = machine.now.milliseconds + 10
-        #expect(
+        expectEqual(
             apply(
                 1, "set late 1 pxat 5", "set extended 1 pxat \(soon)", "rpush list a", "pexpireat list 5",
                 "hset h f 1 g 1 kept 1",
-                "hpexpireat h 5 fields 1 f", "hsetex h pxat 5 fields 1 g 2") == "+OK\r\n")
+                "hpexpireat h 5 fields 1 f", "hsetex h pxat 5 fields 1 g 2"), "+OK\r\n")
         machine.advance(milliseconds: 1000)
         #expect(machine.machine.nextExpiryTime == nil)
         #expect(machine.call("dbsize") == ":4\r\n" && machine.call("hlen h") == ":3\r\n")
-        #expect(apply(2, "incr extended", "persist extended", "hincrby h f 1", "hpersist h fields 1 f") == "+OK\r\n")
-        #expect(machine.call("kv.import end") == "+OK\r\n")
+        expectEqual(apply(2, "incr extended", "persist extended", "hincrby h f 1", "hpersist h fields 1 f"), "+OK\r\n")
+        expectEqual(machine.call("kv.import end"), "+OK\r\n")
         #expect(machine.call("dbsize") == ":2\r\n" && machine.call("get extended") == "$1\r\n2\r\n")
-        #expect(machine.call("hmget h f g") == "*2\r\n$1\r\n2\r\n$-1\r\n")
+        expectEqual(machine.call("hmget h f g"), "*2\r\n$1\r\n2\r\n$-1\r\n")
     }
 
     @Test func aLoadedStateContinuesTheImport() throws {
         machine.call("kv.import begin 7 0")
-        #expect(apply(1, "set late 1 pxat 5") == "+OK\r\n")
+        expectEqual(apply(1, "set late 1 pxat 5"), "+OK\r\n")
         let (view, state): (StateView, ByteBuffer) = (try #require(machine.machine.openView()), ByteBuffer())
         while !view.encode(into: state, budgetBytes: 10_000) {}
         var random: RandomGenerator = RandomGenerator(seed: 1)
         let loaded: LogDriver = LogDriver(try StateViewRun.load(state.view, random: &random), like: machine)
         #expect(apply(1, "incr late", on: loaded) == "+OK\r\n" && apply(2, "incr late", on: loaded) == "+OK\r\n")
-        #expect(loaded.call("get late") == "$1\r\n2\r\n")
+        expectEqual(loaded.call("get late"), "$1\r\n2\r\n")
     }
 
     @Test func itNeedsClusterVersion5() {

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Commands
 @testable import Database
+@testable import TestSupport
 
 /// Compares Coracle's functions with the C library's, which are also accurate to about half a unit in the last place.
 @Suite struct TrigonometryTests {
@@ -56,15 +57,15 @@ import Testing
 
     /// These bits are part of the replicated state and must never change. They are correctly rounded from 60-digit values.
     @Test func resultsAreBitForBitStable() {
-        #expect(Trigonometry.sine(0.1) == 0x1.98EAECB8BCB2CP-4)
-        #expect(Trigonometry.sine(3) == 0x1.210386DB6D55BP-3)
-        #expect(Trigonometry.sine(.pi) == 0x1.1A62633145C07P-53)
-        #expect(Trigonometry.cosine(0.1) == 0x1.FD712F9A817C1P-1)
-        #expect(Trigonometry.cosine(1.4844222297453322) == 0x1.61593B3E09A43P-4)
-        #expect(Trigonometry.cosine(.pi / 2) == 0x1.1A62633145C07P-54)
-        #expect(Trigonometry.arcsine(0.1) == 0x1.9A49276037884P-4)
-        #expect(Trigonometry.arcsine(0.75) == 0x1.B235315C680DCP-1)
-        #expect(Trigonometry.arcsine(0.9999999) == 0x1.920266447A7FAP+0)
+        expectEqual(Trigonometry.sine(0.1), 0x1.98EAECB8BCB2CP-4)
+        expectEqual(Trigonometry.sine(3), 0x1.210386DB6D55BP-3)
+        expectEqual(Trigonometry.sine(.pi), 0x1.1A62633145C07P-53)
+        expectEqual(Trigonometry.cosine(0.1), 0x1.FD712F9A817C1P-1)
+        expectEqual(Trigonometry.cosine(1.4844222297453322), 0x1.61593B3E09A43P-4)
+        expectEqual(Trigonometry.cosine(.pi / 2), 0x1.1A62633145C07P-54)
+        expectEqual(Trigonometry.arcsine(0.1), 0x1.9A49276037884P-4)
+        expectEqual(Trigonometry.arcsine(0.75), 0x1.B235315C680DCP-1)
+        expectEqual(Trigonometry.arcsine(0.9999999), 0x1.920266447A7FAP+0)
     }
 
     @Test func edgeCasesAndNonFiniteInputsAreHandled() {
@@ -72,7 +73,7 @@ import Testing
         #expect(Trigonometry.sine(.infinity).isNaN && Trigonometry.cosine(.nan).isNaN && Trigonometry.arcsine(.nan).isNaN)
         #expect(Trigonometry.sine(1e300) == 0 && Trigonometry.cosine(1e300) == 1)
         #expect(Trigonometry.arcsine(1) == .pi / 2 && Trigonometry.arcsine(1.0000000000000002) == .pi / 2)
-        #expect(Trigonometry.arcsine(0) == 0)
+        expectEqual(Trigonometry.arcsine(0), 0)
     }
 
     @Test func fixedDecimalFormattingMatchesTheLibrary() {
@@ -86,11 +87,11 @@ import Testing
             var value = Double(bitPattern: random.next())
             if random.index(below: 4) > 0 { value = Double(random.next() >> 11) * pow(2, -Double(random.index(below: 110))) }
             if !value.isFinite { continue }
-            #expect(text(value, 4) == String(format: "%.4f", value))
-            #expect(text(value, 6) == String(format: "%.6f", value))
+            expectEqual(text(value, 4), String(format: "%.4f", value))
+            expectEqual(text(value, 6), String(format: "%.6f", value))
         }
         for value in [0, -0.0, 0.5, 0.00005, 0.00015, 0.03125, 2.5, 1e22, 1e300, -1.00005, 4_503_599_627_370_497.5] {
-            #expect(text(value, 4) == String(format: "%.4f", value))
+            expectEqual(text(value, 4), String(format: "%.4f", value))
         }
         #expect(text(.infinity, 4) == "inf" && text(-.infinity, 6) == "-inf" && text(.nan, 4) == "nan")
     }

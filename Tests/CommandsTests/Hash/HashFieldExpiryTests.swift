@@ -8,54 +8,75 @@ import Testing
 /// Hash field TTLs follow log time. An expired field is invisible even before it is removed.
 @Suite struct HashFieldExpiryTests {
     @Test func fieldTTLsAreSetReadAndRemoved() {
-        expect(
-            LogDriver(),
-            [
-                ("hset h a 1 b 2 c 3", ":3"), ("hexpire h 100 fields 2 a nope", "*2|:1|:-2"),
-                ("httl h fields 3 a b nope", "*3|:100|:-1|:-2"),
-                ("hpttl h fields 1 a", "*1|:100000"), ("hexpiretime h fields 2 a b", "*2|:1700000100|:-1"),
-                ("hpexpiretime h fields 1 a", "*1|:1700000100000"), ("object encoding h", "$10|listpackex"),
-                ("hpexpire h 5 nx fields 2 a b", "*2|:0|:1"), ("hpexpire h 6 XX fields 2 b c", "*2|:1|:0"),
-                ("hpexpire h 5 gt fields 3 b c a", "*3|:0|:0|:0"), ("hpexpire h 7 gt fields 1 b", "*1|:1"),
-                ("hpexpire h 7 lt fields 2 b c", "*2|:0|:1"), ("hpexpire h 6 lt fields 1 b", "*1|:1"),
-                ("hpersist h fields 4 a b nope a", "*4|:1|:1|:-2|:-1"), ("hpersist h fields 1 c", "*1|:1"),
-                ("object encoding h", "$8|listpack"), ("hexpireat h 1700000050 fields 1 a", "*1|:1"),
-                ("httl h fields 1 a", "*1|:50"), ("hpexpireat h 1700000050500 fields 1 a", "*1|:1"),
-                ("httl h fields 1 a", "*1|:51"), ("hexpiretime h fields 1 a", "*1|:1700000051"),
-                ("hexpireat h 1 fields 3 a a b", "*3|:2|:-2|:2"), ("hgetall h", "*2|$1|c|$1|3"),
-                ("hpexpire h 0 fields 1 c", "*1|:2"), ("exists h", ":0"), ("hexpire h 1 fields 2 a b", "*2|:-2|:-2"),
-                ("hexpire h -1 fields 1 a", "-ERR invalid expire time, must be >= 0"), ("httl h fields 1 a", "*1|:-2"),
-                ("hpersist h fields 1 a", "*1|:-2"), ("exists h", ":0"),
-            ])
+        LogDriver().expect(
+            """
+            hset h a 1 b 2 c 3 => :3
+            hexpire h 100 fields 2 a nope => *2|:1|:-2
+            httl h fields 3 a b nope => *3|:100|:-1|:-2
+            hpttl h fields 1 a => *1|:100000
+            hexpiretime h fields 2 a b => *2|:1700000100|:-1
+            hpexpiretime h fields 1 a => *1|:1700000100000
+            object encoding h => $10|listpackex
+            hpexpire h 5 nx fields 2 a b => *2|:0|:1
+            hpexpire h 6 XX fields 2 b c => *2|:1|:0
+            hpexpire h 5 gt fields 3 b c a => *3|:0|:0|:0
+            hpexpire h 7 gt fields 1 b => *1|:1
+            hpexpire h 7 lt fields 2 b c => *2|:0|:1
+            hpexpire h 6 lt fields 1 b => *1|:1
+            hpersist h fields 4 a b nope a => *4|:1|:1|:-2|:-1
+            hpersist h fields 1 c => *1|:1
+            object encoding h => $8|listpack
+            hexpireat h 1700000050 fields 1 a => *1|:1
+            httl h fields 1 a => *1|:50
+            hpexpireat h 1700000050500 fields 1 a => *1|:1
+            httl h fields 1 a => *1|:51
+            hexpiretime h fields 1 a => *1|:1700000051
+            hexpireat h 1 fields 3 a a b => *3|:2|:-2|:2
+            hgetall h => *2|$1|c|$1|3
+            hpexpire h 0 fields 1 c => *1|:2
+            exists h => :0
+            hexpire h 1 fields 2 a b => *2|:-2|:-2
+            hexpire h -1 fields 1 a => -ERR invalid expire time, must be >= 0
+            httl h fields 1 a => *1|:-2
+            hpersist h fields 1 a => *1|:-2
+            exists h => :0
+            """)
     }
 
     @Test func invalidArgumentsAreRejected() {
         let missing = "-ERR Mandatory argument FIELDS is missing or not at the right position"
         let mismatch = "-ERR The `numfields` parameter must match the number of arguments"
-        expect(
-            LogDriver(),
-            [
-                ("hset h a 1", ":1"), ("hexpire h 1 fields 1", "-ERR wrong number of arguments for 'hexpire' command"),
-                ("httl h fields 1", "-ERR wrong number of arguments for 'httl' command"),
-                ("hexpire h x fields 1 a", "-ERR value is not an integer or out of range"),
-                ("hexpire h 1 nx xx fields 1 a", missing), ("hexpire h 1 field 1 a", missing), ("httl h field 1 a", missing),
-                ("hpersist h a fields 1 a", missing), ("hexpire h 1 fields 2 a", mismatch),
-                ("hexpire h 1 fields 1 a b", mismatch),
-                ("hexpire h 1 nx fields 1", mismatch), ("httl h fields 2 a", mismatch), ("hpersist h fields 1 a b", mismatch),
-                ("hexpire h 1 fields 0 a", "-ERR Parameter `numFields` should be greater than 0"),
-                ("hexpire h 1 fields x a", "-ERR Parameter `numFields` should be greater than 0"),
-                ("httl h fields 0 a", "-ERR Number of fields must be a positive integer"),
-                ("hpersist h fields -1 a", "-ERR Number of fields must be a positive integer"),
-                ("hexpire h 9223372036854775807 fields 1 a", "-ERR invalid expire time in 'hexpire' command"),
-                ("hexpireat h 70368744178 fields 1 a", "-ERR invalid expire time in 'hexpireat' command"),
-                ("hpexpireat h 70368744177664 fields 1 a", "-ERR invalid expire time in 'hpexpireat' command"),
-                ("hpexpire h 70368744177663 fields 1 a", "-ERR invalid expire time in 'hpexpire' command"),
-                ("httl h fields 1 a", "*1|:-1"), ("hpexpireat h 70368744177663 fields 1 a", "*1|:1"),
-                ("hpexpiretime h fields 1 a", "*1|:70368744177663"), ("set s 1", "+OK"),
-                ("hexpire s 1 fields 1 a", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-                ("httl s fields 1 a", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-                ("hpersist s fields 1 a", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-            ])
+        LogDriver().expect(
+            """
+            hset h a 1 => :1
+            hexpire h 1 fields 1 => -ERR wrong number of arguments for 'hexpire' command
+            httl h fields 1 => -ERR wrong number of arguments for 'httl' command
+            hexpire h x fields 1 a => -ERR value is not an integer or out of range
+            hexpire h 1 nx xx fields 1 a => \(missing)
+            hexpire h 1 field 1 a => \(missing)
+            httl h field 1 a => \(missing)
+            hpersist h a fields 1 a => \(missing)
+            hexpire h 1 fields 2 a => \(mismatch)
+            hexpire h 1 fields 1 a b => \(mismatch)
+            hexpire h 1 nx fields 1 => \(mismatch)
+            httl h fields 2 a => \(mismatch)
+            hpersist h fields 1 a b => \(mismatch)
+            hexpire h 1 fields 0 a => -ERR Parameter `numFields` should be greater than 0
+            hexpire h 1 fields x a => -ERR Parameter `numFields` should be greater than 0
+            httl h fields 0 a => -ERR Number of fields must be a positive integer
+            hpersist h fields -1 a => -ERR Number of fields must be a positive integer
+            hexpire h 9223372036854775807 fields 1 a => -ERR invalid expire time in 'hexpire' command
+            hexpireat h 70368744178 fields 1 a => -ERR invalid expire time in 'hexpireat' command
+            hpexpireat h 70368744177664 fields 1 a => -ERR invalid expire time in 'hpexpireat' command
+            hpexpire h 70368744177663 fields 1 a => -ERR invalid expire time in 'hpexpire' command
+            httl h fields 1 a => *1|:-1
+            hpexpireat h 70368744177663 fields 1 a => *1|:1
+            hpexpiretime h fields 1 a => *1|:70368744177663
+            set s 1 => +OK
+            hexpire s 1 fields 1 a => -WRONGTYPE Operation against a key holding the wrong kind of value
+            httl s fields 1 a => -WRONGTYPE Operation against a key holding the wrong kind of value
+            hpersist s fields 1 a => -WRONGTYPE Operation against a key holding the wrong kind of value
+            """)
     }
 
     /// With active expiry disabled, expired fields stay in memory but are invisible.
@@ -67,27 +88,43 @@ import Testing
         machine.call("hpexpire h 10 fields 3 a b n")
         machine.call("hpexpire h 1000 fields 1 c")
         machine.advance(milliseconds: 10)
-        expect(
-            machine,
-            [
-                ("hlen h", ":2"), ("hget h a", "$-1"), ("hmget h a c", "*2|$-1|$1|3"), ("hexists h b", ":0"),
-                ("hstrlen h a", ":0"),
-                ("httl h fields 3 a c d", "*3|:-2|:1|:-1"), ("hexpire h 5 fields 1 a", "*1|:-2"),
-                ("hpersist h fields 1 a", "*1|:-2"),
-                ("hdel h a", ":0"), ("hsetnx h a 7", ":1"), ("httl h fields 1 a", "*1|:-1"), ("hget h a", "$1|7"),
-                ("hset h b 8 c 9", ":1"), ("httl h fields 2 b c", "*2|:-1|:-1"), ("hincrby h n 1", ":1"),
-                ("httl h fields 1 n", "*1|:-1"), ("hlen h", ":5"),
-            ])
+        machine.expect(
+            """
+            hlen h => :2
+            hget h a => $-1
+            hmget h a c => *2|$-1|$1|3
+            hexists h b => :0
+            hstrlen h a => :0
+            httl h fields 3 a c d => *3|:-2|:1|:-1
+            hexpire h 5 fields 1 a => *1|:-2
+            hpersist h fields 1 a => *1|:-2
+            hdel h a => :0
+            hsetnx h a 7 => :1
+            httl h fields 1 a => *1|:-1
+            hget h a => $1|7
+            hset h b 8 c 9 => :1
+            httl h fields 2 b c => *2|:-1|:-1
+            hincrby h n 1 => :1
+            httl h fields 1 n => *1|:-1
+            hlen h => :5
+            """)
         machine.call("hpexpire h 10 fields 4 a b c d")
         machine.advance(milliseconds: 10)
-        expect(
-            machine,
-            [
-                ("hgetall h", "*2|$1|n|$1|1"), ("hkeys h", "*1|$1|n"), ("hvals h", "*1|$1|1"),
-                ("hscan h 0", "*2|$1|0|*2|$1|n|$1|1"),
-                ("hrandfield h", "$1|n"), ("hrandfield h 5", "*1|$1|n"), ("hrandfield h -2", "*2|$1|n|$1|n"), ("copy h i", ":1"),
-                ("hgetall i", "*2|$1|n|$1|1"), ("hdel h n", ":1"), ("exists h", ":0"), ("type h", "+none"),
-            ])
+        machine.expect(
+            """
+            hgetall h => *2|$1|n|$1|1
+            hkeys h => *1|$1|n
+            hvals h => *1|$1|1
+            hscan h 0 => *2|$1|0|*2|$1|n|$1|1
+            hrandfield h => $1|n
+            hrandfield h 5 => *1|$1|n
+            hrandfield h -2 => *2|$1|n|$1|n
+            copy h i => :1
+            hgetall i => *2|$1|n|$1|1
+            hdel h n => :1
+            exists h => :0
+            type h => +none
+            """)
     }
 
     @Test func hashWithOnlyExpiredFieldsIsInvisible() {
@@ -96,27 +133,42 @@ import Testing
         machine.call("hset h a 1 b 2")
         machine.call("hpexpire h 10 fields 2 a b")
         machine.advance(milliseconds: 10)
-        #expect(machine.machine.keyCount(0) == 1)
-        expect(
-            machine,
-            [
-                ("exists h", ":0"), ("type h", "+none"), ("hlen h", ":0"), ("hgetall h", "*0"), ("ttl h", ":-2"),
-                ("keys *", "*0"),
-                ("scan 0", "*2|$1|0|*0"), ("randomkey", "$-1"), ("rename h i", "-ERR no such key"),
-                ("set h text nx", "+OK"), ("get h", "$4|text"),
-            ])
+        expectEqual(machine.machine.keyCount(0), 1)
+        machine.expect(
+            """
+            exists h => :0
+            type h => +none
+            hlen h => :0
+            hgetall h => *0
+            ttl h => :-2
+            keys * => *0
+            scan 0 => *2|$1|0|*0
+            randomkey => $-1
+            rename h i => -ERR no such key
+            set h text nx => +OK
+            get h => $4|text
+            """)
     }
 
     @Test func incrementKeepsAFieldTTLAndSetClearsIt() {
-        expect(
-            LogDriver(),
-            [
-                ("hset h n 1 f 1 s 1", ":3"), ("hexpire h 100 fields 3 n f s", "*3|:1|:1|:1"), ("hincrby h n 1", ":2"),
-                ("hincrbyfloat h f 0.5", "$3|1.5"), ("hset h s 2", ":0"), ("httl h fields 3 n f s", "*3|:100|:100|:-1"),
-                ("hmset h n 5", "+OK"), ("httl h fields 1 n", "*1|:-1"), ("hsetnx h f 9", ":0"), ("httl h fields 1 f", "*1|:100"),
-                ("rename h i", "+OK"), ("move i 1", ":1"), ("hset i x y", ":1"), ("hexpire i 7 fields 1 x", "*1|:1"),
-                ("set i string", "+OK"),
-            ])
+        LogDriver().expect(
+            """
+            hset h n 1 f 1 s 1 => :3
+            hexpire h 100 fields 3 n f s => *3|:1|:1|:1
+            hincrby h n 1 => :2
+            hincrbyfloat h f 0.5 => $3|1.5
+            hset h s 2 => :0
+            httl h fields 3 n f s => *3|:100|:100|:-1
+            hmset h n 5 => +OK
+            httl h fields 1 n => *1|:-1
+            hsetnx h f 9 => :0
+            httl h fields 1 f => *1|:100
+            rename h i => +OK
+            move i 1 => :1
+            hset i x y => :1
+            hexpire i 7 fields 1 x => *1|:1
+            set i string => +OK
+            """)
     }
 
     @Test func activeExpiryRemovesFieldsAndThenTheKey() {
@@ -124,14 +176,14 @@ import Testing
         machine.call("hset h a 1 b 2")
         machine.call("hpexpire h 100 fields 1 a")
         machine.call("hpexpire h 200 fields 1 b")
-        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: machine.now.microseconds + 100_000))
+        expectEqual(machine.machine.nextExpiryTime, WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.pass(milliseconds: 5000)
         // The reader's clock is ahead. The fields still exist.
-        #expect(machine.call("hpttl h fields 1 a") == "*1\r\n:1\r\n")
+        expectEqual(machine.call("hpttl h fields 1 a"), "*1\r\n:1\r\n")
         machine.now.microseconds -= 4_900_000
         machine.tick()
-        #expect(machine.call("hgetall h") == "*2\r\n$1\r\nb\r\n$1\r\n2\r\n")
-        #expect(machine.machine.execution.statistics.expiredFields == 1)
+        expectEqual(machine.call("hgetall h"), "*2\r\n$1\r\nb\r\n$1\r\n2\r\n")
+        expectEqual(machine.machine.execution.statistics.expiredFields, 1)
         machine.advance(milliseconds: 100)
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
         machine.checkInvariants()
@@ -158,7 +210,7 @@ import Testing
     /// Support for field TTLs adds no memory to a small hash that has none.
     @Test func hashWithoutFieldTTLsUsesNoExtraMemory() {
         let hash = HashValue()
-        #expect(hash.memoryBytes == 32)
+        expectEqual(hash.memoryBytes, 32)
     }
 
     /// Runs many commands on a few keys. Two machines with different hash encodings stay equal, and the expiry index stays
@@ -187,7 +239,7 @@ import Testing
                 case 14: ["hmget", key] + fields
                 default: ["del", key]
                 }
-            #expect(small.call(words) == large.call(words), "\(words)")
+            expectEqual(small.call(words), large.call(words), "\(words)")
             if random.index(below: 3) == 0 {
                 for machine in [small, large] {
                     machine.advance(milliseconds: 7)
@@ -196,7 +248,7 @@ import Testing
             if step % 500 == 0 {
                 small.checkInvariants()
                 large.checkInvariants()
-                #expect(small.machine.contentDigest() == large.machine.contentDigest())
+                expectEqual(small.machine.contentDigest(), large.machine.contentDigest())
             }
         }
         for machine in [small, large] {

@@ -22,8 +22,11 @@ import Testing
     }
 
     @Test func pfselftestPasses() {
-        expect(
-            LogDriver(), [("pfselftest", "+OK"), ("pfselftest x", "-ERR wrong number of arguments for 'pfselftest' command")])
+        LogDriver().expect(
+            """
+            pfselftest => +OK
+            pfselftest x => -ERR wrong number of arguments for 'pfselftest' command
+            """)
     }
 
     @Test func bytesAndCountsMatchRedis() {
@@ -40,57 +43,81 @@ import Testing
             added = row.count
             let bytes = bytes(machine, "h")
             #expect(bytes.count == row.bytes && bytes.withView { CRC32C.checksum($0) } == row.checksum, "\(row.count)")
-            #expect(machine.call("pfcount h") == ":\(row.estimate)\r\n")
-            #expect(machine.call("pfcount h") == ":\(row.estimate)\r\n", "the cached count is the same")
-            #expect(machine.call("pfcount h nope h") == ":\(row.estimate)\r\n", "a union with itself is the same")
+            expectEqual(machine.call("pfcount h"), ":\(row.estimate)\r\n")
+            expectEqual(machine.call("pfcount h"), ":\(row.estimate)\r\n", "the cached count is the same")
+            expectEqual(machine.call("pfcount h nope h"), ":\(row.estimate)\r\n", "a union with itself is the same")
         }
-        #expect(machine.call("object encoding h") == "$3\r\nraw\r\n")
+        expectEqual(machine.call("object encoding h"), "$3\r\nraw\r\n")
     }
 
     @Test func pfmergeAndPfdebugMatchRedis() {
         let machine = LogDriver()
         add(machine, "a", "a", 0..<300)
         add(machine, "b", "b", 0..<300)
-        expect(machine, [("pfmerge c a b", "+OK"), ("pfcount a b", ":603"), ("pfcount c", ":603"), ("strlen c", ":1218")])
-        #expect(bytes(machine, "c").withView { CRC32C.checksum($0) } == 0xCC3D_25BE)
+        machine.expect(
+            """
+            pfmerge c a b => +OK
+            pfcount a b => :603
+            pfcount c => :603
+            strlen c => :1218
+            """)
+        expectEqual(bytes(machine, "c").withView { CRC32C.checksum($0) }, 0xCC3D_25BE)
         add(machine, "h", "element:", 0..<10)
-        expect(
-            machine,
-            [
-                (
-                    "pfdebug decode h",
-                    """
-                    $132|Z:1167 v:1,1 Z:1340 v:2,1 Z:494 v:3,1 Z:1052 v:1,1 Z:125 v:5,1 Z:1282 v:1,1 Z:2740 v:2,1 Z:115 v:1,1 Z:6365 \
-                    v:1,1 Z:1104 v:2,1 Z:590
-                    """
-                ),
-                ("pfdebug encoding h", "+sparse"), ("pexpire h 100000", ":1"), ("pfdebug todense h", ":1"), ("ttl h", ":100"),
-                ("pfdebug todense h", ":0"), ("pfdebug encoding h", "+dense"), ("pfcount h", ":10"),
-                ("pfdebug decode h", "-ERR HLL encoding is not sparse"),
-                ("pfdebug nope h", "-ERR Unknown PFDEBUG subcommand 'nope'"),
-                ("pfdebug encoding none", "-ERR The specified key does not exist"), ("pfmerge a h", "+OK"),
-                ("pfdebug encoding a", "+dense"), ("pfcount a", ":310"), ("pfadd h element:3", ":0"), ("pfadd h another", ":1"),
-                ("ttl h", ":100"), ("pfmerge d", "+OK"), ("pfcount d", ":0"), ("pfadd e", ":1"), ("pfadd e", ":0"),
-                ("pfcount none", ":0"), ("pfcount none none2", ":0"), ("pfmerge f none", "+OK"), ("strlen f", ":18"),
-            ])
+        machine.expect(
+            """
+            pfdebug decode h => $132|Z:1167 v:1,1 Z:1340 v:2,1 Z:494 v:3,1 Z:1052 v:1,1 Z:125 v:5,1 Z:1282 v:1,1 Z:2740 v:2,1 \
+            Z:115 v:1,1 Z:6365 v:1,1 Z:1104 v:2,1 Z:590
+            pfdebug encoding h => +sparse
+            pexpire h 100000 => :1
+            pfdebug todense h => :1
+            ttl h => :100
+            pfdebug todense h => :0
+            pfdebug encoding h => +dense
+            pfcount h => :10
+            pfdebug decode h => -ERR HLL encoding is not sparse
+            pfdebug nope h => -ERR Unknown PFDEBUG subcommand 'nope'
+            pfdebug encoding none => -ERR The specified key does not exist
+            pfmerge a h => +OK
+            pfdebug encoding a => +dense
+            pfcount a => :310
+            pfadd h element:3 => :0
+            pfadd h another => :1
+            ttl h => :100
+            pfmerge d => +OK
+            pfcount d => :0
+            pfadd e => :1
+            pfadd e => :0
+            pfcount none => :0
+            pfcount none none2 => :0
+            pfmerge f none => +OK
+            strlen f => :18
+            """)
         #expect(machine.call("pfdebug getreg b").hasPrefix("*16384\r\n:0\r\n"))
-        #expect(machine.call("pfdebug encoding b") == "+dense\r\n")
+        expectEqual(machine.call("pfdebug encoding b"), "+dense\r\n")
     }
 
     @Test func nonHyperLogLogStringsAreRejected() {
         let machine = LogDriver()
-        expect(
-            machine,
-            [
-                ("set n 12", "+OK"), ("set s text", "+OK"), ("set h HYLLxxxxxxxxxxxx", "+OK"), ("pfadd n a", Self.invalid),
-                ("pfadd s a", Self.invalid), ("pfadd h a", Self.invalid), ("pfcount s", Self.invalid),
-                ("pfcount none s", Self.invalid),
-                ("pfmerge d s", Self.invalid), ("pfmerge s d", Self.invalid), ("pfdebug encoding s", Self.invalid),
-                ("exists d", ":0"),
-                ("rpush l 1", ":1"), ("pfadd l 1", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-                ("pfcount l", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-                ("pfmerge d l", "-WRONGTYPE Operation against a key holding the wrong kind of value"), ("get s", "$4|text"),
-            ])
+        machine.expect(
+            """
+            set n 12 => +OK
+            set s text => +OK
+            set h HYLLxxxxxxxxxxxx => +OK
+            pfadd n a => \(Self.invalid)
+            pfadd s a => \(Self.invalid)
+            pfadd h a => \(Self.invalid)
+            pfcount s => \(Self.invalid)
+            pfcount none s => \(Self.invalid)
+            pfmerge d s => \(Self.invalid)
+            pfmerge s d => \(Self.invalid)
+            pfdebug encoding s => \(Self.invalid)
+            exists d => :0
+            rpush l 1 => :1
+            pfadd l 1 => -WRONGTYPE Operation against a key holding the wrong kind of value
+            pfcount l => -WRONGTYPE Operation against a key holding the wrong kind of value
+            pfmerge d l => -WRONGTYPE Operation against a key holding the wrong kind of value
+            get s => $4|text
+            """)
     }
 
     @Test func cachedCountIsTrusted() {
@@ -98,10 +125,10 @@ import Testing
         var bytes = HyperLogLog.empty()
         bytes[8] = 77
         machine.call(bytes: [Array("set".utf8), Array("k".utf8), bytes])
-        #expect(machine.call("pfcount k") == ":77\r\n")
+        expectEqual(machine.call("pfcount k"), ":77\r\n")
         #expect(machine.call("pfadd k") == ":0\r\n" && machine.call("pfcount k") == ":77\r\n")
         machine.call("pfadd k x")
-        #expect(machine.call("pfcount k") == ":1\r\n")
+        expectEqual(machine.call("pfcount k"), ":1\r\n")
     }
 
     /// An error has no partial effect, whatever follows the header.
@@ -111,12 +138,21 @@ import Testing
         let bodies: [[UInt8]] = [[], [0x7F], [0x7F, 0xFE], [0x7F, 0xFF, 0x00], [0x00], [0xFF, 0x7F, 0xFF]]
         for body in bodies {
             machine.call(bytes: [Array("set".utf8), Array("k".utf8), header + body])
-            expect(machine, [("pfcount k", Self.damaged), ("pfcount k k", Self.damaged), ("pfmerge d k", Self.damaged)])
-            expect(machine, [("pfdebug todense k", Self.damaged), ("exists d", ":0")])
+            machine.expect(
+                """
+                pfcount k => \(Self.damaged)
+                pfcount k k => \(Self.damaged)
+                pfmerge d k => \(Self.damaged)
+                """)
+            machine.expect(
+                """
+                pfdebug todense k => \(Self.damaged)
+                exists d => :0
+                """)
             machine.call(["pfadd", "k"] + (0..<60).map { "x\($0)" })
             let now = machine.machine.execution.peek(ByteView("k"))?.bytes.array
             if body == [0x7F, 0xFE] || body == [0x7F, 0xFF, 0x00] || body == [0xFF, 0x7F, 0xFF] { continue }
-            #expect(now == header + body)
+            expectEqual(now, header + body)
         }
     }
 
@@ -146,7 +182,7 @@ import Testing
             machine.call("pfcount k k")
             machine.call("pfdebug decode k")
             let merged = machine.call("pfmerge d k")
-            #expect((merged == "+OK\r\n") == isWhole, "PFADD doesn't change whether the value is valid")
+            expectEqual(merged == "+OK\r\n", isWhole, "PFADD doesn't change whether the value is valid")
             if isWhole { #expect(added.hasPrefix(":")) }
             machine.call("del d")
         }
@@ -162,8 +198,8 @@ import Testing
             let value = UInt8(1 + random.index(below: 51))
             let expected: HyperLogLog.Raised = value > model[register] ? .changed : .unchanged
             model[register] = max(model[register], value)
-            #expect(HyperLogLog.raise(&sparse, register, to: value, sparseBytesMax: 3000) == expected)
-            #expect(HyperLogLog.raise(&dense, register, to: value, sparseBytesMax: 3000) == expected)
+            expectEqual(HyperLogLog.raise(&sparse, register, to: value, sparseBytesMax: 3000), expected)
+            expectEqual(HyperLogLog.raise(&dense, register, to: value, sparseBytesMax: 3000), expected)
             for _ in 0..<3 {
                 let some = random.index(below: HyperLogLog.registers)
                 #expect(sparse.withView { HyperLogLog.value($0, some) } == model[some])
@@ -194,9 +230,9 @@ import Testing
                 let value = UInt8(1 + random.index(below: 3))
                 let first = HyperLogLog.raise(&stepwise, register, to: value, sparseBytesMax: 12000)
                 let second = HyperLogLog.raise(&inOrder, register, to: value, sparseBytesMax: 12000, from: &start)
-                #expect(first == second)
+                expectEqual(first, second)
             }
-            #expect(stepwise == inOrder)
+            expectEqual(stepwise, inOrder)
         }
     }
 

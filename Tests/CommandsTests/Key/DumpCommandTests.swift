@@ -62,15 +62,15 @@ import Testing
             let name = "\(commands[0].prefix(30))"
             let digest = machine.call("DEBUG DIGEST-VALUE k")
             let payload = dump(machine, "k")
-            #expect(restore(machine, "copy", payload) == "+OK\r\n", "\(name)")
-            #expect(machine.call("DEBUG DIGEST-VALUE copy") == digest, "\(name)")
-            #expect(machine.call("OBJECT ENCODING copy") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
-            #expect(dump(machine, "copy") == payload, "\(name)")
+            expectEqual(restore(machine, "copy", payload), "+OK\r\n", "\(name)")
+            expectEqual(machine.call("DEBUG DIGEST-VALUE copy"), digest, "\(name)")
+            expectEqual(machine.call("OBJECT ENCODING copy"), "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
+            expectEqual(dump(machine, "copy"), payload, "\(name)")
             // A cluster with a different hash seed restores the same value.
             let other = LogDriver(seed: 99)
-            #expect(restore(other, "k", payload) == "+OK\r\n", "\(name)")
-            #expect(other.call("OBJECT ENCODING k") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
-            #expect(machine.call("TYPE k") == other.call("TYPE k"))
+            expectEqual(restore(other, "k", payload), "+OK\r\n", "\(name)")
+            expectEqual(other.call("OBJECT ENCODING k"), "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
+            expectEqual(machine.call("TYPE k"), other.call("TYPE k"))
         }
     }
 
@@ -103,10 +103,10 @@ import Testing
         for (key, text, command, reply) in rows {
             let digits = Array(text.utf8).map { $0 < 0x3A ? $0 - 0x30 : $0 - 0x57 }
             let payload = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
-            #expect(restore(machine, key, payload) == "+OK\r\n", "\(key)")
-            expect(machine, [(command, reply)])
+            expectEqual(restore(machine, key, payload), "+OK\r\n", "\(key)")
+            machine.expect("\(command) => \(reply)")
             // Values that are too short to compress are dumped byte for byte as in Redis.
-            if !["lzf", "x"].contains(key) { #expect(dump(machine, key) == payload, "\(key)") }
+            if !["lzf", "x"].contains(key) { expectEqual(dump(machine, key), payload, "\(key)") }
         }
     }
 
@@ -114,17 +114,17 @@ import Testing
         let machine = LogDriver()
         machine.call("SET k v")
         let payload = dump(machine, "k")
-        #expect(restore(machine, "k", payload) == "-BUSYKEY Target key name already exists.\r\n")
-        #expect(restore(machine, "k", payload, ["0", "REPLACE"]) == "+OK\r\n")
-        #expect(restore(machine, "k", payload, ["5000", "replace"]) == "+OK\r\n")
-        #expect(machine.call("PTTL k") == ":5000\r\n")
-        #expect(restore(machine, "k", payload, ["1700000100000", "ABSTTL", "REPLACE"]) == "+OK\r\n")
-        #expect(machine.call("PTTL k") == ":100000\r\n")
-        #expect(restore(machine, "k", payload, ["1", "ABSTTL", "REPLACE"]) == "+OK\r\n")
-        #expect(machine.call("EXISTS k") == ":0\r\n", "an expired value is not restored, and the replaced key is deleted")
-        #expect(restore(machine, "k", payload, ["0", "IDLETIME", "1000"]) == "+OK\r\n")
-        #expect(machine.call("OBJECT IDLETIME k") == ":1000\r\n")
-        #expect(restore(machine, "k", payload, ["0", "FREQ", "255", "REPLACE"]) == "+OK\r\n")
+        expectEqual(restore(machine, "k", payload), "-BUSYKEY Target key name already exists.\r\n")
+        expectEqual(restore(machine, "k", payload, ["0", "REPLACE"]), "+OK\r\n")
+        expectEqual(restore(machine, "k", payload, ["5000", "replace"]), "+OK\r\n")
+        expectEqual(machine.call("PTTL k"), ":5000\r\n")
+        expectEqual(restore(machine, "k", payload, ["1700000100000", "ABSTTL", "REPLACE"]), "+OK\r\n")
+        expectEqual(machine.call("PTTL k"), ":100000\r\n")
+        expectEqual(restore(machine, "k", payload, ["1", "ABSTTL", "REPLACE"]), "+OK\r\n")
+        expectEqual(machine.call("EXISTS k"), ":0\r\n", "an expired value is not restored, and the replaced key is deleted")
+        expectEqual(restore(machine, "k", payload, ["0", "IDLETIME", "1000"]), "+OK\r\n")
+        expectEqual(machine.call("OBJECT IDLETIME k"), ":1000\r\n")
+        expectEqual(restore(machine, "k", payload, ["0", "FREQ", "255", "REPLACE"]), "+OK\r\n")
         let errors: [([String], String)] = [
             (["x", "REPLACE"], "ERR value is not an integer or out of range"),
             (["-1", "REPLACE"], "ERR Invalid TTL value, must be >= 0"),
@@ -137,11 +137,11 @@ import Testing
             (["0", "FREQ", "1", "IDLETIME", "1"], "ERR syntax error"), (["0", "IDLETIME", "1", "FREQ", "1"], "ERR syntax error"),
             (["x"], "BUSYKEY Target key name already exists."),
         ]
-        for (options, error) in errors { #expect(restore(machine, "k", payload, options) == "-\(error)\r\n", "\(options)") }
-        #expect(machine.call("GET k") == "$1\r\nv\r\n")
-        #expect(machine.call("DUMP none") == "$-1\r\n")
+        for (options, error) in errors { expectEqual(restore(machine, "k", payload, options), "-\(error)\r\n", "\(options)") }
+        expectEqual(machine.call("GET k"), "$1\r\nv\r\n")
+        expectEqual(machine.call("DUMP none"), "$-1\r\n")
         machine.version = .three
-        #expect(machine.call("DUMP none") == "_\r\n")
+        expectEqual(machine.call("DUMP none"), "_\r\n")
     }
 
     /// Uses the format of Redis 7.4. Older servers reject the version, so no TTL is lost silently.
@@ -154,31 +154,45 @@ import Testing
         let body: [UInt8] =
             [24, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 3, 0, 1, 0x61, 0xC0, 1, 1, 1, 0x62, 0xC0, 2]
             + [0x41, 0x00, 1, 0x63, 0xC0, 3]
-        #expect(bytes == payload(body, version: 12))
-        #expect(restore(machine, "i", bytes) == "+OK\r\n")
-        expect(
-            machine,
-            [
-                ("hpexpiretime i FIELDS 3 a b c", "*3|:-1|:1700000100000|:1700000100255"),
-                ("hgetall i", "*6|$1|a|$1|1|$1|b|$1|2|$1|c|$1|3"),
-                ("copy i j", ":1"), ("rename j k", "+OK"), ("hpexpiretime k FIELDS 1 c", "*1|:1700000100255"),
-            ])
-        #expect(dump(machine, "i") == bytes)
+        expectEqual(bytes, payload(body, version: 12))
+        expectEqual(restore(machine, "i", bytes), "+OK\r\n")
+        machine.expect(
+            """
+            hpexpiretime i FIELDS 3 a b c => *3|:-1|:1700000100000|:1700000100255
+            hgetall i => *6|$1|a|$1|1|$1|b|$1|2|$1|c|$1|3
+            copy i j => :1
+            rename j k => +OK
+            hpexpiretime k FIELDS 1 c => *1|:1700000100255
+            """)
+        expectEqual(dump(machine, "i"), bytes)
         // The listpack encoding: the earliest expiry time, then field, value and expiry time for each field.
         let packed: [UInt8] =
             [25, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 29, 29, 0, 0, 0, 6, 0, 0x81, 0x62, 2, 2, 1]
             + [0xF4, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 9, 0x81, 0x61, 2, 1, 1, 0, 1, 0xFF]
-        #expect(restore(machine, "p", payload(packed, version: 12)) == "+OK\r\n")
-        expect(machine, [("hpexpiretime p FIELDS 2 b a", "*2|:1700000100000|:-1"), ("hget p a", "$1|1"), ("hlen p", ":2")])
+        expectEqual(restore(machine, "p", payload(packed, version: 12)), "+OK\r\n")
+        machine.expect(
+            """
+            hpexpiretime p FIELDS 2 b a => *2|:1700000100000|:-1
+            hget p a => $1|1
+            hlen p => :2
+            """)
         // Expired fields are removed as usual. A hash with only expired fields is deleted at once.
         machine.advance(milliseconds: 100_100)
-        #expect(restore(machine, "late", bytes) == "+OK\r\n")
-        expect(machine, [("hkeys late", "*2|$1|a|$1|c"), ("hlen p", ":1")])
+        expectEqual(restore(machine, "late", bytes), "+OK\r\n")
+        machine.expect(
+            """
+            hkeys late => *2|$1|a|$1|c
+            hlen p => :1
+            """)
         machine.advance(milliseconds: 1000)
-        #expect(dump(machine, "i")[0] == 16, "a hash without TTLs uses the old format")
-        #expect(
-            restore(machine, "gone", payload([24, 1, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 0x61, 1, 0x62], version: 12)) == "+OK\r\n")
-        expect(machine, [("exists gone", ":0"), ("hlen i", ":1")])
+        expectEqual(dump(machine, "i")[0], 16, "a hash without TTLs uses the old format")
+        expectEqual(
+            restore(machine, "gone", payload([24, 1, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 0x61, 1, 0x62], version: 12)), "+OK\r\n")
+        machine.expect(
+            """
+            exists gone => :0
+            hlen i => :1
+            """)
     }
 
     @Test func invalidFieldTTLsAreRejected() {
@@ -191,8 +205,8 @@ import Testing
             [25, 1, 0, 0, 0, 0, 0, 0, 0, 11, 11, 0, 0, 0, 2, 0, 1, 1, 1, 1, 0xFF],
             [25, 1, 0, 0, 0, 0, 0, 0, 0, 14, 14, 0, 0, 0, 3, 0, 1, 1, 1, 1, 0x81, 0x61, 2, 0xFF],
         ]
-        for body in bodies { #expect(restore(machine, "h", payload(body, version: 12)) == DumpCommandTests.bad, "\(body)") }
-        #expect(machine.call("exists h") == ":0\r\n")
+        for body in bodies { expectEqual(restore(machine, "h", payload(body, version: 12)), DumpCommandTests.bad, "\(body)") }
+        expectEqual(machine.call("exists h"), ":0\r\n")
     }
 
     @Test func corruptPayloadIsRejectedAndChangesNothing() {
@@ -200,17 +214,17 @@ import Testing
         machine.call("RPUSH k a b c")
         let good = dump(machine, "k")
         let wrong = "-ERR DUMP payload version or checksum are wrong\r\n"
-        for length in 0..<good.count { #expect(restore(machine, "new", Array(good.prefix(length))) == wrong) }
+        for length in 0..<good.count { expectEqual(restore(machine, "new", Array(good.prefix(length))), wrong) }
         for index in good.indices {
             var bytes = good
             bytes[index] ^= 0x10
-            #expect(restore(machine, "new", bytes) == wrong)
+            expectEqual(restore(machine, "new", bytes), wrong)
         }
         for version: UInt16 in [18, 79, 82] {
-            #expect(restore(machine, "new", payload([0, 1, 0x61], version: version)) == wrong)
+            expectEqual(restore(machine, "new", payload([0, 1, 0x61], version: version)), wrong)
         }
-        #expect(restore(machine, "new", payload([0, 1, 0x61], version: 11)) == "+OK\r\n")
-        #expect(restore(machine, "old", payload([0, 1, 0x61], version: 1)) == "+OK\r\n")
+        expectEqual(restore(machine, "new", payload([0, 1, 0x61], version: 11)), "+OK\r\n")
+        expectEqual(restore(machine, "old", payload([0, 1, 0x61], version: 1)), "+OK\r\n")
         // The content is validated even if the checksum is correct.
         let bodies: [[UInt8]] = [
             [], [8], [30], [0], [0, 5, 0x61], [0, 1, 0x61, 0x62], [1, 0], [2, 0], [4, 0], [5, 0], [18, 0],
@@ -236,10 +250,10 @@ import Testing
             [16, 11, 12, 0, 0, 0, 2, 0, 1, 1, 2, 1, 0xFF],  // a wrong size
             [16, 11, 11, 0, 0, 0, 2, 0, 1, 1, 0xF0, 0xFF, 0xFF],  // an entry that goes past the end
         ]
-        for body in bodies { #expect(restore(machine, "bad", payload(body)) == DumpCommandTests.bad, "\(body)") }
-        #expect(machine.call("EXISTS bad") == ":0\r\n")
-        #expect(restore(machine, "k", payload([8]), ["0", "REPLACE"]) == DumpCommandTests.bad)
-        #expect(machine.call("LLEN k") == ":3\r\n")
+        for body in bodies { expectEqual(restore(machine, "bad", payload(body)), DumpCommandTests.bad, "\(body)") }
+        expectEqual(machine.call("EXISTS bad"), ":0\r\n")
+        expectEqual(restore(machine, "k", payload([8]), ["0", "REPLACE"]), DumpCommandTests.bad)
+        expectEqual(machine.call("LLEN k"), ":3\r\n")
     }
 
     /// A ziplist of "a", 5, -100, 1000, 100000, 70000000, 5000000000 and 70 times "x".
@@ -279,8 +293,8 @@ import Testing
         ]
         for (body, command, reply) in rows {
             machine.call("DEL k")
-            #expect(restore(machine, "k", payload(body)) == "+OK\r\n", "\(body)")
-            expect(machine, [(command, reply)])
+            expectEqual(restore(machine, "k", payload(body)), "+OK\r\n", "\(body)")
+            machine.expect("\(command) => \(reply)")
         }
     }
 
@@ -288,16 +302,20 @@ import Testing
         let machine = LogDriver()
         // Two nodes: a plain element, and a listpack of "a" and 1.
         let body: [UInt8] = [18, 2, 1, 1, 0x62, 2, 12, 12, 0, 0, 0, 2, 0, 0x81, 0x61, 2, 1, 1, 0xFF]
-        #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
-        expect(machine, [("LRANGE k 0 -1", "*3|$1|b|$1|a|$1|1"), ("OBJECT ENCODING k", "$9|quicklist")])
+        expectEqual(restore(machine, "k", payload(body)), "+OK\r\n")
+        machine.expect(
+            """
+            LRANGE k 0 -1 => *3|$1|b|$1|a|$1|1
+            OBJECT ENCODING k => $9|quicklist
+            """)
     }
 
     @Test func compressedStringsAreDecompressed() {
         let machine = LogDriver()
         // A literal "a", then a back reference that repeats it 264 times.
         let body: [UInt8] = [0, 0xC3, 5, 0x41, 0x09, 0, 0x61, 0xE0, 0xFF, 0]
-        #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
-        #expect(machine.call("GET k") == "$265\r\n" + String(repeating: "a", count: 265) + "\r\n")
+        expectEqual(restore(machine, "k", payload(body)), "+OK\r\n")
+        expectEqual(machine.call("GET k"), "$265\r\n" + String(repeating: "a", count: 265) + "\r\n")
     }
 
     @Test func compressionRoundTrips() {
@@ -338,23 +356,23 @@ import Testing
         let payloads = ["h", "z", "s"].map { dump(machine, $0) }
         machine.call("KV.SET-PARAMETER hash-max-listpack-entries 1 zset-max-listpack-entries 1 set-max-listpack-entries 1")
         for (key, payload) in zip(["h", "z", "s"], payloads) {
-            #expect(restore(machine, key, payload, ["0", "REPLACE"]) == "+OK\r\n")
+            expectEqual(restore(machine, key, payload, ["0", "REPLACE"]), "+OK\r\n")
         }
-        expect(
-            machine,
-            [
-                ("OBJECT ENCODING h", "$9|hashtable"), ("OBJECT ENCODING z", "$8|skiplist"),
-                ("OBJECT ENCODING s", "$9|hashtable"),
-            ])
+        machine.expect(
+            """
+            OBJECT ENCODING h => $9|hashtable
+            OBJECT ENCODING z => $8|skiplist
+            OBJECT ENCODING s => $9|hashtable
+            """)
     }
 
     @Test func checksumMatchesRedis() {
-        #expect(Array("123456789".utf8).withView { CRC64.checksum($0) } == 0xE9C6_D914_C4B8_D9CA)
+        expectEqual(Array("123456789".utf8).withView { CRC64.checksum($0) }, 0xE9C6_D914_C4B8_D9CA)
         let bytes = (0..<1000).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         bytes.withView { view in
             for cut in [0, 1, 7, 8, 9, 500, 1000] {
                 let first = CRC64.checksum(view.slice(0, cut))
-                #expect(CRC64.checksum(view.dropFirst(cut), continuing: first) == CRC64.checksum(view))
+                expectEqual(CRC64.checksum(view.dropFirst(cut), continuing: first), CRC64.checksum(view))
             }
         }
     }
@@ -399,15 +417,15 @@ import Testing
             machine.call("del r")
             let reply = restore(machine, "r", payload(listpack(type, entries), version: 11))
             guard let expected else {
-                #expect(reply == DumpCommandTests.bad, "\(entries)")
+                expectEqual(reply, DumpCommandTests.bad, "\(entries)")
                 continue
             }
-            #expect(reply == "+OK\r\n", "\(entries)")
+            expectEqual(reply, "+OK\r\n", "\(entries)")
             machine.call("del k")
             for command in expected { machine.call(command) }
-            #expect(dump(machine, "r") == dump(machine, "k"), "\(entries)")
-            #expect(machine.call("object encoding r") == machine.call("object encoding k"))
-            #expect(machine.call("debug digest-value r") == machine.call("debug digest-value k"))
+            expectEqual(dump(machine, "r"), dump(machine, "k"), "\(entries)")
+            expectEqual(machine.call("object encoding r"), machine.call("object encoding k"))
+            expectEqual(machine.call("debug digest-value r"), machine.call("debug digest-value k"))
             for keyspace in machine.machine.execution.keyspaces { keyspace.checkInvariants() }
         }
     }
@@ -429,11 +447,11 @@ import Testing
             }
             for key in ["h", "s", "z"] {
                 let payload = dump(machine, key)
-                #expect(restore(machine, "r", payload, ["0", "REPLACE"]) == "+OK\r\n", "round \(round)")
-                #expect(dump(machine, "r") == payload)
+                expectEqual(restore(machine, "r", payload, ["0", "REPLACE"]), "+OK\r\n", "round \(round)")
+                expectEqual(dump(machine, "r"), payload)
                 let change = key == "h" ? "hset r new 1" : key == "s" ? "sadd r new" : "zadd r 5 new"
-                #expect(machine.call(change) == ":1\r\n")
-                #expect(dump(machine, key) == payload)
+                expectEqual(machine.call(change), ":1\r\n")
+                expectEqual(dump(machine, key), payload)
             }
             for keyspace in machine.machine.execution.keyspaces { keyspace.checkInvariants() }
         }

@@ -41,19 +41,20 @@ import Testing
     @Test func streamRoundTrips() {
         let machine = filled()
         let payload = dump(machine)
-        #expect(restore(machine, "copy", payload) == "+OK\r\n")
+        expectEqual(restore(machine, "copy", payload), "+OK\r\n")
         value(machine, "copy")?._checkInvariants()
         machine.checkInvariants()
-        #expect(dump(machine, "copy") == payload)
+        expectEqual(dump(machine, "copy"), payload)
         for command in ["xrange KEY - +", "xinfo groups KEY", "xpending KEY g", "xpending KEY g - + 1000", "xinfo stream KEY"] {
             let (old, new) = ("s", "copy")
             let first = machine.call(command.split(separator: " ").map { $0 == "KEY" ? old : String($0) })
-            #expect(first == machine.call(command.split(separator: " ").map { $0 == "KEY" ? new : String($0) }), "\(command)")
+            expectEqual(first, machine.call(command.split(separator: " ").map { $0 == "KEY" ? new : String($0) }), "\(command)")
         }
         // The copy behaves like the original, because its nodes have the same boundaries.
         for command in ["xadd KEY 300 a 1", "xtrim KEY maxlen ~ 60", "xautoclaim KEY g carol 0 - count 500 justid", "xlen KEY"] {
             let first = machine.call(command.split(separator: " ").map { $0 == "KEY" ? "s" : String($0) })
-            #expect(first == machine.call(command.split(separator: " ").map { $0 == "KEY" ? "copy" : String($0) }), "\(command)")
+            expectEqual(
+                first, machine.call(command.split(separator: " ").map { $0 == "KEY" ? "copy" : String($0) }), "\(command)")
         }
     }
 
@@ -62,8 +63,8 @@ import Testing
         machine.call("xadd s 5 a 1")
         machine.call("xdel s 5")
         machine.call("xgroup create s g 3 entriesread 1")
-        #expect(restore(machine, "copy", dump(machine)) == "+OK\r\n")
-        #expect(value(machine, "copy")?.digest(seed: 1) == value(machine, "s")?.digest(seed: 1))
+        expectEqual(restore(machine, "copy", dump(machine)), "+OK\r\n")
+        expectEqual(value(machine, "copy")?.digest(seed: 1), value(machine, "s")?.digest(seed: 1))
         machine.checkInvariants()
     }
 
@@ -87,7 +88,7 @@ import Testing
         let id: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1]
         expected += id + time + [1, 1, 4, 0x63, 0x6F, 0x6E, 0x73] + time + [1] + id
         let payload = dump(machine)
-        #expect(Array(payload.dropLast(DumpPayload.footerBytes)) == expected)
+        expectEqual(Array(payload.dropLast(DumpPayload.footerBytes)), expected)
     }
 
     /// Redis may keep a node whose entries are all deleted.
@@ -111,16 +112,16 @@ import Testing
             return
         }
         body[second + 2] = 3
-        #expect(body[end + 1] == 1)
+        expectEqual(body[end + 1], 1)
         body[end + 1] = 0
         let buffer = ByteBuffer()
         buffer.append(body)
         DumpPayload.appendFooter(to: buffer)
-        #expect(restore(machine, "t", buffer.view.array) == "+OK\r\n")
-        #expect(machine.call("xlen t") == ":0\r\n")
+        expectEqual(restore(machine, "t", buffer.view.array), "+OK\r\n")
+        expectEqual(machine.call("xlen t"), ":0\r\n")
         value(machine, "t")?._checkInvariants()
         #expect(machine.call("xadd t 2-1 a 1").hasPrefix("-ERR The ID specified in XADD is equal or smaller"))
-        #expect(machine.call("xadd t 2-2 a 1") == "$3\r\n2-2\r\n")
+        expectEqual(machine.call("xadd t 2-2 a 1"), "$3\r\n2-2\r\n")
     }
 
     /// Any bytes give either a valid stream or an error.

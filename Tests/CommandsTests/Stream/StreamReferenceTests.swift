@@ -28,59 +28,68 @@ import Testing
     private func pending(_ group: String) -> [Int] { ids("XPENDING s \(group) - + 99") }
 
     @Test func xdelexAppliesEachPolicy() {
-        expect(
-            machine,
-            [
-                ("XDELEX s IDS 3 1 1 99", "*3|:1|:-1|:-1"),
-                ("XDELEX s KEEPREF IDS 1 2", "*1|:1"),
-                ("XDELEX s IDS 2 2 3 DELREF", "*2|:-1|:1"),
-                ("XACK s g 4 5 7", ":3"),
-                ("XACK s h 5", ":1"),
-                ("XDELEX s ACKED IDS 5 1 4 5 7 99", "*5|:2|:2|:1|:2|:2"),
-            ])
+        machine.expect(
+            """
+            XDELEX s IDS 3 1 1 99 => *3|:1|:-1|:-1
+            XDELEX s KEEPREF IDS 1 2 => *1|:1
+            XDELEX s IDS 2 2 3 DELREF => *2|:-1|:1
+            XACK s g 4 5 7 => :3
+            XACK s h 5 => :1
+            XDELEX s ACKED IDS 5 1 4 5 7 99 => *5|:2|:2|:1|:2|:2
+            """)
         #expect(entries == [4, 6, 7, 8, 9] && pending("g") == [1, 6] && pending("h") == [1, 4, 6])
     }
 
     @Test func xackdelDeletesOnlyPendingEntries() {
-        expect(
-            machine,
-            [
-                ("XACKDEL s g IDS 3 1 1 8", "*3|:1|:-1|:-1"),
-                ("XACKDEL s h IDS 1 1", "*1|:1"),
-                ("XACKDEL s g DELREF IDS 1 2", "*1|:1"),
-                ("XACKDEL s g ACKED IDS 2 3 7", "*2|:2|:2"),
-                ("XACKDEL s h ACKED IDS 2 3 4", "*2|:1|:2"),
-            ])
+        machine.expect(
+            """
+            XACKDEL s g IDS 3 1 1 8 => *3|:1|:-1|:-1
+            XACKDEL s h IDS 1 1 => *1|:1
+            XACKDEL s g DELREF IDS 1 2 => *1|:1
+            XACKDEL s g ACKED IDS 2 3 7 => *2|:2|:2
+            XACKDEL s h ACKED IDS 2 3 4 => *2|:1|:2
+            """)
         #expect(entries == [4, 5, 6, 7, 8, 9] && pending("g") == [4, 5, 6] && pending("h") == [5, 6])
     }
 
     @Test func invalidArgumentsChangeNothing() {
-        expect(
-            machine,
-            [
-                ("XDELEX none IDS 2 1 x", "*2|:-1|:-1"),
-                ("XACKDEL s none IDS 1 1", "*1|:-1"),
-                ("XACKDEL s g IDS 2 1 x", "-ERR Invalid stream ID specified as stream command argument"),
-                ("XDELEX s IDS 0 1", "-ERR Number of IDs must be a positive integer"),
-                ("XDELEX s IDS 9223372036854775807 1", "-ERR The `numids` parameter must match the number of arguments"),
-                ("XDELEX s IDS 1 1 2", syntaxError),
-                ("XDELEX s ACKED DELREF IDS 1 1", syntaxError),
-                ("XTRIM s MAXLEN 0 ACKED DELREF", syntaxError),
-                ("SET k 1", "+OK"),
-                ("XDELEX k IDS 1 1", wrongType),
-            ])
+        machine.expect(
+            """
+            XDELEX none IDS 2 1 x => *2|:-1|:-1
+            XACKDEL s none IDS 1 1 => *1|:-1
+            XACKDEL s g IDS 2 1 x => -ERR Invalid stream ID specified as stream command argument
+            XDELEX s IDS 0 1 => -ERR Number of IDs must be a positive integer
+            XDELEX s IDS 9223372036854775807 1 => -ERR The `numids` parameter must match the number of arguments
+            XDELEX s IDS 1 1 2 => \(syntaxError)
+            XDELEX s ACKED DELREF IDS 1 1 => \(syntaxError)
+            XTRIM s MAXLEN 0 ACKED DELREF => \(syntaxError)
+            SET k 1 => +OK
+            XDELEX k IDS 1 1 => \(wrongType)
+            """)
         #expect(entries.count == 9 && pending("g").count == 7)
     }
 
     @Test func ackedTrimmingSkipsReferencedEntries() {
         machine.call("XACK s g 2 3 4 5 6 7")
         machine.call("XACK s h 1 2 4 5 6")
-        expect(machine, [("XTRIM s MAXLEN ~ 0 LIMIT 3 ACKED", ":1"), ("XTRIM s MINID 5 ACKED", ":1")])
-        #expect(entries == [1, 3, 5, 6, 7, 8, 9])
-        expect(machine, [("XTRIM s MAXLEN 6 ACKED", ":1"), ("XADD s ACKED MAXLEN 0 10 f v", "$4|10-0")])
-        #expect(entries == [1, 3, 7, 8, 9, 10])
+        machine.expect(
+            """
+            XTRIM s MAXLEN ~ 0 LIMIT 3 ACKED => :1
+            XTRIM s MINID 5 ACKED => :1
+            """)
+        expectEqual(entries, [1, 3, 5, 6, 7, 8, 9])
+        machine.expect(
+            """
+            XTRIM s MAXLEN 6 ACKED => :1
+            XADD s ACKED MAXLEN 0 10 f v => $4|10-0
+            """)
+        expectEqual(entries, [1, 3, 7, 8, 9, 10])
         for group in ["g", "h"] { machine.call("XGROUP DESTROY s \(group)") }
-        expect(machine, [("XTRIM s MAXLEN 0 ACKED", ":6"), ("XLEN s", ":0")])
+        machine.expect(
+            """
+            XTRIM s MAXLEN 0 ACKED => :6
+            XLEN s => :0
+            """)
     }
 
     @Test(arguments: [(10, 999, 1), (10, 1000, 0), (1500, 1499, 1), (1500, 1500, 0), (0, 1500, 1)])
@@ -89,12 +98,19 @@ import Testing
         for setup in ["XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "XACK t g \(pending + 1)"] {
             machine.call(setup)
         }
-        expect(
-            machine, [("XTRIM t MAXLEN ~ 0 LIMIT \(limit) ACKED", ":\(removed)"), ("XTRIM t MAXLEN 0 ACKED", ":\(1 - removed)")])
+        machine.expect(
+            """
+            XTRIM t MAXLEN ~ 0 LIMIT \(limit) ACKED => :\(removed)
+            XTRIM t MAXLEN 0 ACKED => :\(1 - removed)
+            """)
     }
 
     @Test func delrefTrimmingRemovesPendingEntries() {
-        expect(machine, [("XTRIM s KEEPREF MAXLEN 8", ":1"), ("XADD s DELREF MINID ~ 6 10 f v", "$4|10-0")])
+        machine.expect(
+            """
+            XTRIM s KEEPREF MAXLEN 8 => :1
+            XADD s DELREF MINID ~ 6 10 f v => $4|10-0
+            """)
         #expect(entries == [6, 7, 8, 9, 10] && pending("g") == [1, 6, 7] && pending("h") == [1, 6])
     }
 
@@ -113,8 +129,8 @@ import Testing
         let contents = (entries, pending("g"))
         machine.call(command)
         #expect(contents != (entries, pending("g")))
-        #expect(try load { earlier.encode(into: $0, budgetBytes: 1 << 20) }.digest() == before)
+        try expectEqual(load { earlier.encode(into: $0, budgetBytes: 1 << 20) }.digest(), before)
         let later = try #require(machine.machine.openView())
-        #expect(try load { later.encode(into: $0, budgetBytes: 1 << 20) }.digest() == machine.machine.digest())
+        try expectEqual(load { later.encode(into: $0, budgetBytes: 1 << 20) }.digest(), machine.machine.digest())
     }
 }

@@ -10,21 +10,25 @@ import Testing
     @Test func allowsABurstAndThenTheRate() {
         let machine = LogDriver()
         // A burst of fifteen after the first request, then thirty per minute.
-        expect(
-            machine,
-            [
-                ("cl.throttle user 15 30 60", "*5|:0|:16|:15|:-1|:2"), ("cl.throttle user 15 30 60 1", "*5|:0|:16|:14|:-1|:4"),
-                ("cl.throttle user 15 30 60 14", "*5|:0|:16|:0|:-1|:32"), ("cl.throttle user 15 30 60", "*5|:1|:16|:0|:2|:32"),
-                ("cl.throttle user 15 30 60 0", "*5|:0|:16|:0|:-1|:32"), ("cl.throttle user 15 30 60 17", "*5|:1|:16|:0|:-1|:32"),
-                ("type user", "+string"), ("ttl user", ":32"), ("get user", "$19|1700000032000000000"),
-            ])
+        machine.expect(
+            """
+            cl.throttle user 15 30 60 => *5|:0|:16|:15|:-1|:2
+            cl.throttle user 15 30 60 1 => *5|:0|:16|:14|:-1|:4
+            cl.throttle user 15 30 60 14 => *5|:0|:16|:0|:-1|:32
+            cl.throttle user 15 30 60 => *5|:1|:16|:0|:2|:32
+            cl.throttle user 15 30 60 0 => *5|:0|:16|:0|:-1|:32
+            cl.throttle user 15 30 60 17 => *5|:1|:16|:0|:-1|:32
+            type user => +string
+            ttl user => :32
+            get user => $19|1700000032000000000
+            """)
         machine.pass(milliseconds: 1500)
-        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:1\r\n:16\r\n:0\r\n:1\r\n:31\r\n")
+        expectEqual(machine.call("cl.throttle user 15 30 60"), "*5\r\n:1\r\n:16\r\n:0\r\n:1\r\n:31\r\n")
         machine.pass(milliseconds: 500)
-        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:0\r\n:-1\r\n:32\r\n")
+        expectEqual(machine.call("cl.throttle user 15 30 60"), "*5\r\n:0\r\n:16\r\n:0\r\n:-1\r\n:32\r\n")
         machine.advance(milliseconds: 32_000)
-        #expect(machine.call("exists user") == ":0\r\n")
-        #expect(machine.call("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:15\r\n:-1\r\n:2\r\n")
+        expectEqual(machine.call("exists user"), ":0\r\n")
+        expectEqual(machine.call("cl.throttle user 15 30 60"), "*5\r\n:0\r\n:16\r\n:15\r\n:-1\r\n:2\r\n")
     }
 
     /// The table of redis-cell's own test: a burst of five, then one per second.
@@ -42,33 +46,33 @@ import Testing
             machine.now = WallTime(microseconds: start + row.time * 1000)
             let retry = row.retry < 0 ? -1 : (row.retry + 999) / 1000
             let expected = "*5|:\(row.limited ? 1 : 0)|:5|:\(row.remaining)|:\(retry)|:\((row.reset + 999) / 1000)"
-            expect(machine, [("cl.throttle k 4 1 1 \(row.quantity)", expected)])
+            machine.expect("cl.throttle k 4 1 1 \(row.quantity) => \(expected)")
         }
     }
 
     @Test func invalidArgumentsAreRejected() {
         let machine = LogDriver()
-        expect(
-            machine,
-            [
-                ("cl.throttle k 1 1", "-ERR wrong number of arguments for 'cl.throttle' command"),
-                ("cl.throttle k 1 1 1 1 1", "-ERR wrong number of arguments for 'cl.throttle' command"),
-                ("cl.throttle k -1 1 1", "-ERR max_burst must be an integer, 0 or more"),
-                ("cl.throttle k x 1 1", "-ERR max_burst must be an integer, 0 or more"),
-                ("cl.throttle k 1 0 1", "-ERR count_per_period must be an integer, 1 or more"),
-                ("cl.throttle k 1 1 0", "-ERR period must be an integer number of seconds, 1 or more"),
-                ("cl.throttle k 1 1 1 -1", "-ERR quantity must be an integer, 0 or more"),
-                ("cl.throttle k 0 1000000001 1", "-ERR count_per_period is more than one in a nanosecond"),
-                ("cl.throttle k 9223372036854775807 1 1", "-ERR max_burst and period reach too far into the future"),
-                (
-                    "cl.throttle k 9223372036854775807 1 9223372036854775807",
-                    "-ERR max_burst and period reach too far into the future"
-                ),
-                ("cl.throttle k 0 1 1 9223372036854775807", "*5|:1|:1|:1|:-1|:0"), ("exists k", ":0"), ("rpush l 1", ":1"),
-                ("cl.throttle l 1 1 1", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
-                ("set s text", "+OK"), ("cl.throttle s 1 1 1", "-ERR value is not an integer or out of range"),
-                ("set far 9223372036854775807", "+OK"), ("cl.throttle far 1 1 1", "*5|:1|:2|:0|:1|:2"),
-            ])
+        machine.expect(
+            """
+            cl.throttle k 1 1 => -ERR wrong number of arguments for 'cl.throttle' command
+            cl.throttle k 1 1 1 1 1 => -ERR wrong number of arguments for 'cl.throttle' command
+            cl.throttle k -1 1 1 => -ERR max_burst must be an integer, 0 or more
+            cl.throttle k x 1 1 => -ERR max_burst must be an integer, 0 or more
+            cl.throttle k 1 0 1 => -ERR count_per_period must be an integer, 1 or more
+            cl.throttle k 1 1 0 => -ERR period must be an integer number of seconds, 1 or more
+            cl.throttle k 1 1 1 -1 => -ERR quantity must be an integer, 0 or more
+            cl.throttle k 0 1000000001 1 => -ERR count_per_period is more than one in a nanosecond
+            cl.throttle k 9223372036854775807 1 1 => -ERR max_burst and period reach too far into the future
+            cl.throttle k 9223372036854775807 1 9223372036854775807 => -ERR max_burst and period reach too far into the future
+            cl.throttle k 0 1 1 9223372036854775807 => *5|:1|:1|:1|:-1|:0
+            exists k => :0
+            rpush l 1 => :1
+            cl.throttle l 1 1 1 => -WRONGTYPE Operation against a key holding the wrong kind of value
+            set s text => +OK
+            cl.throttle s 1 1 1 => -ERR value is not an integer or out of range
+            set far 9223372036854775807 => +OK
+            cl.throttle far 1 1 1 => *5|:1|:2|:0|:1|:2
+            """)
     }
 
     /// After the rate rises from ten to a thousand per minute, the client doesn't wait out the old debt.
@@ -76,13 +80,17 @@ import Testing
         let machine = LogDriver()
         for _ in 0..<8 { machine.call("cl.throttle plan 15 10 60") }
         // Eight of sixteen tokens were used, a debt of 48 s. A full bucket at the new rate is 0.96 s.
-        expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1"), ("get plan", "$19|1700000000960000000")])
+        machine.expect(
+            """
+            cl.throttle plan 15 1000 60 => *5|:1|:16|:0|:1|:1
+            get plan => $19|1700000000960000000
+            """)
         machine.pass(milliseconds: 59)
-        expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1")])
+        machine.expect("cl.throttle plan 15 1000 60 => *5|:1|:16|:0|:1|:1")
         machine.pass(milliseconds: 1)
-        expect(machine, [("cl.throttle plan 15 1000 60", "*5|:0|:16|:0|:-1|:1")])
+        machine.expect("cl.throttle plan 15 1000 60 => *5|:0|:16|:0|:-1|:1")
         machine.pass(milliseconds: 960)
-        expect(machine, [("cl.throttle plan 15 1000 60", "*5|:0|:16|:15|:-1|:1")])
+        machine.expect("cl.throttle plan 15 1000 60 => *5|:0|:16|:15|:-1|:1")
     }
 
     /// Each row has the initial usage, and the reply to the first request with new limits.
@@ -103,13 +111,13 @@ import Testing
         for (before, requests, after, reply) in rows {
             let machine = LogDriver()
             for _ in 0..<requests { #expect(machine.call("cl.throttle k \(before)").hasPrefix("*5\r\n:0\r\n")) }
-            expect(machine, [("cl.throttle k \(after)", reply)])
+            machine.expect("cl.throttle k \(after) => \(reply)")
         }
         // After a request for zero tokens, the bucket also drains at the new rate.
         let machine = LogDriver()
         for _ in 0..<10 { machine.call("cl.throttle k 9 1 60") }
         machine.call("cl.throttle k 9 1 1 0")
         machine.pass(milliseconds: 3000)
-        expect(machine, [("cl.throttle k 9 1 1 3", "*5|:0|:10|:0|:-1|:10")])
+        machine.expect("cl.throttle k 9 1 1 3 => *5|:0|:10|:0|:-1|:10")
     }
 }

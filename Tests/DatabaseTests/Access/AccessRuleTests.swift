@@ -49,13 +49,13 @@ import Testing
             "+@json +json.get +vadd|x -cluster|meet": "\(off) \(none) +@json +json.get +vadd|x -cluster|meet",
         ]
         for (number, (rules, expected)) in rows.enumerated() {
-            #expect(driver.run("acl setuser u\(number) \(rules)") == "+OK", "\(rules)")
-            #expect(line("u\(number)") == "user u\(number) \(expected)", "\(rules)")
+            expectEqual(driver.run("acl setuser u\(number) \(rules)"), "+OK", "\(rules)")
+            expectEqual(line("u\(number)"), "user u\(number) \(expected)", "\(rules)")
         }
         let text: [UInt8] = driver.machine.users.text
         try driver.reload()
-        #expect(driver.machine.users.text == text)
-        #expect(try text.withView { try Users(text: $0, path: "f", table: .standard) }.text == text)
+        expectEqual(driver.machine.users.text, text)
+        try expectEqual(text.withView { try Users(text: $0, path: "f", table: .standard) }.text, text)
     }
 
     @Test func anInvalidRuleIsNamedAndChangesNothing() {
@@ -85,9 +85,9 @@ import Testing
                     reply.hasPrefix("-ERR Error in ACL SETUSER modifier '") && reply.hasSuffix("': \(error.rawValue)"), "\(last)")
             }
         }
-        #expect(driver.run("acl setuser u (+get ~a") == "-ERR Unmatched parenthesis in acl selector starting at '(+get'.")
-        #expect(driver.machine.users.count == 1)
-        #expect(driver.run("acl setuser u ~\u{8}\u{e}\u{1f}!\u{1} #\(String(repeating: "09af", count: 16))") == "+OK")
+        expectEqual(driver.run("acl setuser u (+get ~a"), "-ERR Unmatched parenthesis in acl selector starting at '(+get'.")
+        expectEqual(driver.machine.users.count, 1)
+        expectEqual(driver.run("acl setuser u ~\u{8}\u{e}\u{1f}!\u{1} #\(String(repeating: "09af", count: 16))"), "+OK")
     }
 
     @Test func eachLimitAdmitsItsValueAndNoMore() {
@@ -97,25 +97,27 @@ import Testing
             ("p", rules(64) { ">\($0)" }, ">x"), ("s", rules(64) { _ in "(+get)" }, "(+set)"),
             ("r", rules(1022) { $0 % 2 == 0 ? "~\($0)" : "&\($0)" } + " +get +set", "+del"),
         ] {
-            #expect(driver.run("acl setuser \(name) \(full)") == "+OK")
+            expectEqual(driver.run("acl setuser \(name) \(full)"), "+OK")
             #expect(driver.run("acl setuser \(name) \(more)").hasSuffix(tooMany))
         }
         let name: String = String(repeating: "n", count: 256)
         #expect(driver.run("acl setuser \(name)") == "+OK" && driver.run("acl setuser n") == "+OK")
-        for wrong in ["\"\"", name + "n"] { #expect(driver.run("acl setuser \(wrong)") == "-ERR A username has 1 to 256 bytes") }
-        #expect(driver.run(["acl", "setuser", "a b"]) == "-ERR Usernames can't contain spaces or null characters")
+        for wrong in ["\"\"", name + "n"] {
+            expectEqual(driver.run("acl setuser \(wrong)"), "-ERR A username has 1 to 256 bytes")
+        }
+        expectEqual(driver.run(["acl", "setuser", "a b"]), "-ERR Usernames can't contain spaces or null characters")
 
         // Each rule counts with one separator. The stored form adds `off sanitize-payload resetchannels -@all`.
         let tooLong: String = "The rules of a user have at most 65536 bytes"
         let pattern: [UInt8] = Wire().raw("~").filled(65_536 - 2 - 41).bytes
-        #expect(driver.send(LogDriver.words("acl setuser long") + [pattern]) == "+OK")
-        #expect(driver.send(LogDriver.words("acl setuser longer") + [pattern + [0x78]]) == "-ERR \(tooLong)")
+        expectEqual(driver.send(LogDriver.words("acl setuser long") + [pattern]), "+OK")
+        expectEqual(driver.send(LogDriver.words("acl setuser longer") + [pattern + [0x78]]), "-ERR \(tooLong)")
         let passwords: [[UInt8]] = LogDriver.words("acl setuser u \(rules(993) { _ in "#\(Self.hash)" })")
-        #expect(failure { _ = try Rules.withHashedPasswords(passwords, table: .standard) } == tooLong)
+        expectEqual(failure { _ = try Rules.withHashedPasswords(passwords, table: .standard) }, tooLong)
         let short: [[UInt8]] = LogDriver.words("acl setuser u \(rules(993) { _ in ">" })")
-        #expect(failure { _ = try Rules.withHashedPasswords(short, table: .standard) } == tooLong, "hashes are longer")
+        expectEqual(failure { _ = try Rules.withHashedPasswords(short, table: .standard) }, tooLong, "hashes are longer")
         let long: [[UInt8]] = LogDriver.words("acl setuser u") + [Wire().raw(">").filled(65_535).bytes]
-        #expect(failure { _ = try Rules.withHashedPasswords(long, table: .standard) } == tooLong)
+        expectEqual(failure { _ = try Rules.withHashedPasswords(long, table: .standard) }, tooLong)
     }
 
     /// The limit applies to the size of the ACL file, however users were added, replaced and removed.
@@ -134,10 +136,10 @@ import Testing
         #expect(users[id: 1] == nil && users.count == 1)
         users.insert(user(2, 2, nameBytes: (1 << 20) - users.text.count - 2 * fixedBytes - 10))
         let tooMuch: String = "All users together have at most 1048576 bytes of rules"
-        #expect(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 11)) } == tooMuch)
+        expectEqual(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 11)) }, tooMuch)
         #expect(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 10)) } == nil)
         users.insert(user(3, 3, nameBytes: 10))
-        #expect(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 10, isLonger: true)) } == tooMuch)
+        expectEqual(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 10, isLonger: true)) }, tooMuch)
         users.insert(user(4, 4, nameBytes: 1))
         #expect(failure { try users.checkSizeLimits(for: user(3, 3, nameBytes: 10)) } == nil, "a change that adds nothing")
     }
@@ -150,10 +152,10 @@ import Testing
             } catch { return "\(error)" }
         }
         let hash: String = Self.hash
-        #expect(logged("u on >abc <abc !\(hash) (+get ~a)") == "acl,setuser,u,on,#\(hash),!\(hash),!\(hash),(+get ~a)")
-        #expect(logged("u") == "acl,setuser,u")
-        #expect(logged("u secret") == "Error in ACL SETUSER modifier 'secret': Syntax error")
-        #expect(logged("\"\" on") == "A username has 1 to 256 bytes")
+        expectEqual(logged("u on >abc <abc !\(hash) (+get ~a)"), "acl,setuser,u,on,#\(hash),!\(hash),!\(hash),(+get ~a)")
+        expectEqual(logged("u"), "acl,setuser,u")
+        expectEqual(logged("u secret"), "Error in ACL SETUSER modifier 'secret': Syntax error")
+        expectEqual(logged("\"\" on"), "A username has 1 to 256 bytes")
     }
 
     @Test func anACLFileErrorHasItsLineAndRuleNumber() throws {
@@ -171,17 +173,18 @@ import Testing
             "user a \(String(repeating: "x", count: 65_536))": "f:1: The rules of a user have at most 65536 bytes",
             "user a ~\(String(repeating: "x", count: 65_534))": "f:1: The rules of a user have at most 65536 bytes",
         ]
-        for (text, error) in rows { #expect(failure { _ = try load(text) } == error) }
+        for (text, error) in rows { expectEqual(failure { _ = try load(text) }, error) }
         let users: Users = try load("USER\tb\r\n  user a on nopass \nuser default on >abc", grantsChannels: true)
-        #expect(
-            users.text.text == """
-                user a on nopass sanitize-payload &* -@all
-                user b off sanitize-payload &* -@all
-                user default on sanitize-payload #\(Self.hash) &* -@all
+        expectEqual(
+            users.text.text,
+            """
+            user a on nopass sanitize-payload &* -@all
+            user b off sanitize-payload &* -@all
+            user default on sanitize-payload #\(Self.hash) &* -@all
 
-                """)
+            """)
         #expect(users.all.allSatisfy { users[id: $0.id] === $0 } && users.standard.needsPassword && !users.wereSet)
-        #expect(try load("").text.text == "user default on nopass sanitize-payload ~* &* +@all\n")
+        try expectEqual(load("").text.text, "user default on nopass sanitize-payload ~* &* +@all\n")
     }
 
     @Test func aLoginNeedsAnEnabledUserAndOneOfItsPasswords() {
@@ -191,15 +194,15 @@ import Testing
         ]
         for (rules, isAccepted) in rows {
             driver.run("acl setuser u reset \(rules)")
-            #expect(driver.machine.users[name: [0x75]]?.accepts(Array(Self.hash.utf8)) == isAccepted, "\(rules)")
+            expectEqual(driver.machine.users[name: [0x75]]?.accepts(Array(Self.hash.utf8)), isAccepted, "\(rules)")
         }
     }
 
     @Test func newUsersGetChannelsOnlyIfTheParameterSaysSo() {
-        #expect(driver.run("kv.set-parameter acl-pubsub-default allchannels") == "+OK")
-        #expect(driver.takeDeliveries() == ["accessChanged"])
+        expectEqual(driver.run("kv.set-parameter acl-pubsub-default allchannels"), "+OK")
+        expectEqual(driver.takeDeliveries(), ["accessChanged"])
         driver.run("acl setuser u (+get)")
-        #expect(line() == "user u off sanitize-payload &* -@all (&* -@all +get)")
+        expectEqual(line(), "user u off sanitize-payload &* -@all (&* -@all +get)")
         driver.takeDeliveries()
         driver.run("kv.set-parameter maxmemory-samples 7")
         #expect(driver.takeDeliveries().isEmpty)
@@ -209,10 +212,10 @@ import Testing
         driver.run("kv.set-parameter requirepass-hash \"\"")
         #expect(driver.takeDeliveries().isEmpty && !driver.machine.users.wereSet)
         driver.run("kv.set-parameter requirepass-hash \(Self.hash)")
-        #expect(line("default") == "user default on sanitize-payload #\(Self.hash) ~* &* +@all")
-        #expect(driver.takeDeliveries() == ["CONFIG SET requirepass by user \"default\" at 1:1", "accessChanged"])
+        expectEqual(line("default"), "user default on sanitize-payload #\(Self.hash) ~* &* +@all")
+        expectEqual(driver.takeDeliveries(), ["CONFIG SET requirepass by user \"default\" at 1:1", "accessChanged"])
         driver.run("kv.set-parameter requirepass-hash \"\"")
-        #expect(line("default") == "user default on nopass sanitize-payload ~* &* +@all")
+        expectEqual(line("default"), "user default on nopass sanitize-payload ~* &* +@all")
     }
 
     @Test func initialUsersApplyOnceAndALoadReplacesAllUsers() throws {
@@ -221,17 +224,17 @@ import Testing
         #expect(names() == ["a", "b", "default"] && driver.takeDeliveries() == ["accessChanged"])
         driver.tell(.firstUsers, words: [Array("user c".utf8)])
         driver.user = try #require(driver.machine.users[name: [0x61]]).id
-        #expect(driver.tell(.usersLoaded, words: [[]]) == "-NOPERM User a has no permissions to run the 'acl|load' command")
+        expectEqual(driver.tell(.usersLoaded, words: [[]]), "-NOPERM User a has no permissions to run the 'acl|load' command")
         driver.user = 0
-        #expect(driver.tell(.usersLoaded, words: [Array("user c x".utf8)]) == "-ERR users:1: rule 1: Syntax error")
-        #expect(names() == ["a", "b", "default"])
+        expectEqual(driver.tell(.usersLoaded, words: [Array("user c x".utf8)]), "-ERR users:1: rule 1: Syntax error")
+        expectEqual(names(), ["a", "b", "default"])
         driver.takeDeliveries()
-        #expect(driver.tell(.usersLoaded, words: [Array("user c".utf8)]) == "+OK")
-        #expect(driver.takeDeliveries() == ["ACL LOAD by user \"default\" at 1:0", "accessChanged"])
+        expectEqual(driver.tell(.usersLoaded, words: [Array("user c".utf8)]), "+OK")
+        expectEqual(driver.takeDeliveries(), ["ACL LOAD by user \"default\" at 1:0", "accessChanged"])
         try driver.reload()
-        #expect(names() == ["c", "default"])
+        expectEqual(names(), ["c", "default"])
         let refusal: String = "-ERR users can be set when all nodes run a release that has them"
-        #expect(LogDriver(version: .second).tell(.usersLoaded, words: [[]]) == refusal)
+        expectEqual(LogDriver(version: .second).tell(.usersLoaded, words: [[]]), refusal)
         #expect(driver.tell(.usersLoaded, words: []) == refusal && driver.tell(.usersLoaded, words: [[], []]) == refusal)
     }
 }

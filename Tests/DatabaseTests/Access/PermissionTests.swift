@@ -11,7 +11,7 @@ import Testing
     private let driver: LogDriver = LogDriver()
 
     @discardableResult private func user(_ rules: String) throws -> User {
-        #expect(driver.run("acl setuser u reset on nopass \(rules)") == "+OK")
+        expectEqual(driver.run("acl setuser u reset on nopass \(rules)"), "+OK")
         driver.takeDeliveries()
         return try #require(driver.machine.users[name: [0x75]])
     }
@@ -76,7 +76,7 @@ import Testing
                 let lack: String? = driver.resolve(LogDriver.words(String(parts[0]))) {
                     user.denial(of: $0, $1, .standard).map { " \($0.noun) \($0.object.text)" } ?? ""
                 }
-                #expect(lack == String(parts.count > 1 ? parts[1] : ""), "\(rules): \(row)")
+                expectEqual(lack, String(parts.count > 1 ? parts[1] : ""), "\(rules): \(row)")
             }
         }
     }
@@ -84,12 +84,12 @@ import Testing
     @Test(arguments: ["-@all", "nocommands", "-select", "-@connection"])
     func aLaterChangeRevokesAFirstArgument(rule: String) throws {
         let before = try user("+select|1")
-        #expect(driver.run("acl setuser u \(rule)") == "+OK")
+        expectEqual(driver.run("acl setuser u \(rule)"), "+OK")
         let after = try #require(driver.machine.users[name: [0x75]])
         let denials: [Bool?] = [before, after].map { user in
             driver.resolve(LogDriver.words("select 1")) { user.denial(of: $0, $1, .standard) != nil }
         }
-        #expect(denials == [false, true])
+        expectEqual(denials, [false, true])
     }
 
     @Test func aUserIsRestrictedUnlessOneSelectorAllowsEverything() throws {
@@ -99,7 +99,7 @@ import Testing
         ]
         for (rules, expected) in rows {
             let user: User = try user(rules)
-            #expect([user.isRestricted, user.readsAllKeys] == expected, "\(rules)")
+            expectEqual([user.isRestricted, user.readsAllKeys], expected, "\(rules)")
         }
     }
 
@@ -108,28 +108,29 @@ import Testing
         let changed: String =
             "*1|-NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. "
             + "This command is no longer allowed for the following reason: no permission to "
-        #expect(driver.run("del a") == "-NOPERM User u has no permissions to run the 'del' command")
-        #expect(driver.read("get b") == "-NOPERM No permissions to access a key")
-        #expect(driver.run("publish c m", client: 101) == "-NOPERM No permissions to access a channel")
-        #expect(driver.exec("del a") == changed + "execute the command or subcommand")
-        #expect(driver.exec("get b") == changed + "touch the specified keys")
-        #expect(driver.exec("publish c m") == changed + "access one of the channels used as arguments")
-        #expect(
-            driver.takeDeliveries() == [
+        expectEqual(driver.run("del a"), "-NOPERM User u has no permissions to run the 'del' command")
+        expectEqual(driver.read("get b"), "-NOPERM No permissions to access a key")
+        expectEqual(driver.run("publish c m", client: 101), "-NOPERM No permissions to access a channel")
+        expectEqual(driver.exec("del a"), changed + "execute the command or subcommand")
+        expectEqual(driver.exec("get b"), changed + "touch the specified keys")
+        expectEqual(driver.exec("publish c m"), changed + "access one of the channels used as arguments")
+        expectEqual(
+            driver.takeDeliveries(),
+            [
                 "denied command del to u at 1 in toplevel", "denied key b to u at 9 in toplevel",
                 "denied command del to u at 1 in multi",
                 "denied key b to u at 1 in multi", "denied channel c to u at 1 in multi",
             ])
         #expect(driver.run("eval return(redis.pcall('get','b')) 0").hasPrefix("-ERR ACL failure in script: No permissions"))
-        #expect(driver.takeDeliveries().first == "denied key b to u at 1 in lua")
+        expectEqual(driver.takeDeliveries().first, "denied key b to u at 1 in lua")
         driver.send([Array("get".utf8), Wire().filled(1025).bytes])
-        #expect(driver.execution.deliveries.denials.map(\.denial.object.count) == [1024])
+        expectEqual(driver.execution.deliveries.denials.map(\.denial.object.count), [1024])
         driver.run(["eval", "for i = 1, 1030 do redis.pcall('get', 'b') end", "0"])
-        #expect(driver.execution.deliveries.denials.count == 1024)
+        expectEqual(driver.execution.deliveries.denials.count, 1024)
         driver.takeDeliveries()
         #expect(driver.execution.deliveries.denials.isEmpty)
         driver.user = 999
-        #expect(driver.run("get a") == "-NOPERM User (deleted) has no permissions to run the 'get' command")
+        expectEqual(driver.run("get a"), "-NOPERM User (deleted) has no permissions to run the 'get' command")
     }
 
     @Test func aBlockedCommandFailsIfItsPermissionWasRevoked() throws {
@@ -139,8 +140,9 @@ import Testing
         try user("+@all ~a")
         try driver.reload()
         driver.run("rpush q x")
-        #expect(
-            driver.takeDeliveries() == [
+        expectEqual(
+            driver.takeDeliveries(),
+            [
                 "reply to 2: -NOPERM No permissions to access a key", "denied key q to u at 2 in toplevel",
             ])
         #expect(driver.machine.waitingCommands == 0 && driver.run("llen q") == ":1")
@@ -154,7 +156,7 @@ import Testing
             driver.user = 0
             driver.user = try user(rules).id
             let refusal: String = "-ERR BY option of SORT denied due to insufficient ACL permissions."
-            #expect(driver.run("sort l by w*") == (isAllowed ? "*0" : refusal), "\(rules)")
+            expectEqual(driver.run("sort l by w*"), isAllowed ? "*0" : refusal, "\(rules)")
         }
     }
 
@@ -162,7 +164,7 @@ import Testing
         for command in ["subscribe n1", "psubscribe n*", "ssubscribe s"] { driver.run(command, client: 2) }
         let rows: KeyValuePairs<String, Bool> = ["&*": true, "&n* (&s)": true, "&n*": false, "&n? &s": false, "&?* &s": false]
         for (rules, isAllowed) in rows {
-            #expect(driver.machine.allows(try user(rules), subscriptionsOf: LogDriver.client(2)) == isAllowed, "\(rules)")
+            expectEqual(driver.machine.allows(try user(rules), subscriptionsOf: LogDriver.client(2)), isAllowed, "\(rules)")
         }
     }
 }

@@ -11,7 +11,7 @@ import Testing
         let command: String = "ACL SETUSER u allkeys +get \(rule.uppercased()) (\(rule))"
         #expect(clients.run(command).hasSuffix("Unknown command or category name in ACL"))
         clients.tell(.clusterVersion, 5)
-        #expect(clients.run(command) == "+OK")
+        expectEqual(clients.run(command), "+OK")
         try clients.reload()
         #expect(clients.run("ACL LIST").contains("-@all +get \(rule) (resetchannels -@all \(rule))"))
         #expect(clients.run("ACL DRYRUN u GET k") == "+OK" && clients.run("ACL DRYRUN u CLUSTER INFO").contains("no permissions"))

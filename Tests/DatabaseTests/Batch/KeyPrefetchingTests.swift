@@ -51,8 +51,8 @@ import Testing
     }
 
     @Test func theLookaheadFindsTheFirstKeyOfEachItemInEveryBatch() {
-        #expect(keys(payload(batches)) == ["0 a", "1 ", "2 \(long)", "3 h", "0 s", "1 t", "2 body"])
-        #expect(keys(payload([])) == [])
+        expectEqual(keys(payload(batches)), ["0 a", "1 ", "2 \(long)", "3 h", "0 s", "1 t", "2 body"])
+        expectEqual(keys(payload([])), [])
     }
 
     @Test func theLookaheadStaysInsideAMalformedEntry() {
@@ -77,7 +77,7 @@ import Testing
                 requested.append($0)
                 return (0, ByteView("k"))
             }
-            #expect(requested == Array(0..<min(count, index + 3 * StateMachine.prefetchStep)))
+            expectEqual(requested, Array(0..<min(count, index + 3 * StateMachine.prefetchStep)))
         }
     }
 
@@ -89,7 +89,7 @@ import Testing
             #expect(machine.nextItem())
             var left = 0
             while machine.lookahead.next(machine.table.scriptCalls) != nil { left += 1 }
-            #expect(left == keysLeft)
+            expectEqual(left, keysLeft)
         }
     }
 }

@@ -61,8 +61,8 @@ import Testing
         }
         for (payloads, isValid) in [(valid, true), (invalid, false)] {
             for payload in payloads {
-                #expect(payload.bytes.withView { CommandBatch.validatePayload($0) } == isValid, "\(payload.bytes.prefix(70))")
-                #expect((list(payload) != nil) == isValid, "\(payload.bytes.prefix(70))")
+                expectEqual(payload.bytes.withView { CommandBatch.validatePayload($0) }, isValid, "\(payload.bytes.prefix(70))")
+                expectEqual(list(payload) != nil, isValid, "\(payload.bytes.prefix(70))")
             }
         }
         #expect(!batch(get).byte(0).bytes.withView { CommandBatch.validateBatch($0) })
@@ -71,9 +71,10 @@ import Testing
     @Test func aListingHasTheOriginOfEachCommand() throws {
         var lister: CommandLister = CommandLister(shortens: true)
         let listed = try #require(payload(batch(item("get k", first: 0x8F), owner: 4)).bytes.withView { lister.list($0) })
-        #expect(listed.time == WallTime(microseconds: 5))
-        #expect(
-            listed.commands == [
+        expectEqual(listed.time, WallTime(microseconds: 5))
+        expectEqual(
+            listed.commands,
+            [
                 LoggedCommand(node: NodeID(4), connection: 7, database: 15, kind: .command, arguments: ["get", "k"])
             ])
     }
@@ -95,9 +96,9 @@ import Testing
             "kv.once i kv.once j auth p": "kv.once i kv.once j auth (redacted)", "kv.once auth": "kv.once auth",
             "kv.once i auth": "kv.once i auth",
         ]
-        for (command, line) in rows { #expect(list(payload(batch(item(command)))) == [line]) }
-        #expect(list(payload(batch(item([[0x61, 0x20]])))) == ["\"a \""])
-        #expect(list(payload(batch(item("\(many) \(long)y"))), with: CommandLister(shortens: false)) == ["\(many) \(long)y"])
+        for (command, line) in rows { expectEqual(list(payload(batch(item(command)))), [line]) }
+        expectEqual(list(payload(batch(item([[0x61, 0x20]])))), ["\"a \""])
+        expectEqual(list(payload(batch(item("\(many) \(long)y"))), with: CommandLister(shortens: false)), ["\(many) \(long)y"])
     }
 
     @Test func internalCommandsAreListedByTheirStableNames() {
@@ -111,7 +112,7 @@ import Testing
             ([[16]] + [[UInt8]](repeating: w.u64(1).bytes, count: 15), "handedOver" + String(repeating: " 1", count: 15)),
             ([[16]] + [[UInt8]](repeating: number, count: 16), "handedOver" + String(repeating: " aaaaaaaa", count: 16)),
         ]
-        for (words, line) in rows { #expect(list(payload(batch(item(words, first: 0x50)))) == ["internal: \(line)"]) }
+        for (words, line) in rows { expectEqual(list(payload(batch(item(words, first: 0x50)))), ["internal: \(line)"]) }
     }
 
     @Test func aCommandAcrossShardsIsListedAndFoundAsTheClientSentIt() {
@@ -122,7 +123,7 @@ import Testing
         let entry = payload(batch(item(words, first: 0x50)))
         for (key, lines) in ["b": ["mset a 1 b 2"], "c": []] {
             let search = CommandSearch(command: nil, key: Array(key.utf8), table: .standard)
-            #expect(list(entry, with: CommandLister(shortens: true, search: search)) == lines)
+            expectEqual(list(entry, with: CommandLister(shortens: true, search: search)), lines)
         }
     }
 
@@ -130,14 +131,16 @@ import Testing
         func numbered(_ first: UInt64, owner: UInt32 = 1, incarnation: UInt64 = 1) -> Wire {
             batch(item("\(first)"), item("\(first + 1)"), owner: owner, incarnation: incarnation, first: first)
         }
-        #expect(
-            list(payload(numbered(1), numbered(2)), payload(numbered(1))) == [
+        expectEqual(
+            list(payload(numbered(1), numbered(2)), payload(numbered(1))),
+            [
                 "1", "2", "2 (repeat)", "3", "1 (repeat)", "2 (repeat)",
             ])
-        #expect(list(payload(numbered(1), numbered(1, owner: 2), numbered(1, incarnation: 2))) == ["1", "2", "1", "2", "1", "2"])
-        #expect(list(payload(numbered(1), numbered(5), numbered(3))) == ["1", "2", "5", "6", "3", "4"], "a gap is not seen")
+        expectEqual(
+            list(payload(numbered(1), numbered(1, owner: 2), numbered(1, incarnation: 2))), ["1", "2", "1", "2", "1", "2"])
+        expectEqual(list(payload(numbered(1), numbered(5), numbered(3))), ["1", "2", "5", "6", "3", "4"], "a gap is not seen")
         let machine: StateMachine = LogDriver("set a 1").machine
-        #expect(list(payload(numbered(1)), with: CommandLister(after: machine)) == ["1 (repeat)", "2"])
+        expectEqual(list(payload(numbered(1)), with: CommandLister(after: machine)), ["1 (repeat)", "2"])
     }
 
     private func firstFragment(_ bytes: ArraySlice<UInt8>, of total: Int) -> Wire {
@@ -148,15 +151,16 @@ import Testing
         let whole: [UInt8] = item("set key value").bytes
         let (start, middle) = (firstFragment(whole[..<5], of: whole.count), item([Array(whole[5..<9])], first: 0x20))
         let end: Wire = item([Array(whole[9...])], first: 0x30)
-        #expect(
-            list(payload(batch(start, middle)), payload(batch(middle, end, first: 2))) == [
+        expectEqual(
+            list(payload(batch(start, middle)), payload(batch(middle, end, first: 2))),
+            [
                 "fragment: 5 bytes", "fragment: 4 bytes", "fragment: 4 bytes (repeat)", "set key value",
             ])
         let begun: LogDriver = LogDriver()
         begun.apply(payload(batch(start, middle)).bytes)
         #expect(begun.machine.hasFragments(of: NodeID(1)) && !begun.machine.hasFragments(of: NodeID(2)))
-        #expect(begun.machine.usedMemory == StateMachine(seed: 1).usedMemory + whole.count)
-        #expect(list(payload(batch(end, first: 3)), with: CommandLister(after: begun.machine)) == ["set key value"])
+        expectEqual(begun.machine.usedMemory, StateMachine(seed: 1).usedMemory + whole.count)
+        expectEqual(list(payload(batch(end, first: 3)), with: CommandLister(after: begun.machine)), ["set key value"])
 
         func split(_ bytes: [UInt8]) -> Wire {
             batch(firstFragment(bytes[..<1], of: bytes.count), item([Array(bytes[1...])], first: 0x30))
@@ -176,7 +180,7 @@ import Testing
         ]
         for (index, (batch, isExecuted)) in rows.enumerated() {
             let machine: LogDriver = LogDriver()
-            #expect(machine.apply(payload(batch).bytes).count == (isExecuted ? 1 : 0), "\(index)")
+            expectEqual(machine.apply(payload(batch).bytes).count, isExecuted ? 1 : 0, "\(index)")
             #expect(
                 machine.machine.keyCount(0) == (isExecuted ? 1 : 0) && !machine.machine.hasFragments(of: NodeID(1)), "\(index)")
         }
@@ -194,13 +198,14 @@ import Testing
             let search: CommandSearch = CommandSearch(command: command, key: key.map { Array($0.utf8) }, table: .standard)
             return list(entry, with: CommandLister(shortens: true, search: search))
         }
-        #expect(search("set", nil) == ["set a b", "set b a", "kv.once a set b 1"])
+        expectEqual(search("set", nil), ["set a b", "set b a", "kv.once a set b 1"])
         #expect(
             search("set", "a") == ["set a b"] && search("kv.once", "a") == ["kv.once i get a"]
                 && search("acl", nil) == ["acl list"])
-        #expect(search(nil, "a") == ["set a b", "kv.once i get a", "eval s 1 a b", "transaction: get a", "transaction: del b a"])
-        #expect(
-            list(payload(batch(transaction))) == ["transaction: get a", "transaction: auth (redacted)", "transaction: del b a"])
+        expectEqual(
+            search(nil, "a"), ["set a b", "kv.once i get a", "eval s 1 a b", "transaction: get a", "transaction: del b a"])
+        expectEqual(
+            list(payload(batch(transaction))), ["transaction: get a", "transaction: auth (redacted)", "transaction: del b a"])
     }
 
     @Test func aTransactionWhoseTableDoesNotMatchExecutesNothing() {
@@ -212,23 +217,23 @@ import Testing
             w.byte(0, 2).number(.max, 5).bytes,
         ]
         for table in tables {
-            #expect(
-                driver.send(words + [table], kind: .transaction)
-                    == "-ERR the transaction can't be read, nothing of it was executed")
-            #expect(list(payload(batch(item(words + [table], first: 0x40)))) == [])
+            expectEqual(
+                driver.send(words + [table], kind: .transaction), "-ERR the transaction can't be read, nothing of it was executed"
+            )
+            expectEqual(list(payload(batch(item(words + [table], first: 0x40)))), [])
         }
-        #expect(driver.send(words + [[0, 2, 2, 2]], kind: .transaction) == "*2|:1|:2")
+        expectEqual(driver.send(words + [[0, 2, 2, 2]], kind: .transaction), "*2|:1|:2")
         #expect(driver.exec() == "*0" && driver.exec("dbsize") == "*1|:1")
-        #expect(driver.exec("select 15", "dbsize", "select 0", "dbsize") == "*4|+OK|:0|+OK|:1")
+        expectEqual(driver.exec("select 15", "dbsize", "select 0", "dbsize"), "*4|+OK|:0|+OK|:1")
         let range: String = "-ERR DB index is out of range"
-        #expect(
-            driver.exec("select 16", "select -1", "select x")
-                == "*3|\(range)|\(range)|-ERR value is not an integer or out of range")
-        #expect(
-            driver.exec("watch n", "get")
-                == "*2|-ERR WATCH inside MULTI is not allowed|-ERR wrong number of arguments for 'get' command")
-        #expect(driver.exec("ping", once: "a") == "*1|-ERR a node answers 'ping' by itself, which KV.ONCE can't repeat")
-        #expect(driver.exec("memory usage n", once: "b") == "*1|-\(Execution.nodeSpecificError)")
-        #expect(driver.run("ping") == "-ERR this command can't be executed from the Raft log")
+        expectEqual(
+            driver.exec("select 16", "select -1", "select x"), "*3|\(range)|\(range)|-ERR value is not an integer or out of range"
+        )
+        expectEqual(
+            driver.exec("watch n", "get"),
+            "*2|-ERR WATCH inside MULTI is not allowed|-ERR wrong number of arguments for 'get' command")
+        expectEqual(driver.exec("ping", once: "a"), "*1|-ERR a node answers 'ping' by itself, which KV.ONCE can't repeat")
+        expectEqual(driver.exec("memory usage n", once: "b"), "*1|-\(Execution.nodeSpecificError)")
+        expectEqual(driver.run("ping"), "-ERR this command can't be executed from the Raft log")
     }
 }

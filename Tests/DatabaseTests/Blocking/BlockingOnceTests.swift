@@ -8,28 +8,28 @@ import Testing
 struct BlockingOnceTests {
     @Test func retryGetsTheSameElement() throws {
         let clients = LogDriver()
-        #expect(clients.run("kv.once a blpop l 0", client: 1) == "")
-        #expect(clients.run("kv.once a blpop l 0", client: 2) == "", "retried while the first attempt is still blocked")
+        expectEqual(clients.run("kv.once a blpop l 0", client: 1), "")
+        expectEqual(clients.run("kv.once a blpop l 0", client: 2), "", "retried while the first attempt is still blocked")
         clients.run("blpop l 0", client: 3)
         try clients.reload()
         clients.run("rpush l x", client: 9)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x")
-        #expect(clients.takeReplies(of: 2) == "*2|$1|l|$1|x")
-        #expect(clients.takeReplies(of: 3) == "")
+        expectEqual(clients.takeReplies(of: 1), "*2|$1|l|$1|x")
+        expectEqual(clients.takeReplies(of: 2), "*2|$1|l|$1|x")
+        expectEqual(clients.takeReplies(of: 3), "")
         clients.run("rpush l y z", client: 9)
-        #expect(clients.takeReplies(of: 3) == "*2|$1|l|$1|y")
-        #expect(clients.run("kv.once a blpop l 0", client: 4) == "*2|$1|l|$1|x")
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|z")
-        #expect(clients.pendingDeliveries.count == 1, "an element that is stored for retries needs no pending delivery")
+        expectEqual(clients.takeReplies(of: 3), "*2|$1|l|$1|y")
+        expectEqual(clients.run("kv.once a blpop l 0", client: 4), "*2|$1|l|$1|x")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|z")
+        expectEqual(clients.pendingDeliveries.count, 1, "an element that is stored for retries needs no pending delivery")
     }
 
     @Test func availableElementIsPoppedOnce() {
         let clients = LogDriver()
         clients.run("rpush l x y", client: 9)
-        #expect(clients.run("kv.once a blpop l 0", client: 1) == "*2|$1|l|$1|x")
+        expectEqual(clients.run("kv.once a blpop l 0", client: 1), "*2|$1|l|$1|x")
         clients.disconnect(1)
-        #expect(clients.run("kv.once a blpop l 0", client: 2) == "*2|$1|l|$1|x")
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|y")
+        expectEqual(clients.run("kv.once a blpop l 0", client: 2), "*2|$1|l|$1|x")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|y")
     }
 
     /// The node of the first attempt has crashed, and the cluster has not removed its clients yet.
@@ -38,10 +38,10 @@ struct BlockingOnceTests {
         clients.run("kv.once a blpop l 0", client: 101)
         clients.reportAbsent(2, through: 0)
         clients.run("rpush l x y", client: 9)
-        #expect(clients.run("kv.once a blpop l 0", client: 1) == "*2|$1|l|$1|x")
-        #expect(clients.machine.waitingCommands == 0)
+        expectEqual(clients.run("kv.once a blpop l 0", client: 1), "*2|$1|l|$1|x")
+        expectEqual(clients.machine.waitingCommands, 0)
         clients.tell(.nodeReturned, node: 2)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|y")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|y")
     }
 
     @Test func timeoutReplyIsRepeated() {
@@ -49,14 +49,14 @@ struct BlockingOnceTests {
         clients.run("kv.once a blpop l 1", client: 1)
         clients.run("kv.once a blpop l 1", client: 2)
         clients.advance(milliseconds: 1001)
-        #expect(clients.takeReplies(of: 1) == "*-1")
-        #expect(clients.takeReplies(of: 2) == "*-1")
+        expectEqual(clients.takeReplies(of: 1), "*-1")
+        expectEqual(clients.takeReplies(of: 2), "*-1")
         clients.run("rpush l x", client: 9)
-        #expect(clients.run("kv.once a blpop l 1", client: 1) == "*-1")
+        expectEqual(clients.run("kv.once a blpop l 1", client: 1), "*-1")
         clients.run("kv.once b blpop none 0", client: 1)
         clients.run("client unblock 1 error", client: 9)
-        #expect(clients.takeReplies(of: 1) == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
-        #expect(clients.run("kv.once b blpop none 0", client: 2) == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
+        expectEqual(clients.takeReplies(of: 1), "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
+        expectEqual(clients.run("kv.once b blpop none 0", client: 2), "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
     }
 
     /// If the client disconnects before its command executes, the id stays unused.
@@ -65,18 +65,18 @@ struct BlockingOnceTests {
         clients.run("kv.once a blpop l 0", client: 1)
         clients.disconnect(1)
         clients.run("rpush l x", client: 9)
-        #expect(clients.run("llen l", client: 9) == ":1")
-        #expect(clients.run("kv.once a rpop l", client: 2) == "$1|x")
+        expectEqual(clients.run("llen l", client: 9), ":1")
+        expectEqual(clients.run("kv.once a rpop l", client: 2), "$1|x")
     }
 
     @Test func idCannotBeReusedForAnotherCommand() {
         let clients = LogDriver()
         clients.run("kv.once a blpop l 0", client: 1)
-        #expect(
-            clients.run("kv.once a blpop l 1", client: 2)
-                == "-ERR this id was given to another command, which waits for data; this one was not executed")
+        expectEqual(
+            clients.run("kv.once a blpop l 1", client: 2),
+            "-ERR this id was given to another command, which waits for data; this one was not executed")
         clients.run("rpush l x", client: 9)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x")
+        expectEqual(clients.takeReplies(of: 1), "*2|$1|l|$1|x")
     }
 
     @Test func blmoveXreadAndBzpopminBlockToo() {
@@ -87,12 +87,12 @@ struct BlockingOnceTests {
         clients.run("rpush from x", client: 9)
         clients.run("xadd s 1-1 f v", client: 9)
         clients.run("zadd z 1 m", client: 9)
-        #expect(clients.takeReplies(of: 1) == "$1|x")
-        #expect(clients.takeReplies(of: 2) == "*1|*2|$1|s|*1|*2|$3|1-1|*2|$1|f|$1|v")
-        #expect(clients.takeReplies(of: 3) == "*3|$1|z|$1|m|$1|1")
-        #expect(clients.run("kv.once b xread block 0 streams s $", client: 4) == "*1|*2|$1|s|*1|*2|$3|1-1|*2|$1|f|$1|v")
-        #expect(clients.run("lrange to 0 -1", client: 9) == "*1|$1|x")
+        expectEqual(clients.takeReplies(of: 1), "$1|x")
+        expectEqual(clients.takeReplies(of: 2), "*1|*2|$1|s|*1|*2|$3|1-1|*2|$1|f|$1|v")
+        expectEqual(clients.takeReplies(of: 3), "*3|$1|z|$1|m|$1|1")
+        expectEqual(clients.run("kv.once b xread block 0 streams s $", client: 4), "*1|*2|$1|s|*1|*2|$3|1-1|*2|$1|f|$1|v")
+        expectEqual(clients.run("lrange to 0 -1", client: 9), "*1|$1|x")
         clients.disconnect(1)
-        #expect(clients.run("lrange to 0 -1", client: 9) == "*1|$1|x")
+        expectEqual(clients.run("lrange to 0 -1", client: 9), "*1|$1|x")
     }
 }

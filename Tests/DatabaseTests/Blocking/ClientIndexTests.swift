@@ -24,17 +24,18 @@ import Testing
         func ready() -> [Int] { (0..<9).compactMap { _ in index.takeReady()?.database } }
         for _ in 0..<2 { index.park(NodeID(2)) }
         for waiter in waiters { index.add(waiter, keys: [key, key]) }
-        same([waiters[0].lines.count, index.keyCount, index.absent.count], [1, 1, 1])
+        expectEqual([waiters[0].lines.count, index.keyCount, index.absent.count], [1, 1, 1])
         for database in [0, 1, 0] { index.changed(key, database) }
-        same(ready(), [0])
+        expectEqual(ready(), [0])
         index.unpark(NodeID(2))
-        same(ready(), [1, 2])
+        expectEqual(ready(), [1, 2])
         index.unpark(NodeID(2))
         index.changedAll(2)
-        same(ready(), [2])
-        same([nil, 0, 5, 6].map { index.waiting(with: [1], user: $0).map(\.sequence) }, [[1, 101, 102], [1, 102], [101], []])
+        expectEqual(ready(), [2])
+        expectEqual(
+            [nil, 0, 5, 6].map { index.waiting(with: [1], user: $0).map(\.sequence) }, [[1, 101, 102], [1, 102], [101], []])
         index.remove(waiters[0])
-        same([nil, 0, 6].map { index.blockedCommandDigest(with: [1], user: $0)?.low }, [101, 102, nil])
+        expectEqual([nil, 0, 6].map { index.blockedCommandDigest(with: [1], user: $0)?.low }, [101, 102, nil])
     }
 
     @Test func keyChangesAreNotObservedAfterTheLastClient() {
@@ -45,12 +46,12 @@ import Testing
         ]
         for (command, end) in rows {
             driver.run(command, client: 2)
-            same(execution.isObserved, true)
+            expectEqual(execution.isObserved, true)
             end()
-            same(execution.isObserved, false, command)
+            expectEqual(execution.isObserved, false, "\(command)")
         }
         let all: [Observers] = [.waiters, .watches, .caches, .audit, .moves, .groups]
-        same(all.map { one in all.count { !$0.isDisjoint(with: one) } }, [1, 1, 1, 1, 1, 1])
+        expectEqual(all.map { one in all.count { !$0.isDisjoint(with: one) } }, [1, 1, 1, 1, 1, 1])
     }
 
     @Test func servingAndUndoingRestoreTheCurrentItem() {
@@ -59,15 +60,15 @@ import Testing
         driver.database = 0
         for command in ["rpush q a", "move q 3"] { driver.run(command) }
         func context() -> [UInt64] { [execution.item.connection, UInt64(execution.database), driver.machine.pendingDelivery] }
-        same(context() + [execution.statistics.waitersTried], [1, 0, 0, 1])
+        expectEqual(context() + [execution.statistics.waitersTried], [1, 0, 0, 1])
         execution.undoDeliveries(execution.indexes.pendingDeliveries.newestFirst())
-        same(context() + [UInt64(driver.machine.keyCount(3))], [1, 0, 0, 1])
+        expectEqual(context() + [UInt64(driver.machine.keyCount(3))], [1, 0, 0, 1])
     }
 
     @Test(arguments: [0, 1]) func blockedCommandsMayTake64Mebibytes(excess: Int) {
         // BLPOP q 0 is stored with a header of 34 bytes and 11 bytes of arguments.
         execution.waiters.add(waiter(99, bytes: 67_108_864 - 45 + excess), keys: [])
-        same(driver.run("blpop q 0").hasPrefix("-ERR the commands that wait for data"), excess == 1)
+        expectEqual(driver.run("blpop q 0").hasPrefix("-ERR the commands that wait for data"), excess == 1)
     }
 
     @Test func aPopIsUndoneOnlyIfTheAbsentNodeCannotHaveAppliedIt() {
@@ -77,7 +78,7 @@ import Testing
         execution.confirmDelivery(driver.machine.pendingDelivery, by: NodeID(2), Incarnation(2))
         for (entry, length) in [(index, ":0"), (index - 1, ":1")] {
             driver.tell(.nodeAbsent, 2, 1, 1, entry)
-            same(driver.run("llen q"), length)
+            expectEqual(driver.run("llen q"), length)
         }
     }
 
@@ -86,7 +87,7 @@ import Testing
         for (command, changes) in [("swapdb 1 2", 1), ("swapdb 1 0", 2), ("flushdb", 0), ("flushall", 2), ("flushall", 0)] {
             let before: UInt64 = execution.changes
             driver.run(command)
-            same(Int(execution.changes - before), changes, command)
+            expectEqual(Int(execution.changes - before), changes, "\(command)")
         }
     }
 
@@ -99,24 +100,24 @@ import Testing
         ]
         for (value, length) in rows {
             value.bytes.withView { execution.requeue($0, for: LogDriver.client(2)) }
-            same(driver.run("llen q"), length)
-            same([execution.system.count == 0, execution.indexes.pendingDeliveries.isEmpty], [true, true])
+            expectEqual(driver.run("llen q"), length)
+            expectEqual([execution.system.count == 0, execution.indexes.pendingDeliveries.isEmpty], [true, true])
         }
     }
 
     @Test(arguments: ["get w", "watch w"]) func aWatchIsBrokenOnce(command: String) throws {
         let client: ClientReference = LogDriver.client(1)
         driver.run(command)
-        same(execution.hasIntactWatches(client), command == "watch w")
+        expectEqual(execution.hasIntactWatches(client), command == "watch w")
         execution.breakWatch(of: client)
-        same([execution.hasIntactWatches(client), execution.isObserved], [false, true])
+        expectEqual([execution.hasIntactWatches(client), execution.isObserved], [false, true])
         execution.settle()
         let changes: UInt64 = execution.changes
         execution.breakWatch(of: client)
-        same(driver.run("watch other"), "+OK")
-        same(execution.changes, changes)
+        expectEqual(driver.run("watch other"), "+OK")
+        expectEqual(execution.changes, changes)
         try driver.reload()
-        same([driver.exec("get w"), driver.exec("get w")], ["*-1", "*1|$-1"])
+        expectEqual([driver.exec("get w"), driver.exec("get w")], ["*-1", "*1|$-1"])
     }
 
     @Test func aRefusedWatchAbortsTheTransaction() {
@@ -125,7 +126,7 @@ import Testing
             let key = WatchTable.Key(database: 0, name: index == 0 ? name.dropLast(2) : name, wasAlive: false, fields: -1)
             execution.indexes.watches.add(key, of: LogDriver.client(9))
         }
-        same(["watch a b", "watch c"].map { driver.run($0).prefix(14) }, ["+OK", "-ERR the names"])
-        same(driver.exec("get a"), "*-1")
+        expectEqual(["watch a b", "watch c"].map { driver.run($0).prefix(14) }, ["+OK", "-ERR the names"])
+        expectEqual(driver.exec("get a"), "*-1")
     }
 }

@@ -12,15 +12,15 @@ struct PendingDeliveryTests {
         clients.run("blpop l 0", client: 1)
         clients.run("blmpop 0 1 l left count 2", client: 1)
         clients.run("blmpop 0 1 l right count 2", client: 1)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|d")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|d")
         clients.disconnect(1)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*6|$1|a|$1|b|$1|c|$1|d|$1|e|$1|f")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*6|$1|a|$1|b|$1|c|$1|d|$1|e|$1|f")
         clients.run("zadd z 1 a 2.5 b inf c", client: 9)
         clients.run("bzmpop 0 1 z min count 2", client: 1)
         clients.run("bzpopmax z 0", client: 1)
         clients.run("zadd z 9 b", client: 9)
         clients.disconnect(1)
-        #expect(clients.run("zrange z 0 -1 withscores", client: 9) == "*6|$1|a|$1|1|$1|b|$1|9|$1|c|$3|inf")
+        expectEqual(clients.run("zrange z 0 -1 withscores", client: 9), "*6|$1|a|$1|1|$1|b|$1|9|$1|c|$3|inf")
     }
 
     /// A worker recovers a moved element from its own list, so no other client may get it.
@@ -29,8 +29,8 @@ struct PendingDeliveryTests {
         clients.run("blmove from to left right 0", client: 1)
         clients.run("rpush from x y", client: 9)
         clients.disconnect(1)
-        #expect(clients.run("lrange from 0 -1", client: 9) == "*1|$1|y")
-        #expect(clients.run("lrange to 0 -1", client: 9) == "*1|$1|x")
+        expectEqual(clients.run("lrange from 0 -1", client: 9), "*1|$1|y")
+        expectEqual(clients.run("lrange to 0 -1", client: 9), "*1|$1|x")
     }
 
     @Test func elementIsNotReturnedToAFlushedDatabase() {
@@ -39,7 +39,7 @@ struct PendingDeliveryTests {
         clients.run("blpop l 0", client: 1)
         clients.run("flushall", client: 9)
         clients.disconnect(1)
-        #expect(clients.run("dbsize", client: 9) == ":0")
+        expectEqual(clients.run("dbsize", client: 9), ":0")
     }
 
     /// The flush comes after the pop.
@@ -50,9 +50,9 @@ struct PendingDeliveryTests {
         clients.run("flushdb", client: 9)
         clients.run("rpush l z", client: 9)
         clients.tell(.claimDelivery, clients.pendingDeliveries[0], 1)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x|valid claim")
+        expectEqual(clients.takeReplies(of: 1), "*2|$1|l|$1|x|valid claim")
         clients.disconnect(1)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|z")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|z")
     }
 
     @Test func returnedElementsFollowTheirKeyAfterSwapdb() {
@@ -68,26 +68,26 @@ struct PendingDeliveryTests {
         clients.run("flushdb", client: 9)
         clients.disconnect(1)
         clients.disconnect(2)
-        #expect(clients.run("dbsize", client: 9) == ":0")
+        expectEqual(clients.run("dbsize", client: 9), ":0")
         clients.run("swapdb 1 0", client: 9)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*2|$1|a|$1|b")
-        #expect(clients.run("zrange s 0 -1", client: 9) == "*2|$1|a|$1|b")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*2|$1|a|$1|b")
+        expectEqual(clients.run("zrange s 0 -1", client: 9), "*2|$1|a|$1|b")
     }
 
     @Test func confirmedDeliveryIsNotReturned() {
         let clients = LogDriver()
         clients.run("blpop l 0", client: 1)
         clients.run("rpush l x", client: 9)
-        #expect(clients.pendingDeliveries.count == 1)
+        expectEqual(clients.pendingDeliveries.count, 1)
         // Another node can't confirm the delivery.
         clients.tell(.deliveriesConfirmed, node: 2, clients.pendingDeliveries[0])
         clients.tell(.claimDelivery, clients.pendingDeliveries[0], 1)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x|valid claim")
+        expectEqual(clients.takeReplies(of: 1), "*2|$1|l|$1|x|valid claim")
         clients.tell(.deliveriesConfirmed, clients.pendingDeliveries[0])
         clients.disconnect(1)
-        #expect(clients.run("exists l", client: 9) == ":0")
+        expectEqual(clients.run("exists l", client: 9), ":0")
         clients.tell(.claimDelivery, clients.pendingDeliveries[0], 1)
-        #expect(clients.takeReplies(of: 1) == "invalid claim")
+        expectEqual(clients.takeReplies(of: 1), "invalid claim")
     }
 
     @Test func returnedElementServesTheNextBlockedClient() {
@@ -95,9 +95,9 @@ struct PendingDeliveryTests {
         clients.run("blpop l 0", client: 1)
         clients.run("blpop l 0", client: 2)
         clients.run("rpush l x", client: 9)
-        #expect(clients.takeReplies(of: 1) == "*2|$1|l|$1|x")
+        expectEqual(clients.takeReplies(of: 1), "*2|$1|l|$1|x")
         clients.disconnect(1)
-        #expect(clients.takeReplies(of: 2) == "*2|$1|l|$1|x")
+        expectEqual(clients.takeReplies(of: 2), "*2|$1|l|$1|x")
     }
 
     @Test func nodeRestartReturnsItsPendingDeliveries() {
@@ -105,11 +105,11 @@ struct PendingDeliveryTests {
         clients.run("blpop l 0", client: 101)
         clients.run("blpop l 0", client: 102)
         clients.run("rpush l x", client: 9)
-        #expect(clients.run("exists l", client: 9) == ":0")
+        expectEqual(clients.run("exists l", client: 9), ":0")
         clients.restart(2)
         clients.run("ping", client: 103)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|x")
-        #expect(clients.machine.waitingCommands == 0)
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|x")
+        expectEqual(clients.machine.waitingCommands, 0)
     }
 
     /// An absent node's clients keep their queue positions, and the node keeps the elements that it may have delivered.
@@ -123,14 +123,14 @@ struct PendingDeliveryTests {
         let applied = clients.machine.appliedIndex.rawValue
         clients.run("rpush l y", client: 9)
         clients.reportAbsent(2, through: applied)
-        #expect(
-            clients.takeReplies(of: 1) == "*2|$1|l|$1|y", "an element that the node can't have delivered goes to another client")
+        expectEqual(
+            clients.takeReplies(of: 1), "*2|$1|l|$1|y", "an element that the node can't have delivered goes to another client")
         clients.run("rpush l z", client: 9)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*1|$1|z")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*1|$1|z")
         clients.tell(.nodeReturned, node: 2)
-        #expect(clients.run("exists l", client: 9) == ":0", "the returning node's client is served")
+        expectEqual(clients.run("exists l", client: 9), ":0", "the returning node's client is served")
         clients.reportAbsent(2, through: 0)
-        #expect(clients.run("lrange l 0 -1", client: 9) == "*2|$1|x|$1|z", "the node was absent for too long")
+        expectEqual(clients.run("lrange l 0 -1", client: 9), "*2|$1|x|$1|z", "the node was absent for too long")
     }
 
     /// An absence report is ignored if the node has proposed an item since.

@@ -20,12 +20,12 @@ import Testing
         table.enqueue(3, for: two)
         #expect(!table.takeUnlock())
         table.release(one)
-        #expect([table.takeUnlock(), table.takeUnlock()] == [true, false])
-        #expect(woken() == [1, 2, 4])
+        expectEqual([table.takeUnlock(), table.takeUnlock()], [true, false])
+        expectEqual(woken(), [1, 2, 4])
         table.wake(1)
         table.dequeue(1)
         table.acquire(one)
-        #expect(woken() == [2])
+        expectEqual(woken(), [2])
     }
 
     @Test func wholeShardWaitsForAllHoldersButNotForIDs() {
@@ -33,17 +33,17 @@ import Testing
         for locks in [one, two] { table.acquire(locks) }
         table.enqueue(5, for: whole)
         table.enqueue(6, for: LockSet(tags: [9]))
-        #expect(table.tagCount == 2)
+        expectEqual(table.tagCount, 2)
         table.release(one)
         #expect(woken().isEmpty)
         table.release(two)
-        #expect(woken() == [5])
-        #expect([table.mustWait(for: whole, sequence: 5), table.mustWait(for: one, sequence: 6)] == [false, true])
+        expectEqual(woken(), [5])
+        expectEqual([table.mustWait(for: whole, sequence: 5), table.mustWait(for: one, sequence: 6)], [false, true])
         table.dequeue(5)
-        #expect(woken() == [6])
+        expectEqual(woken(), [6])
         table.acquire(whole)
         table.release(whole)
-        #expect(woken() == [6])
+        expectEqual(woken(), [6])
     }
 
     @Test(arguments: [false, true], [64, 65]) func expiryPassesAtMost64LockedKeys(areFields: Bool, count: Int) {
@@ -59,6 +59,6 @@ import Testing
             shard.execution.nextUnlockedExpiry(in: shard.execution.keyspaces[0], time: $0).map { $0.time - now }
         }
         let expected: [Int64?] = [10, count == 64 ? 20 : nil]
-        #expect(found == expected)
+        expectEqual(found, expected)
     }
 }

@@ -57,7 +57,7 @@ import Testing
             let split = LogDriver().resolve(LogDriver.words(command)) { CommandSplit($0, $1, SlotMap(shardCount: 3)) }
             split??.merge(
                 replies.map { Array($0.replacing("|", with: "\r\n").utf8) }, shard.execution, random: 3, to: ReplyWriter(output))
-            #expect(output.view.text.replacing("\r\n", with: "|") == merged)
+            expectEqual(output.view.text.replacing("\r\n", with: "|"), merged)
         }
     }
 
@@ -71,7 +71,7 @@ import Testing
                 ? buffer.count : nil
         }
         let needed = size(limit: 1_000) ?? 0
-        #expect(size(limit: needed) == needed)
+        expectEqual(size(limit: needed), needed)
         #expect(size(limit: needed - 1) == nil)
     }
 }

@@ -34,25 +34,25 @@ import Testing
         for node: UInt32 in [20_001, 39_999] { send(.lock, 1, share("incr b"), from: node) }
         #expect(cluster.isIdle)
         for id: UInt64 in [1, 1, 2, 3] { send(.lock, id, share("incr b")) }
-        #expect(shard.execution.statistics.lockWaits == 2)
+        expectEqual(shard.execution.statistics.lockWaits, 2)
         send(.tryLock, 4, share("incr b"))
         send(.lock, 5, [0])
         send(.commit, 3)
         send(.release, 2)
         try shard.reload()
-        #expect(TransactionSummary(shard.machine)?.shares.map(\.isLocked) == [true, false])
+        expectEqual(TransactionSummary(shard.machine)?.shares.map(\.isLocked), [true, false])
         let start = shard.now.microseconds
         shard.now.microseconds += 70
         for _ in 0..<2 { send(.commit, 1) }
-        #expect(steps == "locked busy refused done locked")
-        #expect(shard.execution.statistics.lockWaitMicroseconds == 70)
+        expectEqual(steps, "locked busy refused done locked")
+        expectEqual(shard.execution.statistics.lockWaitMicroseconds, 70)
         let holds: [Bool] = [start + 69, start + 70].map(shard.state.transactions.participant.hasLocks)
-        #expect(holds == [false, true])
+        expectEqual(holds, [false, true])
         send(.lock, 6, share("incr b"))
         shard.execution.budget.maxmemoryCeiling = 0
         send(.release, 3)
-        #expect(sent.last?.kind == .refused)
-        #expect(shard.execution.statistics.memoryRefusals == 1)
+        expectEqual(sent.last?.kind, .refused)
+        expectEqual(shard.execution.statistics.memoryRefusals, 1)
         #expect(cluster.isIdle)
     }
 
@@ -61,11 +61,11 @@ import Testing
         for kind: TransactionMessage.Kind in [.done, .doneWithoutReplies] { send(kind) }
         for node: UInt32 in [9_999, 19_999] { send(.refused, from: node) }
         let summary = try #require(TransactionSummary(shard.machine)?.coordinated.first)
-        #expect("\(summary.locked) \(summary.asked)" == "[0] [2]")
+        expectEqual("\(summary.locked) \(summary.asked)", "[0] [2]")
         for kind: TransactionMessage.Kind in [.busy, .locked, .locked, .busy, .moved, .lostWatch, .refused] { send(kind) }
         shard.state.transactions.coordinator.abortTransactions(with: ShardID(2))
-        #expect(steps == "lock lock commit")
-        #expect(send(.done, nil, Wire().text(":1\r\n").bytes) == ":0|:1")
+        expectEqual(steps, "lock lock commit")
+        expectEqual(send(.done, nil, Wire().text(":1\r\n").bytes), ":0|:1")
         let ends: [(TransactionMessage.Kind, String)] = [
             (.moved, ":-2"), (.lostWatch, ":0|*-1"), (.locked, "-ERR the values from shard 2"),
         ]
@@ -74,11 +74,12 @@ import Testing
             #expect(send(kind, nil, [0, 0]).hasPrefix(reply))
         }
         let counts = shard.execution.statistics
-        #expect(
-            [counts.transactionsCommitted, counts.transactionsAborted, counts.commandsBounced, counts.lockConflicts] == [
+        expectEqual(
+            [counts.transactionsCommitted, counts.transactionsAborted, counts.commandsBounced, counts.lockConflicts],
+            [
                 1, 2, 1, 1,
             ])
-        #expect(store.byteCount == 0)
+        expectEqual(store.byteCount, 0)
     }
 
     @Test func storedBytesFollowTheVotesAndSurviveAReload() throws {
@@ -86,21 +87,21 @@ import Testing
         send(.locked, nil, Wire().filled(10).bytes)
         let expected: Int = 6 + 4 * 32 + 256 + 10
         for _ in 0..<2 {
-            #expect(store.byteCount == expected)
+            expectEqual(store.byteCount, expected)
             try shard.reload()
         }
         send(.busy, from: 19_999)
-        #expect(steps == "tryLock lock tryLock release")
-        #expect(store.all.map(\.payloadBytes) == [0])
+        expectEqual(steps, "tryLock lock tryLock release")
+        expectEqual(store.all.map(\.payloadBytes), [0])
         for node: UInt32 in [19_999, 29_999] { send(.locked, from: node) }
         send(.doneWithoutReplies)
-        #expect(store.all.map(\.payloadBytes) == [0])
+        expectEqual(store.all.map(\.payloadBytes), [0])
     }
 
     @Test(arguments: [0, 1]) func eachSizeLimitIsExact(excess: Int) {
         func text(_ count: Int) -> String { String(repeating: "x", count: count + excess) }
         func expect(_ reply: String, refuses what: String) {
-            #expect(reply.contains("the \(what) of a") == (excess == 1), "\(reply)")
+            expectEqual(reply.contains("the \(what) of a"), excess == 1, "\(reply)")
         }
         cluster.set("cross-shard-max-bytes", 128)
         expect(cluster.call("mset b 1 a \(text(121))"), refuses: "arguments")
@@ -134,8 +135,8 @@ import Testing
         #expect(cluster.takeReplies().joined().contains("67108864 bytes of open transactions"))
         for (size, isRefused) in [(4_096, true), (4_095, false)] {
             cluster.start("del f a")
-            #expect(store.count == 2)
-            #expect(send(.locked, store.all.last?.id, Wire().filled(size).bytes).hasPrefix("-CLUSTERDOWN") == isRefused)
+            expectEqual(store.count, 2)
+            expectEqual(send(.locked, store.all.last?.id, Wire().filled(size).bytes).hasPrefix("-CLUSTERDOWN"), isRefused)
         }
     }
 
@@ -148,13 +149,13 @@ import Testing
             shard.send(.command, LogDriver.words("set b") + [[UInt8](repeating: 0, count: size)], from: nil, connection: 1)
         }
         #expect(shard.run("incr b", connection: 2).contains("bytes of commands that wait"))
-        #expect(shard.run("get b", connection: 2) == "")
+        expectEqual(shard.run("get b", connection: 2), "")
         // A later command without a locked key still runs, unless it was too large to store.
         for (size, isExecuted) in [(256, true), (257, false)] {
             let replies = shard.run("set f " + String(repeating: "x", count: size - 4), connection: 2)
             #expect(replies.hasPrefix("-CLUSTERDOWN"))
-            #expect(replies.hasSuffix("|+OK") == isExecuted)
-            #expect(shard.run("get b", connection: 2) == "")
+            expectEqual(replies.hasSuffix("|+OK"), isExecuted)
+            expectEqual(shard.run("get b", connection: 2), "")
         }
     }
 
@@ -163,17 +164,17 @@ import Testing
         shard.run("watch f")
         shard.now.microseconds += 1
         shard.run("watch b")
-        #expect(shard.execution.statistics.lockWaits == 1)
+        expectEqual(shard.execution.statistics.lockWaits, 1)
         try shard.reload()
         let due: Int64 = shard.now.milliseconds + 5_001
-        #expect(shard.state.transactions.nextTimeout == due)
+        expectEqual(shard.state.transactions.nextTimeout, due)
         for (step, count): (Int64, Int) in [(4_999_999, 1), (1, 0)] {
             shard.now.microseconds += step
             shard.tell(.nodeReturned)
-            #expect(shard.state.transactions.parkedCount == count)
+            expectEqual(shard.state.transactions.parkedCount, count)
         }
-        #expect([shard.execution.statistics.lockTimeouts, shard.execution.statistics.lockWaitMicroseconds] == [1, 5_000_000])
-        #expect(shard.execution.indexes.watches.watcher(LogDriver.client(1))?.isBroken == true)
+        expectEqual([shard.execution.statistics.lockTimeouts, shard.execution.statistics.lockWaitMicroseconds], [1, 5_000_000])
+        expectEqual(shard.execution.indexes.watches.watcher(LogDriver.client(1))?.isBroken, true)
     }
 
     @Test func onlyEarlierIncarnationsOfTheSameNodeAreForgotten() throws {
@@ -183,13 +184,13 @@ import Testing
         for (node, incarnation, parked): (UInt32, UInt64, Int) in [(1, 1, 3), (2, 2, 3), (1, 2, 0)] {
             shard.tell(.nodeReturned)
             shard.state.transactions.forgetClients(of: NodeID(node), before: Incarnation(incarnation))
-            #expect(shard.state.transactions.parkedClients.count == min(parked, 1))
+            expectEqual(shard.state.transactions.parkedClients.count, min(parked, 1))
             try shard.reload()
-            #expect(shard.state.transactions.parkedCount == parked)
-            #expect(store.oldest?.isAnswered == (parked == 0))
+            expectEqual(shard.state.transactions.parkedCount, parked)
+            expectEqual(store.oldest?.isAnswered, parked == 0)
         }
         cluster.advance(milliseconds: 5_000)
-        #expect(shard.execution.statistics.lockTimeouts == 1)
+        expectEqual(shard.execution.statistics.lockTimeouts, 1)
     }
 
     @Test(arguments: [("del b a", 4_999), ("eval redis.call('incr','a') 2 b a", 9_999)])
@@ -202,7 +203,7 @@ import Testing
             cluster.advance(milliseconds: step)
             try shard.reload()
         }
-        #expect(cluster.takeReplies() == [":-1"])
+        expectEqual(cluster.takeReplies(), [":-1"])
         #expect(shard.state.transactions.nextTimeout == nil)
     }
 
@@ -216,8 +217,8 @@ import Testing
                     from: ShardID(2), to: ShardID($2), number: 1, message: TransactionMessage(kind: $0, id: $1))
             })
         shard.driver.apply(payload)
-        #expect(steps == "locked locked locked done")
-        #expect(shard.machine.keyCount(0) == 1)
+        expectEqual(steps, "locked locked locked done")
+        expectEqual(shard.machine.keyCount(0), 1)
         #expect(cluster.isIdle)
     }
 
@@ -228,17 +229,17 @@ import Testing
             return zip(cluster.shards, before).map { $0.execution.budget.charged - $1 }
         }
         cluster.run("set b value")
-        #expect(charges("rename b a")[2] == 10)
-        #expect(charges("eval redis.call('rename','a','c') 3 b c a") == [0, 10, -10])
-        #expect(charges("eval redis.call('rename','c','b') 2 b c") == [10, -10, 0])
+        expectEqual(charges("rename b a")[2], 10)
+        expectEqual(charges("eval redis.call('rename','a','c') 3 b c a"), [0, 10, -10])
+        expectEqual(charges("eval redis.call('rename','c','b') 2 b c"), [10, -10, 0])
         cluster.run("set a equal")
         cluster[2].execution.budget.maxmemoryCeiling = 0
-        #expect(charges("msetnx f 1 d 1") == [0, 0, 0])
-        #expect(cluster.call("rename b a") == ":0|+OK")
+        expectEqual(charges("msetnx f 1 d 1"), [0, 0, 0])
+        expectEqual(cluster.call("rename b a"), ":0|+OK")
         shard.execution.budget.nodeCeiling = shard.execution.budget.charged
         #expect(cluster.call("msetnx f 1 c 1").hasPrefix("-OOM"))
-        #expect(shard.execution.statistics.memoryRefusals == 1)
-        #expect(cluster.call("eval return(redis.call('del','a')) 2 b a") == ":0|:1")
+        expectEqual(shard.execution.statistics.memoryRefusals, 1)
+        expectEqual(cluster.call("eval return(redis.call('del','a')) 2 b a"), ":0|:1")
     }
 
     @Test(arguments: [9, 10]) func watchedValueThatHasExpiredAtTheHomeAborts(lead: Int64) {
@@ -246,8 +247,8 @@ import Testing
         cluster[2].run("watch a", from: NodeID(1))
         cluster.advance(milliseconds: lead, in: [0])
         cluster.startMulti("msetnx b 1 a 2", connection: 1, watched: [2])
-        #expect(cluster.settle().joined() == (lead == 10 ? ":0|*-1" : ":0|*1|:0"))
+        expectEqual(cluster.settle().joined(), lead == 10 ? ":0|*-1" : ":0|*1|:0")
         cluster.call("sunion b a")
-        #expect(cluster[2].run("exists a") == (lead == 10 ? ":0" : ":1"))
+        expectEqual(cluster[2].run("exists a"), lead == 10 ? ":0" : ":1")
     }
 }

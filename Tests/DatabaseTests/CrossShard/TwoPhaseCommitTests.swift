@@ -10,12 +10,12 @@ import Testing
 @Suite struct TwoPhaseCommitTests {
     @Test(arguments: [false, true]) func splitCommandsRunInEachShard(reloads: Bool) {
         let cluster = ThreeShards(reloads: reloads)
-        #expect(cluster.call("mset a 1 b 2 c 3 a 4") == ":0|+OK")
-        #expect(cluster.call("mget c f a b") == ":0|*4|$1|3|$-1|$1|4|$1|2")
-        #expect(cluster.call("exists a a b f") == ":0|:3")
-        #expect(cluster.shards.map { $0.machine.keyCount(0) } == [1, 1, 1])
-        #expect(cluster.call("del a b f") == ":0|:2")
-        #expect(cluster.call("swapdb 0 3") == ":0|+OK")
+        expectEqual(cluster.call("mset a 1 b 2 c 3 a 4"), ":0|+OK")
+        expectEqual(cluster.call("mget c f a b"), ":0|*4|$1|3|$-1|$1|4|$1|2")
+        expectEqual(cluster.call("exists a a b f"), ":0|:3")
+        expectEqual(cluster.shards.map { $0.machine.keyCount(0) }, [1, 1, 1])
+        expectEqual(cluster.call("del a b f"), ":0|:2")
+        expectEqual(cluster.call("swapdb 0 3"), ":0|+OK")
         cluster.startMulti("select 3", "incr c", "ping", "incr a", "dbsize", "lpop a", "flushdb", "select 16")
         #expect(cluster.settle()[0].hasPrefix(":3|*8|+OK|:4|+PONG|:1|:2|-WRONGTYPE"))
         #expect(cluster.shards.allSatisfy { $0.machine.keyCount(3) == 0 } && cluster.isIdle)
@@ -34,17 +34,17 @@ import Testing
             return "\(cluster[shard].machine.digest(of: entry, seed: 1)) \(entry.encodingName)"
         }
         let before = try describe("a", in: 2)
-        #expect(cluster.call("rename a b") == ":0|+OK")
+        expectEqual(cluster.call("rename a b"), ":0|+OK")
         // Here the value travels to the home as well.
-        #expect(cluster.call("eval return(redis.call('rename',KEYS[2],KEYS[1])) 2 c b") == ":0|+OK")
-        #expect(try describe("c", in: 1) == before)
+        expectEqual(cluster.call("eval return(redis.call('rename',KEYS[2],KEYS[1])) 2 c b"), ":0|+OK")
+        try expectEqual(describe("c", in: 1), before)
         #expect(cluster.shards.map { $0.machine.keyCount(0) } == [0, 1, 0] && cluster.isIdle)
     }
 
     @Test func commandsOnGatheredKeysKeepTheirOrder() {
         let cluster = ThreeShards()
         cluster.startMulti("rpush a 1 2", "lmove a b left left", "incr c", "mset {b}x 1 f 2", "llen a", "lrange b 0 -1")
-        #expect(cluster.settle() == [":0|*6|:2|$1|1|:1|+OK|:1|*1|$1|1"])
+        expectEqual(cluster.settle(), [":0|*6|:2|$1|1|:1|+OK|:1|*1|$1|1"])
         #expect(cluster.run("get f") == "$1|2" && cluster.run("get c") == "$1|1")
     }
 
@@ -53,7 +53,7 @@ import Testing
         cluster.start("mset b 1 a 1")
         cluster.deliver(from: 0, to: 2)
         #expect(cluster.run("incr a") == "" && cluster.run("incr {e}other") == "")
-        #expect(cluster[2].run("incr d", connection: 2) == ":1")
+        expectEqual(cluster[2].run("incr d", connection: 2), ":1")
         #expect(cluster.settle().contains(":2|:1") && cluster.isIdle)
     }
 
@@ -61,7 +61,7 @@ import Testing
         let cluster = ThreeShards()
         cluster.start("flushall")
         cluster.deliver(from: 0, to: 2)
-        #expect(cluster.run("set a 1") == "")
+        expectEqual(cluster.run("set a 1"), "")
         cluster.settle()
         #expect(cluster.run("get a") == "$1|1" && cluster.isIdle)
     }
@@ -76,7 +76,7 @@ import Testing
                 for _ in 0..<random.index(below: 12) { cluster.deliver(from: random.index(below: 3), to: random.index(below: 3)) }
             }
             cluster.start("flushall")
-            #expect(cluster.settle().joined(separator: "|").split(separator: "|").count { $0 == "+OK" } == 6, "seed \(seed)")
+            expectEqual(cluster.settle().joined(separator: "|").split(separator: "|").count { $0 == "+OK" }, 6, "seed \(seed)")
             #expect(cluster.isIdle, "seed \(seed)")
         }
     }
@@ -86,15 +86,15 @@ import Testing
         cluster.start("mset b 1 a 1")
         cluster.start("mset b 2 f 2 c 2")
         cluster.start("mset f 3 c 3")
-        #expect(cluster[0].state.transactions.lockCount == 1)
+        expectEqual(cluster[0].state.transactions.lockCount, 1)
         cluster.settle()
-        #expect(cluster.run("get f") == "$1|3")
+        expectEqual(cluster.run("get f"), "$1|3")
     }
 
     @Test(arguments: [false, true]) func homeAbortsWhenAShardDoesNotVote(reloads: Bool) {
         let cluster = ThreeShards(reloads: reloads)
         cluster.start("mset b 1 a 1")
-        #expect(cluster[0].machine.nextExpiryTime?.milliseconds == cluster[0].now.milliseconds + 5_000)
+        expectEqual(cluster[0].machine.nextExpiryTime?.milliseconds, cluster[0].now.milliseconds + 5_000)
         cluster.advance(milliseconds: 4_999)
         #expect(cluster.run("incr b") == "" && cluster.takeReplies().isEmpty)
         cluster.advance(milliseconds: 1)
@@ -153,7 +153,7 @@ import Testing
         cluster.run("watch b")
         cluster.start("mset b 1 a 1")
         let table = Wire().byte(1).number(1).number(2).bytes
-        #expect(cluster[0].send(.transaction, LogDriver.words("incr f") + [table], from: nil, connection: 1) == "")
+        expectEqual(cluster[0].send(.transaction, LogDriver.words("incr f") + [table], from: nil, connection: 1), "")
         #expect(cluster.settle().contains("*-1"))
     }
 
@@ -161,7 +161,7 @@ import Testing
         let cluster = ThreeShards(reloads: reloads)
         cluster.startMulti("incr b", "incr a", once: "id")
         cluster.startMulti("incr b", "incr a", once: "id")
-        #expect(cluster.settle().joined(separator: "|") == ":0|*2|:1|:1|:0|*2|:1|:1")
+        expectEqual(cluster.settle().joined(separator: "|"), ":0|*2|:1|:1|:0|*2|:1|:1")
         #expect(cluster.call("kv.once id del b a").contains("this id was given to another command"))
         #expect(cluster.call("kv.once two del b a") == ":0|:2" && cluster.call("kv.once two del b a") == ":0|:2")
         #expect(cluster.call("kv.once three evalsha \(String(repeating: "0", count: 40)) 2 b a").contains("NOSCRIPT"))
@@ -191,9 +191,9 @@ import Testing
         cluster.advance(milliseconds: 30, in: [2])
         #expect(cluster[2].machine.keyCount(0) == 3 && !cluster[2].machine.hasExpiredKeys)
         // The expired field may hide later ones, so the leader looks again after 100 ms, and not at once.
-        #expect(cluster[2].machine.nextExpiryTime?.milliseconds == cluster[2].now.milliseconds + 100)
-        #expect(cluster.settle() == [":0|*3|$-1|:1|:1"])
-        #expect(cluster[2].machine.keyCount(0) == 2)
+        expectEqual(cluster[2].machine.nextExpiryTime?.milliseconds, cluster[2].now.milliseconds + 100)
+        expectEqual(cluster.settle(), [":0|*3|$-1|:1|:1"])
+        expectEqual(cluster[2].machine.keyCount(0), 2)
     }
 
     @Test func lockedKeyIsNotEvicted() throws {
@@ -209,9 +209,9 @@ import Testing
         cluster.start("mget b a")
         cluster.deliver(from: 0, to: 2)
         evict()
-        #expect(cluster.settle() == [":0|*2|$-1|$1|1"])
+        expectEqual(cluster.settle(), [":0|*2|$-1|$1|1"])
         evict()
-        #expect(cluster[2].machine.keyCount(0) == 0)
+        expectEqual(cluster[2].machine.keyCount(0), 0)
     }
 
     @Test(arguments: [false, true]) func blockedClientIsServedAfterTheUnlock(reloads: Bool) {
@@ -262,7 +262,7 @@ import Testing
         }
         #expect(!cluster[0].records(of: NodeID(10_001)).contains { $0.hasPrefix("message") })
         // The home's own values don't travel.
-        #expect(cluster.call("lmove b {c}list left left") == ":0|$150|\(large)")
+        expectEqual(cluster.call("lmove b {c}list left left"), ":0|$150|\(large)")
         cluster.startMulti("lrange a 0 -1", "incr c")
         #expect(cluster.settle()[0].contains("the command was executed") && cluster.run("get c") == "$1|2")
     }
@@ -301,7 +301,7 @@ import Testing
         cluster[0].run("eval \(source) 1 b")
         cluster.startMulti("get b", "evalsha \(hash) 1 a", "evalsha \(hash) 1 a")
         #expect(cluster[0].state.outboxes[ShardID(2)].byteCount < 1_500)
-        #expect(cluster.settle() == [":0|*3|$1|1|:1|:2"])
+        expectEqual(cluster.settle(), [":0|*3|$1|1|:1|:2"])
         cluster.set("cross-shard-max-bytes", 500)
         cluster.startMulti("get b", "evalsha \(hash) 1 c")
         #expect(cluster.settle()[0].contains("CROSSSLOT the scripts of a command"))
@@ -312,7 +312,7 @@ import Testing
         cluster.start("mset b 1 a 1")
         cluster.run("incr b", connection: 2)
         let large = LogDriver.words("set b") + [[UInt8](repeating: 0x78, count: 40 << 20)]
-        #expect(cluster[0].send(.command, large, from: nil, connection: 1) == "")
+        expectEqual(cluster[0].send(.command, large, from: nil, connection: 1), "")
         #expect(cluster[0].send(.command, large, from: nil, connection: 3).hasPrefix("-CLUSTERDOWN shard 0 has 67108864 bytes"))
         #expect(cluster.settle().contains(":2|+OK") && cluster.isIdle)
     }
@@ -323,7 +323,7 @@ import Testing
         cluster.deliver(from: 0, to: 2)
         cluster.deliver(from: 2, to: 0)
         cluster.advance(milliseconds: 6_000)
-        #expect(cluster.settle() == [":0|:1"])
+        expectEqual(cluster.settle(), [":0|:1"])
     }
 
     @Test func keysOfATagThatIsAlwaysLockedExpire() {
@@ -352,7 +352,7 @@ import Testing
         let cluster = ThreeShards()
         cluster[2].execution.budget.maxmemoryCeiling = 0
         cluster.startMulti("set b 1", "eval return(redis.call('incr',KEYS[1])) 1 a")
-        #expect(cluster.settle().map { $0.hasPrefix("-EXECABORT") && $0.contains("OOM") } == [true])
+        expectEqual(cluster.settle().map { $0.hasPrefix("-EXECABORT") && $0.contains("OOM") }, [true])
         cluster.startMulti("incr b", "eval_ro return(redis.call('exists',KEYS[1])) 1 a")
         #expect(cluster.settle() == [":0|*2|:1|:0"] && cluster.isIdle)
     }
@@ -361,7 +361,7 @@ import Testing
         let cluster = ThreeShards()
         cluster.startMulti("incr b", "eval return(redis.call('incr',KEYS[1])) 1 a")
         cluster.deliver(from: 0, to: 2)
-        #expect(cluster[2].state.transactions.lockCount == 1)
+        expectEqual(cluster[2].state.transactions.lockCount, 1)
         cluster[2].execution.budget.maxmemoryCeiling = 0
         #expect(cluster.settle() == [":0|*2|:1|:1"] && cluster.isIdle)
     }
@@ -369,8 +369,8 @@ import Testing
     @Test func scriptAcrossShardsUsesOnlyItsDeclaredKeys() {
         let cluster = ThreeShards()
         #expect(cluster.call("eval return(redis.call('incr','{a}x')) 2 b a").contains("may only use the keys that it declares"))
-        #expect(cluster.call("eval redis.call('select',1)return(redis.call('incr',KEYS[2])) 2 b a") == ":0|:1")
-        #expect(cluster.shards.map { $0.machine.keyCount(1) } == [0, 0, 1])
+        expectEqual(cluster.call("eval redis.call('select',1)return(redis.call('incr',KEYS[2])) 2 b a"), ":0|:1")
+        expectEqual(cluster.shards.map { $0.machine.keyCount(1) }, [0, 0, 1])
     }
 
     // MARK: stamps
@@ -383,7 +383,7 @@ import Testing
         for commands in [["set b 1", "del b"], ["set b 1", "flushall"], ["swapdb 0 1", "swapdb 0 1"], ["set b 1 px 5"]] {
             let before = stamp()
             shard.run("incr f")
-            #expect(stamp() == before)
+            expectEqual(stamp(), before)
             for command in commands { shard.run(command) }
             #expect(stamp() != before, "\(commands)")
         }

@@ -23,32 +23,32 @@ import Testing
 
     @Test func commandsOfOneEntryAndOfEntriesWithOneTimestampGetIncreasingTimes() {
         let machine = LogDriver()
-        #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: machine) == [0, 1, 2])
-        #expect(apply([Self.script], first: 4, to: machine) == [3])
+        expectEqual(apply([Self.script, ["TIME"], Self.script], first: 1, to: machine), [0, 1, 2])
+        expectEqual(apply([Self.script], first: 4, to: machine), [3])
         machine.pass(milliseconds: 1)
-        #expect(apply([Self.script], first: 5, to: machine) == [1000])
-        #expect(machine.machine.time == machine.now, "expiry doesn't follow TIME")
+        expectEqual(apply([Self.script], first: 5, to: machine), [1000])
+        expectEqual(machine.machine.time, machine.now, "expiry doesn't follow TIME")
     }
 
     @Test func timeIsConstantWithinAnEntryBeforeVersion4() {
-        #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: LogDriver(version: .third)) == [0, 0, 0])
+        expectEqual(apply([Self.script, ["TIME"], Self.script], first: 1, to: LogDriver(version: .third)), [0, 0, 0])
     }
 
     @Test func timeIsConstantWithinAScript() {
         let twice = ["EVAL", "return {redis.call('time'), redis.call('time')}", "0"]
-        #expect(apply([twice, twice], first: 1, to: LogDriver()) == [0, 0, 1, 1])
+        expectEqual(apply([twice, twice], first: 1, to: LogDriver()), [0, 0, 1, 1])
     }
 
     @Test func aStateFileContinuesTheSequence() throws {
         let machine = LogDriver()
-        #expect(apply([Self.script, Self.script], first: 1, to: machine) == [0, 1])
+        expectEqual(apply([Self.script, Self.script], first: 1, to: machine), [0, 1])
         let copy = LogDriver(try machine.machine.readBack().machine, like: machine)
-        #expect(apply([Self.script], first: 3, to: copy) == [2])
+        expectEqual(apply([Self.script], first: 3, to: copy), [2])
     }
 
     @Test func readsGetIncreasingTimesAndLeaveTheStateAlone() {
         let machine = LogDriver()
-        #expect(apply([Self.script], first: 1, to: machine) == [0])
+        expectEqual(apply([Self.script], first: 1, to: machine), [0])
         let digest = machine.machine.digest()
         let output = ByteBuffer()
         for words in [["TIME"], ["EVAL_RO", Self.script[1], "0"], ["TIME"]] {
@@ -58,7 +58,7 @@ import Testing
                     command, arguments: arguments, database: 0, readTime: machine.now, random: 1, reply: ReplyWriter(output))
             }
         }
-        #expect(microseconds(output.view.text) == [1, 2, 3])
-        #expect(machine.machine.digest() == digest)
+        expectEqual(microseconds(output.view.text), [1, 2, 3])
+        expectEqual(machine.machine.digest(), digest)
     }
 }

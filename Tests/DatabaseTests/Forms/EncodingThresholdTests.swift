@@ -107,7 +107,7 @@ import Testing
             let subject = LogDriver()
             subject.call("XGROUP CREATE q g 0 MKSTREAM")
             subject.call("XGROUP DESTROY q g")
-            #expect(subject.call(command) == "+OK\r\n")
+            expectEqual(subject.call(command), "+OK\r\n")
             subject.call("XGROUP CREATE q h 0")
             subject.call("XADD q 1-1 f v")
             for group in ["g", "h"] { subject.call("XREADGROUP GROUP \(group) c STREAMS q >") }

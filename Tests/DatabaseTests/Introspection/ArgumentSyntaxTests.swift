@@ -16,7 +16,7 @@ import Testing
             if !command.isContainer {
                 #expect(least <= abs(command.arity) || command.arity < 0, "\(command.fullName): \(least) words")
             }
-            if command.arity > 0 { #expect(least == command.arity, "\(command.fullName): \(least) words") }
+            if command.arity > 0 { expectEqual(least, command.arity, "\(command.fullName): \(least) words") }
         }
     }
 
@@ -35,32 +35,26 @@ import Testing
         func text(_ name: String) -> String {
             Array(name.utf8).withView { ArgumentSyntax.text(CommandTable.standard.find($0)?.syntax ?? []) }
         }
-        #expect(
-            text("set")
-                == "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] "
-                + "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]"
-        )
-        #expect(text("mset") == "key value [key value ...]")
-        #expect(text("lmpop") == "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]")
-        #expect(text("zrangebylex") == "key min max [LIMIT offset count]")
-        #expect(
-            text("zunion") == "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]")
+        expectEqual(
+            text("set"),
+            "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] "
+                + "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]")
+        expectEqual(text("mset"), "key value [key value ...]")
+        expectEqual(text("lmpop"), "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]")
+        expectEqual(text("zrangebylex"), "key min max [LIMIT offset count]")
+        expectEqual(
+            text("zunion"), "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]")
         #expect(text("sort_ro").contains("[GET get-pattern [GET get-pattern ...]]"))
     }
 
     @Test func docsDescribeArguments() {
         let machine = LogDriver()
-        expect(
-            machine,
-            [
-                (
-                    "COMMAND DOCS getdel",
-                    """
-                    *2|$6|getdel|*10|$7|summary|$48|Returns the string at a key and deletes the key.|$5|since|$5|6.2.0|$5|group|$6|string\
-                    |$10|complexity|$4|O(1)|$9|arguments|*1|*6|$4|name|$3|key|$4|type|$3|key|$12|display_text|$3|key
-                    """
-                )
-            ])
+        machine.expect(
+            """
+            COMMAND DOCS getdel => *2|$6|getdel|*10|$7|summary|$48|Returns the string at a key and deletes the key.|$5|since|$5|\
+            6.2.0|$5|group|$6|string|$10|complexity|$4|O(1)|$9|arguments|*1|*6|$4|name|$3|key|$4|type|$3|key|$12|display_text|$3|\
+            key
+            """)
         machine.version = .three
         let docs = machine.call("COMMAND DOCS lpop")
         #expect(

@@ -10,25 +10,25 @@ import Testing
     @Test func keyExistsUntilAnEntryReachesItsExpiryTime() {
         let machine = LogDriver()
         machine.call("SET a 1 PX 100")
-        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: machine.now.microseconds + 100_000))
+        expectEqual(machine.machine.nextExpiryTime, WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.advance(milliseconds: 99)
-        #expect(machine.call("GET a") == "$1\r\n1\r\n")
+        expectEqual(machine.call("GET a"), "$1\r\n1\r\n")
         // The reader's clock is ahead. The key still exists, with the minimum TTL.
         machine.pass(milliseconds: 5000)
-        #expect(machine.call("GET a") == "$1\r\n1\r\n")
-        #expect(machine.call("PTTL a") == ":1\r\n")
-        #expect(machine.call("TTL a") == ":0\r\n")
+        expectEqual(machine.call("GET a"), "$1\r\n1\r\n")
+        expectEqual(machine.call("PTTL a"), ":1\r\n")
+        expectEqual(machine.call("TTL a"), ":0\r\n")
         machine.tick()
-        #expect(machine.call("GET a") == "$-1\r\n")
+        expectEqual(machine.call("GET a"), "$-1\r\n")
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
-        #expect(machine.machine.execution.statistics.expiredKeys == 1)
+        expectEqual(machine.machine.execution.statistics.expiredKeys, 1)
     }
 
     @Test func keyExpiresExactlyAtItsExpiryTime() {
         let machine = LogDriver()
         machine.call("SET a 1 PX 100")
         machine.advance(milliseconds: 100)
-        #expect(machine.call("EXISTS a") == ":0\r\n")
+        expectEqual(machine.call("EXISTS a"), ":0\r\n")
     }
 
     @Test func activeExpiryIsBoundedPerEntryAndContinues() {
@@ -37,10 +37,10 @@ import Testing
         for number in 0..<count { machine.call(["SET", "k\(number)", "v", "PX", "\(100 + number % 7)"]) }
         machine.call("SET stays v")
         machine.advance(milliseconds: 1000)
-        #expect(machine.machine.keyCount(0) == count + 1 - StateMachine.expiredKeysPerEntry)
+        expectEqual(machine.machine.keyCount(0), count + 1 - StateMachine.expiredKeysPerEntry)
         #expect(machine.machine.hasExpiredKeys && machine.machine.nextExpiryTime != nil)
-        #expect(machine.call("KEYS *") == "*1\r\n$5\r\nstays\r\n", "expired keys are invisible before they are removed")
-        #expect(machine.call("DBSIZE") == ":1\r\n")
+        expectEqual(machine.call("KEYS *"), "*1\r\n$5\r\nstays\r\n", "expired keys are invisible before they are removed")
+        expectEqual(machine.call("DBSIZE"), ":1\r\n")
         var entries = 0
         while machine.machine.hasExpiredKeys {
             machine.tick()
@@ -61,14 +61,14 @@ import Testing
         ]
         let items = lines.map { (database: 0, words: $0.split(separator: " ").map { Array($0.utf8) }) }
         machine.apply(machine.payload([machine.segment(items, first: 1)]), reply: ReplyWriter(output))
-        #expect(String(decoding: output.view.array, as: UTF8.self).split(separator: "\r\n")[2] == ":1")
+        expectEqual(String(decoding: output.view.array, as: UTF8.self).split(separator: "\r\n")[2], ":1")
         #expect(String(decoding: output.view.array, as: UTF8.self).hasSuffix(":3\r\n"))
         machine.pass(milliseconds: 1)
         output.removeAll()
         let later = machine.segment([(database: 0, words: [Array("dbsize".utf8)])], first: 10)
         machine.apply(machine.payload([later]), reply: ReplyWriter(output))
-        #expect(String(decoding: output.view.array, as: UTF8.self) == ":1\r\n")
-        #expect(machine.machine.keyCount(0) == 1)
+        expectEqual(String(decoding: output.view.array, as: UTF8.self), ":1\r\n")
+        expectEqual(machine.machine.keyCount(0), 1)
         machine.checkInvariants()
     }
 
@@ -82,8 +82,8 @@ import Testing
             for number in 0..<400 { machine.call(["SET", "k\(number)", "v", "PX", "500"]) }
             machine.advance(milliseconds: 600)
         }
-        #expect(plain.machine.keyCount(0) == used.machine.keyCount(0))
-        #expect(plain.machine.contentDigest() == used.machine.contentDigest())
+        expectEqual(plain.machine.keyCount(0), used.machine.keyCount(0))
+        expectEqual(plain.machine.contentDigest(), used.machine.contentDigest())
     }
 
     @Test func withoutActiveExpiryTheLogTimeStillPassesEachExpiry() {
@@ -96,20 +96,20 @@ import Testing
             machine.call(command)
         }
         for step: Int64 in [10, 20] {
-            #expect(remaining == step)
+            expectEqual(remaining, step)
             pass(step)
         }
         #expect(remaining == 4970 && !machine.machine.hasExpiredKeys)
         #expect(machine.call("EXISTS a b c") == ":1\r\n" && machine.call("DEBUG OBJECT a").hasPrefix("+Value"))
         // Behind an expired field, or many expired keys, the next expiry is not searched for.
         for command in ["HSET h f v", "HPEXPIRE h 7 FIELDS 1 f"] { machine.call(command) }
-        #expect(remaining == 7)
+        expectEqual(remaining, 7)
         pass(7)
-        #expect(remaining == 100)
+        expectEqual(remaining, 100)
         machine.call("DEL h")
         for number in 0..<1025 { machine.call("SET k\(number) v PX 1") }
         pass(1)
-        #expect(remaining == 100)
+        expectEqual(remaining, 100)
     }
 
     @Test func writeToAnExpiredKeyCreatesANewKey() {
@@ -119,12 +119,15 @@ import Testing
         machine.call("SET s text PX 100")
         machine.advance(milliseconds: 200)
         #expect(machine.machine.keyCount(0) == 2 && machine.machine.nextExpiryTime == nil)
-        expect(
-            machine,
-            [
-                ("INCR n", ":1"), ("TTL n", ":-1"), ("SET s new KEEPTTL", "+OK"), ("TTL s", ":-1"), ("PERSIST gone", ":0"),
-                ("DEBUG SET-ACTIVE-EXPIRE 1", "+OK"),
-            ])
+        machine.expect(
+            """
+            INCR n => :1
+            TTL n => :-1
+            SET s new KEEPTTL => +OK
+            TTL s => :-1
+            PERSIST gone => :0
+            DEBUG SET-ACTIVE-EXPIRE 1 => +OK
+            """)
     }
 
     @Test func expiryIndexStaysConsistentUnderRandomCommands() {
@@ -158,19 +161,19 @@ import Testing
         let machine = LogDriver()
         machine.call("SET a 1 PX 1000")
         machine.call("SET b 1 PX 3000")
-        #expect(machine.machine.averageTTL(0) == 2000)
-        #expect(machine.machine.averageTTL(1) == 0)
+        expectEqual(machine.machine.averageTTL(0), 2000)
+        expectEqual(machine.machine.averageTTL(1), 0)
     }
 
     /// The leader's time may be any number. An expiry time near Int64.max must not overflow.
     @Test func maximumExpiryTimeDoesNotOverflow() {
         let machine = LogDriver()
         machine.call("SET a 1 PXAT 9223372036854775807")
-        #expect(machine.call("PEXPIRETIME a") == ":9223372036854775807\r\n")
-        #expect(machine.call("EXPIRETIME a") == ":9223372036854776\r\n")
-        #expect(machine.machine.nextExpiryTime == WallTime(microseconds: Int64.max))
+        expectEqual(machine.call("PEXPIRETIME a"), ":9223372036854775807\r\n")
+        expectEqual(machine.call("EXPIRETIME a"), ":9223372036854776\r\n")
+        expectEqual(machine.machine.nextExpiryTime, WallTime(microseconds: Int64.max))
         #expect(machine.call("TTL a") != ":-1\r\n")
         machine.tick()
-        #expect(machine.call("GET a") == "$1\r\n1\r\n")
+        expectEqual(machine.call("GET a"), "$1\r\n1\r\n")
     }
 }

@@ -12,7 +12,7 @@ import Testing
             ("}{a}", 15495), ("{user:1}:name", 10778), ("user:1", 10778),
         ])
     func keysMapToTheExpectedSlots(_ key: String, _ slot: Int) {
-        #expect(Array(key.utf8).withView { KeySlot.of($0) } == slot)
+        expectEqual(Array(key.utf8).withView { KeySlot.of($0) }, slot)
     }
 
     @Test func slotsMatchTheBitwiseCRCAtEveryLength() {
@@ -24,18 +24,18 @@ import Testing
                 crc ^= UInt16(byte) << 8
                 for _ in 0..<8 { crc = crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
             }
-            #expect(key.withView { KeySlot.of($0) } == Int(crc) % KeySlot.count)
+            expectEqual(key.withView { KeySlot.of($0) }, Int(crc) % KeySlot.count)
         }
     }
 
     @Test func keysInASlotAreCountedAndListed() {
         let clients = LogDriver()
         clients.call("mset {a}1 x {a}2 x {b}1 x")
-        #expect(clients.call("cluster countkeysinslot 15495") == ":2\r\n")
+        expectEqual(clients.call("cluster countkeysinslot 15495"), ":2\r\n")
         #expect(clients.call("cluster getkeysinslot 15495 1").hasPrefix("*1\r\n$4\r\n{a}"))
-        #expect(clients.call("cluster getkeysinslot 15495 0") == "*0\r\n")
-        #expect(clients.call("cluster countkeysinslot 0") == ":0\r\n")
-        for slot in ["-1", "16384"] { #expect(clients.call("cluster countkeysinslot \(slot)") == "-ERR Invalid slot\r\n") }
-        #expect(clients.call("cluster getkeysinslot 1 -1") == "-ERR Invalid number of keys\r\n")
+        expectEqual(clients.call("cluster getkeysinslot 15495 0"), "*0\r\n")
+        expectEqual(clients.call("cluster countkeysinslot 0"), ":0\r\n")
+        for slot in ["-1", "16384"] { expectEqual(clients.call("cluster countkeysinslot \(slot)"), "-ERR Invalid slot\r\n") }
+        expectEqual(clients.call("cluster getkeysinslot 1 -1"), "-ERR Invalid number of keys\r\n")
     }
 }

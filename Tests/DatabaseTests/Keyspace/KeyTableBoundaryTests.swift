@@ -22,8 +22,9 @@ import Testing
 
     @Test func aNewEntryIsBlank() {
         let new: StoredKey = entry("k")
-        same([Int(new.version), Int(new.integerField), Int(new.expiryField), new.heapIndex, new.byteCount], [0, 0, 0, -1, 41])
-        same([0, 24, 25, 40, 41].map(StoredKey.allocatedBytes), [32, 32, 48, 48, 64])
+        expectEqual(
+            [Int(new.version), Int(new.integerField), Int(new.expiryField), new.heapIndex, new.byteCount], [0, 0, 0, -1, 41])
+        expectEqual([0, 24, 25, 40, 41].map(StoredKey.allocatedBytes), [32, 32, 48, 48, 64])
         LazyFreeQueue.free(new)
     }
 
@@ -31,14 +32,14 @@ import Testing
         let (table, entries) = (Subtable.allocate(depth: 0), (0..<66).map { entry("\($0)") })
         func tag(_ index: Int) -> UInt64 { UInt64(0xFF80 + index * step) }
         func slots() -> [Int] { entries.indices.map { table.find(entries[$0].key, tag: tag($0)) } }
-        same(entries.indices.filter { !table.insert(entries[$0], tag: tag($0)) }, [65])
-        same(slots(), Array(511...575) + [-1])
+        expectEqual(entries.indices.filter { !table.insert(entries[$0], tag: tag($0)) }, [65])
+        expectEqual(slots(), Array(511...575) + [-1])
         var visited: Int = 0
         table.forEachEntry { _ in visited += 1 }
-        same([visited, Subtable.byteCount, keyspace.tableBytes], [65, 4624, 4648])
+        expectEqual([visited, Subtable.byteCount, keyspace.tableBytes], [65, 4624, 4648])
         table.remove(at: 511)
-        same(slots(), (0..<66).map { $0 % 65 == 0 ? -1 : 510 + $0 })
-        same(table.entry(at: 575) == nil, true)
+        expectEqual(slots(), (0..<66).map { $0 % 65 == 0 ? -1 : 510 + $0 })
+        expectEqual(table.entry(at: 575) == nil, true)
         entries.forEach(LazyFreeQueue.free)
         table.pointer.deallocate()
     }
@@ -49,12 +50,12 @@ import Testing
         // Pairs of keys share a tag, and every other tag is unused.
         func tag(_ index: Int) -> UInt64 { UInt64(home << 7 + index / 2 * 2) }
         for count in 1...entries.count {
-            same(table.insert(entries[count - 1], tag: tag(count - 1)), true)
+            expectEqual(table.insert(entries[count - 1], tag: tag(count - 1)), true)
             for index in entries.indices {
                 let first: UnsafeRawPointer? = index / 2 * 2 < count ? UnsafeRawPointer(entries[index / 2 * 2].pointer) : nil
-                same(table.find(entries[index].key, tag: tag(index)), index < count ? home + index : -1)
-                same(table.find(entries[index].key, tag: tag(index) + 1), -1)
-                same([0, 1].map { table.firstEntryAddress(with: tag(index) + $0) }, [first, nil])
+                expectEqual(table.find(entries[index].key, tag: tag(index)), index < count ? home + index : -1)
+                expectEqual(table.find(entries[index].key, tag: tag(index) + 1), -1)
+                expectEqual([0, 1].map { table.firstEntryAddress(with: tag(index) + $0) }, [first, nil])
             }
         }
         entries.forEach(LazyFreeQueue.free)
@@ -68,20 +69,20 @@ import Testing
             let keys: [Int] = (0..<411).filter { Int(position($0) >> 47) == half }
             for number in keys.dropFirst(row[half]) { viewing("\(number)", keyspace.remove) }
         }
-        same(keyspace.directoryDepth, row[2])
+        expectEqual(keyspace.directoryDepth, row[2])
     }
 
     @Test func aScanEndsRightAfterItsLastKeyOrSubtable() {
         for number in 0..<411 { set(number) }
         let sorted: [UInt64] = (0..<411).map(position).sorted()
-        same(sorted.map { keyspace.scan(from: $0, count: 1) { _ in } - 1 }, sorted)
-        same([0, 1, 2].map { keyspace.scan(from: 7, subtablesMax: $0) { _ in true } }, [7, 1 << 47, 0])
-        same(keyspace.scan(from: 1 << 48, count: .max) { _ in Issue.record("the cursor is past the end") }, 0)
+        expectEqual(sorted.map { keyspace.scan(from: $0, count: 1) { _ in } - 1 }, sorted)
+        expectEqual([0, 1, 2].map { keyspace.scan(from: 7, subtablesMax: $0) { _ in true } }, [7, 1 << 47, 0])
+        expectEqual(keyspace.scan(from: 1 << 48, count: .max) { _ in Issue.record("the cursor is past the end") }, 0)
         let cursors: [UInt64] = [0, 1, position(5), position(5) + 1]
-        same(cursors.map { driver.execution.isScanned(ByteView("5"), before: $0) }, [true, false, false, true])
+        expectEqual(cursors.map { driver.execution.isScanned(ByteView("5"), before: $0) }, [true, false, false, true])
         let first: UInt64 = 90_000_000_000_000
         let end: UInt64 = first + 0x1000_0000
-        same([first, end - 1, end].map(driver.execution.scanPosition), [0, 0xFFFF_FFF0_0000, end])
+        expectEqual([first, end - 1, end].map(driver.execution.scanPosition), [0, 0xFFFF_FFF0_0000, end])
     }
 
     @Test func aRandomKeyIsTried100TimesBeforeAScan() {
@@ -93,13 +94,13 @@ import Testing
                 calls += 1
                 return calls > 100 + rank
             }
-            same(found?.key.text, rank < 200 ? "\(sorted[rank])" : nil)
+            expectEqual(found?.key.text, rank < 200 ? "\(sorted[rank])" : nil)
         }
     }
 
     @Test func keysExpireByTimeThenHashThenName() {
         let (heap, entries) = (ExpiryHeap(), (0..<40).map { entry("\($0 % 4):\($0)") })
-        same(heap.first(skippingAtMost: 1) { _ in false } == nil, true)
+        expectEqual(heap.first(skippingAtMost: 1) { _ in false } == nil, true)
         for step in 0..<40 {
             let index: Int = step * 23 % 40
             entries[index].expiryField = Int64(index / 8)
@@ -110,16 +111,16 @@ import Testing
             func first(_ limit: Int) -> String? {
                 heap.first(skippingAtMost: limit) { names[..<count].contains($0.entry.key.text) }?.entry.key.text
             }
-            same([first(count - 1), first(count)], [nil, names.dropFirst(count).first])
+            expectEqual([first(count - 1), first(count)], [nil, names.dropFirst(count).first])
         }
-        same(heap.countDue(by: 0) { $0.key[0] == 0x30 }, 2)
+        expectEqual(heap.countDue(by: 0) { $0.key[0] == 0x30 }, 2)
         for entry in entries {
-            same(heap.first?.entry.pointer, entry.pointer)
+            expectEqual(heap.first?.entry.pointer, entry.pointer)
             heap.remove(entry)
-            same(entry.heapIndex, -1)
+            expectEqual(entry.heapIndex, -1)
             LazyFreeQueue.free(entry)
         }
-        same([heap.memoryBytes, Int(heap.expiryTimeSum)], [3072, 0])
+        expectEqual([heap.memoryBytes, Int(heap.expiryTimeSum)], [3072, 0])
     }
 
     @Test func theHeapStaysOrderedWhenInnerKeysChange() {
@@ -134,7 +135,7 @@ import Testing
             changed.expiryField = Int64(random.next(below: 1000))
             heap.expiryChanged(changed)
             heap.checkInvariants()
-            same(heap.first?.expiryTime, entries.map(\.expiryField).min())
+            expectEqual(heap.first?.expiryTime, entries.map(\.expiryField).min())
         }
         for entry in entries { LazyFreeQueue.free(entry) }
     }
@@ -142,9 +143,9 @@ import Testing
     @Test func theLeaderLooksPastAtMost1024ExpiredKeys() {
         driver.run("debug set-active-expire 0")
         for number in 0..<1024 { set(number, .at(1)) }
-        same(driver.machine.nextExpiryTime, nil)
+        expectEqual(driver.machine.nextExpiryTime, nil)
         set(1024, .at(1))
-        same(driver.machine.nextExpiryTime?.milliseconds, driver.now.milliseconds + 100)
+        expectEqual(driver.machine.nextExpiryTime?.milliseconds, driver.now.milliseconds + 100)
     }
 
     @Test func freeingChargesEachSubtableAndKeyToTheBudget() {
@@ -153,15 +154,15 @@ import Testing
             for number in 0..<count { set(number) }
             keyspace.removeAll()
         }
-        same(Int(keyspace.removals.ofAllKeys), 2)
+        expectEqual(Int(keyspace.removals.ofAllKeys), 2)
         // A table takes 4,648 bytes, and each of these keys 48.
         for (given, left, bytes) in [(0, 0, 9536), (4, 0, 4744), (10, 7, 0)] {
             var budget: Int = given
             queue.free(budget: &budget)
-            same([budget, queue.pendingBytes], [left, bytes])
+            expectEqual([budget, queue.pendingBytes], [left, bytes])
         }
         driver.run("swapdb 1 2")
-        same(driver.execution.keyspaces[1...3].map { Int($0.removals.ofAllKeys) }, [1, 1, 0])
+        expectEqual(driver.execution.keyspaces[1...3].map { Int($0.removals.ofAllKeys) }, [1, 1, 0])
     }
 
     private final class Counted: CollectionValue {
@@ -173,7 +174,7 @@ import Testing
     @Test(arguments: [2046, 2047]) func anEntryFreesFor2048UnitsOfWork(elements: Int) {
         for size in [256, elements] { keyspace.lazyFreeQueue.enqueueForFreeing(Counted(size)) }
         driver.advance(milliseconds: 1)
-        same(driver.machine.hasPendingFrees, elements == 2047)
+        expectEqual(driver.machine.hasPendingFrees, elements == 2047)
     }
 
     @Test func aStringFillsItsAllocation() throws {
@@ -184,10 +185,10 @@ import Testing
         ]
         for (command, bytes) in rows {
             driver.run(command)
-            same(capacity(), bytes, command)
+            expectEqual(capacity(), bytes, "\(command)")
         }
         try driver.reload()
-        same(capacity(), 15)
+        expectEqual(capacity(), 15)
     }
 
     @Test func overwritingAnExpiredKeyCountsAsAnExpiry() {
@@ -196,22 +197,22 @@ import Testing
                 let driver: LogDriver = LogDriver("debug set-active-expire 0", "set k 1 px 5")
                 driver.advance(milliseconds: elapsed)
                 driver.run(command)
-                same(driver.execution.statistics.expiredKeys, elapsed == 5 ? 1 : 0, command)
+                expectEqual(driver.execution.statistics.expiredKeys, elapsed == 5 ? 1 : 0, "\(command)")
             }
         }
     }
 
     @Test(arguments: [1000, 1001]) func aPatternMayHave1000Stars(stars: Int) {
         let pattern: String = String(repeating: "*x", count: stars)
-        same(viewing(pattern) { pattern in viewing(filler(stars)) { globMatch(pattern, $0) } }, stars == 1000)
+        expectEqual(viewing(pattern) { pattern in viewing(filler(stars)) { globMatch(pattern, $0) } }, stars == 1000)
     }
 
     @Test func cardinalitiesAreCachedFor256Versions() {
         var cache: HyperLogLogCounts = HyperLogLogCounts()
-        same([cache[0], cache[1]], [nil, nil])
+        expectEqual([cache[0], cache[1]], [nil, nil])
         for version in UInt64(1)...256 { cache[version] = version + 7 }
         cache[0] = 1
         cache[258] = 2
-        same([0, 1, 2, 3, 256, 258].map { cache[$0] }, [nil, 8, nil, 10, 263, 2])
+        expectEqual([0, 1, 2, 3, 256, 258].map { cache[$0] }, [nil, 8, nil, 10, 263, 2])
     }
 }

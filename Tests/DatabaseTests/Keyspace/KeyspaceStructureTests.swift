@@ -30,7 +30,7 @@ import Testing
             ("a*a*a*a*a*a*a*a*a*a*a*a*b", [], [String(repeating: "a", count: 200)]),
         ]
         for (pattern, matching, others) in rows {
-            for text in matching + others { #expect(matches(pattern, text) == matching.contains(text), "\(pattern) \(text)") }
+            for text in matching + others { expectEqual(matches(pattern, text), matching.contains(text), "\(pattern) \(text)") }
         }
         for pattern in ["ABC", "*B?", "[A]b[A-D]", "a\\Bc"] { #expect(matches(pattern, "aBc", ignoringCase: true), "\(pattern)") }
         #expect(!matches("[\\A]", "A", ignoringCase: true), "Redis does not fold an escaped byte in a class")
@@ -42,7 +42,7 @@ import Testing
         let hashed = (0..<20_000).map { number in (Array("\(number)".utf8).withView { keyspace.hashOf($0) }, number) }
         let keys = hashed.sorted { $0 < $1 }[5000..<5600].map(\.1)
         for key in isReversed ? keys.reversed() : keys where key % 2 == 0 { store.call("set \(key) v") }
-        for key in keys.reversed() { #expect(store.call("del \(key)") == ":\(1 - key % 2)\r\n") }
+        for key in keys.reversed() { expectEqual(store.call("del \(key)"), ":\(1 - key % 2)\r\n") }
     }
 
     @Test func expiryQueriesAgreeWithAScan() {
@@ -56,13 +56,13 @@ import Testing
             if step % 8 != 0 { continue }
             let (heap, time) = (driver.execution.keyspaces[0].heap, start + Int64(random.index(below: 102)))
             let due: Int = times.values.count { $0 <= time }
-            #expect(heap.countDue(by: time) == due)
-            #expect(heap.firstExpiryTime(after: time, dueMax: due) == (times.values.filter { $0 > time }.min() ?? .max))
+            expectEqual(heap.countDue(by: time), due)
+            expectEqual(heap.firstExpiryTime(after: time, dueMax: due), times.values.filter { $0 > time }.min() ?? .max)
             #expect(due == 0 || heap.firstExpiryTime(after: time, dueMax: due - 1) == nil)
-            #expect(driver.machine.averageTTL(0) == times.values.reduce(0) { $0 + $1 - start } / Int64(max(1, times.count)))
+            expectEqual(driver.machine.averageTTL(0), times.values.reduce(0) { $0 + $1 - start } / Int64(max(1, times.count)))
         }
         driver.advance(milliseconds: 50)
-        #expect(driver.read("dbsize") == ":\(driver.machine.keyCount(0) - times.values.count { $0 <= start + 50 })")
+        expectEqual(driver.read("dbsize"), ":\(driver.machine.keyCount(0) - times.values.count { $0 <= start + 50 })")
         driver.advance(milliseconds: 50)
         #expect(driver.machine.averageTTL(0) == 0 && driver.machine.nextExpiryTime == nil)
     }
@@ -78,7 +78,7 @@ import Testing
         ]
         for (command, time) in rows {
             driver.run(command)
-            #expect(next() == time, "\(command)")
+            expectEqual(next(), time, "\(command)")
         }
         // Expired keys stay now. The index can't tell when the other fields of a hash with an expired field expire.
         for (milliseconds, time) in [(Int64(600), Int64(700)), (100, 800), (100, 900), (50, 950)] {
@@ -102,7 +102,7 @@ import Testing
                 driver.machine.hasExpiredKeys ? 1 : 0,
             ])
         }
-        #expect(counts == [[128, 0, 1], [129, 0, 0], [129, 1024, 1], [130, 1030, 0]])
+        expectEqual(counts, [[128, 0, 1], [129, 0, 0], [129, 1024, 1], [130, 1030, 0]])
     }
 
     @Test func readsCountHitsAndMisses() {
@@ -115,7 +115,7 @@ import Testing
         for (command, expected) in rows {
             driver.machine.resetStatistics()
             driver.run(command)
-            #expect([driver.execution.statistics.hits, driver.execution.statistics.misses] == expected, "\(command)")
+            expectEqual([driver.execution.statistics.hits, driver.execution.statistics.misses], expected, "\(command)")
             #expect(driver.execution.statistics.itemsExecuted == 1 && driver.execution.statistics.itemsSkipped == 0)
         }
         let fresh: DatabaseStatistics = LogDriver().execution.statistics
@@ -138,14 +138,14 @@ import Testing
         ]
         for (command, bytes) in rows {
             driver.run(command)
-            #expect(driver.machine.dataBytes - base == bytes, "\(command.prefix(20)) (\(command.count))")
+            expectEqual(driver.machine.dataBytes - base, bytes, "\(command.prefix(20)) (\(command.count))")
         }
         driver.run("set k \(text(15)) ex 100")
         try driver.reload()
-        #expect(driver.machine.dataBytes - base == 64)
+        expectEqual(driver.machine.dataBytes - base, 64)
         for (count, encoding) in [(44, "$6|embstr"), (45, "$3|raw")] {
             driver.run("set k \(text(count))")
-            #expect(driver.run("object encoding k") == encoding)
+            expectEqual(driver.run("object encoding k"), encoding)
         }
     }
 
@@ -159,13 +159,13 @@ import Testing
         each(1...410, "'set', i, 1, 'ex', 100")
         #expect(keyspace.tableBytes == table && keyspace.heap.memoryBytes == 4 * 128 * 24)
         each(411...411, "'set', i, 1")
-        #expect(keyspace.tableBytes == 2 * table)
+        expectEqual(keyspace.tableBytes, 2 * table)
         each(1...250, "'del', i")
         #expect(keyspace.tableBytes == 2 * table && keyspace.heap.memoryBytes == 3 * 128 * 24)
         each(251...300, "'del', i")
         #expect(keyspace.tableBytes == table && keyspace.heap.memoryBytes == 2 * 128 * 24)
         for command in ["hset h f v", "hexpire h 100 fields 1 f", "flushall", "script flush"] { driver.run(command) }
-        #expect(driver.machine.usedMemory == empty)
+        expectEqual(driver.machine.usedMemory, empty)
     }
 
     @Test(arguments: ["del k", "set k v", "rename other k", "flushall"]) func largeCollectionsAreFreedLazily(removal: String) {
@@ -178,7 +178,7 @@ import Testing
                 driver.machine.begin(payload: view, index: driver.machine.appliedIndex.next, term: Term(1))
                 while driver.machine.nextItem() { driver.machine.execute(reply: ReplyWriter(ByteBuffer(), discards: true)) }
                 if removal == "flushall" { driver.machine.freePending(budget: 1) }
-                #expect(driver.machine.hasPendingFrees == (count == 256))
+                expectEqual(driver.machine.hasPendingFrees, count == 256)
                 driver.machine.end()
             }
             #expect(!driver.machine.hasPendingFrees && driver.machine.usedMemory == driver.machine.dataBytes)
@@ -200,15 +200,15 @@ import Testing
         let drivers: [LogDriver] = variants.map { commands in
             let driver: LogDriver = LogDriver()
             for command in commands.split(separator: ",") { #expect(!driver.run(String(command)).hasPrefix("-")) }
-            #expect(DigestCache(driver.machine).digest() == driver.machine.digest())
+            expectEqual(DigestCache(driver.machine).digest(), driver.machine.digest())
             return driver
         }
-        #expect(Set(drivers.map { "\($0.machine.contentDigest())" }).count == variants.count)
+        expectEqual(Set(drivers.map { "\($0.machine.contentDigest())" }).count, variants.count)
         // A key's own digest leaves out its name and database, and the cluster's seed.
         let keys: [String] = drivers.compactMap { driver in
             driver.machine.entry(of: ByteView("k"), 0).map { "\(driver.machine.digest(of: $0, seed: 9))" }
         }
-        #expect(Set(keys).count == variants.count - 3)
-        #expect(LogDriver("set k 0", "incr k").machine.contentDigest() == LogDriver("setrange k 0 1").machine.contentDigest())
+        expectEqual(Set(keys).count, variants.count - 3)
+        expectEqual(LogDriver("set k 0", "incr k").machine.contentDigest(), LogDriver("setrange k 0 1").machine.contentDigest())
     }
 }

@@ -24,16 +24,16 @@ import Testing
                 model[key] = value
             } else {
                 let reply = machine.call(["DEL", key])
-                #expect(reply == (model.removeValue(forKey: key) == nil ? ":0\r\n" : ":1\r\n"))
+                expectEqual(reply, model.removeValue(forKey: key) == nil ? ":0\r\n" : ":1\r\n")
             }
             if step % 997 == 0 { machine.checkInvariants() }
         }
         machine.checkInvariants()
-        #expect(machine.machine.keyCount(0) == model.count)
+        expectEqual(machine.machine.keyCount(0), model.count)
         for number in 0..<4000 {
             let key = "key:\(number)"
             let expected = model[key].map { "$\($0.utf8.count)\r\n\($0)\r\n" } ?? "$-1\r\n"
-            #expect(machine.call(["GET", key]) == expected)
+            expectEqual(machine.call(["GET", key]), expected)
         }
     }
 
@@ -51,9 +51,9 @@ import Testing
             machine.checkInvariants()
             let loaded = try EncodedState.load(try EncodedState.bytes(of: machine.machine)).get()
             for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
-            #expect(loaded.digest() == machine.machine.digest())
+            expectEqual(loaded.digest(), machine.machine.digest())
         } while cursor != "0"
-        #expect(machine.machine.keyCount(0) == 0)
+        expectEqual(machine.machine.keyCount(0), 0)
     }
 
     @Test func deletingKeysReleasesMemory() {
@@ -86,8 +86,8 @@ import Testing
         let machine = LogDriver()
         let piece = String(repeating: "p", count: 1000)
         for _ in 0..<2000 { machine.call(["APPEND", "long", piece]) }
-        #expect(machine.call("STRLEN long") == ":2000000\r\n")
-        #expect(machine.call("GETRANGE long 1999999 -1") == "$1\r\np\r\n")
+        expectEqual(machine.call("STRLEN long"), ":2000000\r\n")
+        expectEqual(machine.call("GETRANGE long 1999999 -1"), "$1\r\np\r\n")
         machine.checkInvariants()
     }
 
@@ -113,7 +113,7 @@ import Testing
         first.checkInvariants()
         let second = LogDriver(seed: 5)
         for payload in first.log { second.apply(payload) }
-        #expect(first.machine.digest() == second.machine.digest())
+        expectEqual(first.machine.digest(), second.machine.digest())
         second.call("SET one more")
         #expect(first.machine.digest() != second.machine.digest())
     }

@@ -65,7 +65,7 @@ import Testing
                 #expect(shared)
                 machine.call(row.more.replacing(" k ", with: " \(changed) "))
                 let untouched = changed == "k" ? "copy" : "k"
-                #expect(machine.call(row.read.replacing(" k", with: " \(untouched)")) == before, "\(row.more)")
+                expectEqual(machine.call(row.read.replacing(" k", with: " \(untouched)")), before, "\(row.more)")
                 #expect(machine.call(row.read.replacing(" k", with: " \(changed)")) != before, "\(row.more)")
                 machine.checkInvariants()
             }
@@ -99,11 +99,11 @@ import Testing
         var random = RandomGenerator(seed: seed)
         for step in 0..<4000 {
             let words = OpenValuesTests.command(&random)
-            #expect(small.call(words) == large.call(words), "\(words)")
+            expectEqual(small.call(words), large.call(words), "\(words)")
             if step % 400 == 0 {
                 small.checkInvariants()
                 large.checkInvariants()
-                #expect(small.machine.contentDigest() == large.machine.contentDigest())
+                expectEqual(small.machine.contentDigest(), large.machine.contentDigest())
             }
         }
         for machine in [small, large] {

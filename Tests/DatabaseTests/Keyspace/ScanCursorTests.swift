@@ -39,7 +39,7 @@ import Testing
             """
         let words: [String] = ["EVAL", script, "0"] + command.split(separator: " ").map(String.init)
         #expect(filled(version: .fourth).call(words).contains("invalid cursor"))
-        #expect(filled(version: .fifth).call(words) == (["SCAN", "SSCAN s"].contains(command) ? ":600\r\n" : ":1200\r\n"))
+        expectEqual(filled(version: .fifth).call(words), ["SCAN", "SSCAN s"].contains(command) ? ":600\r\n" : ":1200\r\n")
     }
 
     /// The version is raised at a cursor of 14 digits, or of 15.
@@ -49,7 +49,7 @@ import Testing
         var seen: [Substring] = []
         repeat {
             if pages == pagesBefore {
-                #expect(cursor.count == (pagesBefore == 3 ? 14 : 15))
+                expectEqual(cursor.count, pagesBefore == 3 ? 14 : 15)
                 machine.machine.raiseVersion(to: 5)
             }
             let next = page(machine, command, cursor)
@@ -77,7 +77,7 @@ import Testing
         func firstPage(_ command: String) -> Set<String> {
             Set(machine.call("\(command) 0 COUNT 1").split(separator: "\r\n").filter { $0.first == "m" }.map(String.init))
         }
-        #expect(firstPage("SCAN") == Set(pair))
+        expectEqual(firstPage("SCAN"), Set(pair))
         machine.call(["SADD", "s"] + pair)
         #expect(machine.call("OBJECT ENCODING s").contains("hashtable") && firstPage("SSCAN s") == Set(pair))
     }

@@ -38,7 +38,7 @@ import Testing
         } while cursor != "0"
         let found = Set(seen)
         for key in lasting { #expect(found.contains(key)) }
-        #expect(seen.filter { $0.hasPrefix("lasting") }.count == lasting.count, "a key that exists throughout is returned once")
+        expectEqual(seen.filter { $0.hasPrefix("lasting") }.count, lasting.count, "a key that exists throughout is returned once")
         machine.checkInvariants()
     }
 
@@ -59,14 +59,14 @@ import Testing
         repeat {
             let a = step(small, cursor, count: 7)
             let b = step(large, cursor, count: 7)
-            #expect(a.keys == b.keys)
+            expectEqual(a.keys, b.keys)
             let chosen = turn % 2 == 0 ? a : b
             turn += 1
             seen += chosen.keys
             cursor = chosen.cursor
         } while cursor != "0"
         #expect(Set(seen).count == 800 && seen.count == 800)
-        #expect(small.call("KEYS *") == large.call("KEYS *"))
+        expectEqual(small.call("KEYS *"), large.call("KEYS *"))
     }
 
     @Test func cursorsFitADouble() {
@@ -82,27 +82,26 @@ import Testing
     @Test func optionsAndErrorsMatchRedis() {
         let machine = LogDriver()
         machine.call("MSET a 1 b 2 ab 3")
-        expect(
-            machine,
-            [
-                ("SCAN 0 MATCH ab COUNT 100", "*2|$1|0|*1|$2|ab"),
-                ("SCAN 0 COUNT 100 TYPE list", "*2|$1|0|*0"),
-                ("SCAN 0 MATCH ab TYPE string COUNT 100", "*2|$1|0|*1|$2|ab"),
-                ("SCAN x", "-ERR invalid cursor"),
-                ("SCAN -1", "*2|$1|0|*0"),
-                ("SCAN -", "-ERR invalid cursor"),
-                ("SCAN 99999999999999999999", "-ERR invalid cursor"),
-                ("SCAN 0 COUNT x", "-ERR value is not an integer or out of range"),
-                ("SCAN 0 COUNT 0", "-ERR syntax error"),
-                ("SCAN 0 COUNT", "-ERR syntax error"),
-                ("SCAN 0 NOVALUES", "-ERR NOVALUES option can only be used in HSCAN"),
-                ("SCAN 18446744073709551615", "*2|$1|0|*0"),
-            ])
+        machine.expect(
+            """
+            SCAN 0 MATCH ab COUNT 100 => *2|$1|0|*1|$2|ab
+            SCAN 0 COUNT 100 TYPE list => *2|$1|0|*0
+            SCAN 0 MATCH ab TYPE string COUNT 100 => *2|$1|0|*1|$2|ab
+            SCAN x => -ERR invalid cursor
+            SCAN -1 => *2|$1|0|*0
+            SCAN - => -ERR invalid cursor
+            SCAN 99999999999999999999 => -ERR invalid cursor
+            SCAN 0 COUNT x => -ERR value is not an integer or out of range
+            SCAN 0 COUNT 0 => -ERR syntax error
+            SCAN 0 COUNT => -ERR syntax error
+            SCAN 0 NOVALUES => -ERR NOVALUES option can only be used in HSCAN
+            SCAN 18446744073709551615 => *2|$1|0|*0
+            """)
     }
 
     @Test func randomKeyReachesAllAndSkipsExpired() {
         let machine = LogDriver()
-        #expect(machine.call("RANDOMKEY") == "$-1\r\n")
+        expectEqual(machine.call("RANDOMKEY"), "$-1\r\n")
         machine.call("MSET a 1 b 2 c 3")
         machine.call("SET gone x PXAT 1")
         var seen: Set<String> = []
@@ -110,6 +109,6 @@ import Testing
             seen.insert(machine.call("RANDOMKEY"))
             machine.call("INCR a")
         }
-        #expect(seen == ["$1\r\na\r\n", "$1\r\nb\r\n", "$1\r\nc\r\n"])
+        expectEqual(seen, ["$1\r\na\r\n", "$1\r\nb\r\n", "$1\r\nc\r\n"])
     }
 }

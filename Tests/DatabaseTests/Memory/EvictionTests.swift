@@ -45,8 +45,8 @@ import Testing
         }
         for key in "ab" { driver.read("get \(key)") }
         var pool: EvictionPool = EvictionPool()
-        #expect(evict(driver, choose(driver, &pool)).joined(separator: " ") == victims)
-        #expect(driver.execution.statistics.evictedKeys == (victims.isEmpty ? 0 : 4))
+        expectEqual(evict(driver, choose(driver, &pool)).joined(separator: " "), victims)
+        expectEqual(driver.execution.statistics.evictedKeys, victims.isEmpty ? 0 : 4)
     }
 
     @Test(arguments: ["allkeys-random", "volatile-random"]) func randomPoliciesReachEveryDatabase(policy: String) {
@@ -56,7 +56,7 @@ import Testing
             for number in 0..<30 { driver.run("set \(database):\(number) 1 \(number < 20 ? "ex 100" : "")") }
         }
         let isVolatile: Bool = policy == "volatile-random"
-        #expect(EvictionPool.evictableCount(in: driver.execution) == (isVolatile ? 60 : 90))
+        expectEqual(EvictionPool.evictableCount(in: driver.execution), isVolatile ? 60 : 90)
         var pool: EvictionPool = EvictionPool()
         let victims: [[Int]] = evict(driver, choose(driver, &pool)).map { $0.split(separator: ":").compactMap { Int($0) } }
         #expect(Set(victims.map { $0[0] }) == [0, 7, 15] && victims.allSatisfy { $0[1] < 20 } == isVolatile)
@@ -72,13 +72,13 @@ import Testing
         let before: Int = driver.machine.dataBytes
         for number in 10..<50 { for command in ["rpush \(number) a", "expire \(number) 100"] { driver.run(command) } }
         let bytes: Int = driver.machine.dataBytes - before
-        #expect(EvictionPool.evictableBytes(in: driver.execution) == bytes)
+        expectEqual(EvictionPool.evictableBytes(in: driver.execution), bytes)
         let counts: [Int] = [0, 1, bytes / 20, bytes / 20 + 1, bytes].map { choose(driver, &pool, bytes: $0).count / 17 }
         #expect(counts == [0, 1, 2, 3, 12] && choose(driver, &pool, countMax: 5).count == 5 * 17)
         driver.run("kv.set-parameter maxmemory-policy allkeys-lru")
         #expect(EvictionPool.evictableBytes(in: driver.execution) == nil)
         driver.run("kv.set-parameter maxmemory 0")
-        #expect(EvictionPool.evictableBytes(in: driver.execution) == 0)
+        expectEqual(EvictionPool.evictableBytes(in: driver.execution), 0)
     }
 
     @Test func theEvictableBytesAreExactForUnevenSizes() {
@@ -93,7 +93,8 @@ import Testing
             driver.run(command)
             driver.machine.checkAccounting()
         }
-        #expect(EvictionPool.evictableBytes(in: driver.execution) == driver.execution.databases.reduce(0) { $0 + $1.entryBytes })
+        expectEqual(
+            EvictionPool.evictableBytes(in: driver.execution), driver.execution.databases.reduce(0) { $0 + $1.entryBytes })
     }
 
     @Test func lockedKeysAreNotChosen() {
@@ -108,9 +109,9 @@ import Testing
         }
         cluster.start("mget b a")
         cluster.deliver(from: 0, to: 2)
-        #expect(chosenCount() == 1)
+        expectEqual(chosenCount(), 1)
         cluster.settle()
-        #expect(chosenCount() == 2)
+        expectEqual(chosenCount(), 2)
     }
 
     @Test func aKeyThatChangedSinceItWasChosenStays() {
@@ -118,7 +119,7 @@ import Testing
         for key in "abcdefgh" { driver.run("set \(key) 1 \(key == "b" ? "" : "ex 100")") }
         driver.advance(milliseconds: 5000)
         var pool: EvictionPool = EvictionPool()
-        #expect(evict(driver, choose(driver, &pool, countMax: 1)) == ["a"])
+        expectEqual(evict(driver, choose(driver, &pool, countMax: 1)), ["a"])
         // The pool still has `c` as a candidate.
         driver.read("get c")
         let chosen: [UInt8] = choose(driver, &pool)
@@ -127,8 +128,8 @@ import Testing
         driver.run("kv.set-parameter maxmemory 100000000 maxmemory-policy volatile-lru")
         driver.run("set d 2 keepttl")
         let charged: Int = driver.execution.budget.charged
-        #expect(evict(driver, [16] + chosen[1..<17] + chosen) == ["e"], "of b, d and e")
-        #expect(driver.execution.budget.charged == charged - 33)
+        expectEqual(evict(driver, [16] + chosen[1..<17] + chosen), ["e"], "of b, d and e")
+        expectEqual(driver.execution.budget.charged, charged - 33)
     }
 
     @Test func theFrequencyCounterGrowsAndDecaysAsInRedis() {
@@ -138,15 +139,15 @@ import Testing
             return driver.read("object freq k")
         }
         driver.run("set k v")
-        #expect(frequency() == ":5")
+        expectEqual(frequency(), ":5")
         for command in ["get k", "exists k", "strlen k"] { driver.read(command) }
         for command in ["set k w", "set k \(String(repeating: "w", count: 100))"] { driver.run(command) }
-        #expect([frequency(), frequency(after: 1), frequency(after: 1), frequency(after: 4)] == [":9", ":9", ":8", ":6"])
+        expectEqual([frequency(), frequency(after: 1), frequency(after: 1), frequency(after: 4)], [":9", ":9", ":8", ":6"])
         driver.read("get k")
-        #expect([frequency(), frequency(after: 100)] == [":7", ":0"])
+        expectEqual([frequency(), frequency(after: 100)], [":7", ":0"])
         for _ in 0..<260 { driver.read("get k") }
         driver.run("kv.set-parameter lfu-decay-time 0 lfu-log-factor 1")
-        #expect(frequency(after: 100) == ":255")
+        expectEqual(frequency(after: 100), ":255")
         // Redis documents a counter of 49 for 1,000 hits at this factor.
         for command in ["del k", "set k v"] { driver.run(command) }
         for _ in 0..<1000 { driver.read("get k") }
@@ -154,7 +155,7 @@ import Testing
         driver.run("kv.set-parameter lfu-log-factor 1000000")
         for command in ["del k", "set k v"] { driver.run(command) }
         for _ in 0..<5 { driver.read("get k") }
-        #expect(frequency() == ":6", "only the first hit is certain to count")
+        expectEqual(frequency(), ":6", "only the first hit is certain to count")
     }
 
     @Test(arguments: [
@@ -167,8 +168,8 @@ import Testing
         source.call("set k v")
         let dump: [UInt8] = source.call(bytes: LogDriver.words("dump k")).drop { $0 != 0x0A }.dropFirst().dropLast(2).map { $0 }
         let driver: LogDriver = driver(policy)
-        #expect(driver.send(LogDriver.words("restore k 0") + [dump] + LogDriver.words(option)) == "+OK")
-        #expect(driver.read("object \(field) k") == ":\(expected)")
+        expectEqual(driver.send(LogDriver.words("restore k 0") + [dump] + LogDriver.words(option)), "+OK")
+        expectEqual(driver.read("object \(field) k"), ":\(expected)")
     }
 
     @Test(arguments: ["allkeys-lru", "volatile-lfu", "allkeys-random"]) func readsAreSharedWithOtherNodes(policy: String) {
@@ -197,7 +198,7 @@ import Testing
         reader.run("kv.set-parameter lfu-decay-time 0")
         for _ in 0..<2 { reader.read("get k") }
         let second: [UInt8] = takeReads(reader)
-        #expect(second.count == (policy == "allkeys-lru" ? 13 : 26), "LRU reports a key once a second")
+        expectEqual(second.count, policy == "allkeys-lru" ? 13 : 26, "LRU reports a key once a second")
         peer.advance(milliseconds: 2000)
         #expect(merge(first) && usage() == (policy == "allkeys-lru" ? ":2" : ":6"))
         #expect(merge(second) && merge(first) && usage() == (policy == "allkeys-lru" ? ":0" : ":8"))

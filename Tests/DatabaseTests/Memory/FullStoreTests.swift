@@ -46,8 +46,7 @@ import Testing
     /// A new command that is flagged `denyoom` must be added here or get a trait.
     @Test func theFlaggedCommandsThatAFullStoreAccepts() {
         let accepted: [String] = LogDriver().execution.table.commands.filter(\.drains).map(\.name).sorted()
-        #expect(
-            accepted == ["blmove", "brpoplpush", "hexpire", "hexpireat", "hpexpire", "hpexpireat", "lmove", "rpoplpush"])
+        expectEqual(accepted, ["blmove", "brpoplpush", "hexpire", "hexpireat", "hpexpire", "hpexpireat", "lmove", "rpoplpush"])
     }
 
     @Test(arguments: [ClusterVersion.fifth, .sixth]) func fieldTTLsWorkFromVersion6(version: ClusterVersion) {
@@ -55,7 +54,7 @@ import Testing
         exhaust(driver.execution, isNodeFull: false)
         let command: String = "hexpire h 9 fields 1 f"
         for reply in [driver.run(command), driver.run("kv.once id " + command), driver.exec(command)] {
-            #expect(reply.contains("OOM") == (version == .fifth))
+            expectEqual(reply.contains("OOM"), version == .fifth)
         }
     }
 
@@ -66,8 +65,8 @@ import Testing
         #expect(cluster.run("hexpire {a}h 9 fields 1 f").contains("stop at 90 %"))
         #expect(cluster.call("lmove b a left right").contains("stop at 90 %"))
         #expect(cluster.call("eval redis.call('lmove',KEYS[2],KEYS[1],'left','left') 2 a b").contains("stop at 90 %"))
-        #expect(cluster.call("eval redis.call('lpop',KEYS[1])redis.call('lpop',KEYS[2]) 2 a b") == ":0|$-1")
-        #expect(cluster.call("lmove a b left right") == ":0|$1|y")
+        expectEqual(cluster.call("eval redis.call('lpop',KEYS[1])redis.call('lpop',KEYS[2]) 2 a b"), ":0|$-1")
+        expectEqual(cluster.call("lmove a b left right"), ":0|$1|y")
     }
 
     @Test func aTransactionAcrossShardsRunsScriptsThatAddNothing() {
@@ -81,7 +80,7 @@ import Testing
         ]
         for (source, isAccepted) in rows {
             cluster.startMulti("del b", "eval \(source) 1 a incr")
-            #expect(cluster.settle().map { $0.contains("OOM") } == [!isAccepted], "\(source)")
+            expectEqual(cluster.settle().map { $0.contains("OOM") }, [!isAccepted], "\(source)")
         }
     }
 }

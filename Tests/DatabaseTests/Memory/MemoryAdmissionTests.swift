@@ -42,9 +42,9 @@ import Testing
             let before: Int = driver.execution.budget.charged
             driver.run(command)
             old.run(command)
-            #expect(driver.execution.budget.charged - before == bytes, "\(command)")
+            expectEqual(driver.execution.budget.charged - before, bytes, "\(command)")
         }
-        #expect(old.execution.budget == MemoryBudget())
+        expectEqual(old.execution.budget, MemoryBudget())
     }
 
     @Test func estimatesDependOnContentAlone() {
@@ -55,11 +55,11 @@ import Testing
             driver.run(command)
         }
         func bytes(_ key: String) -> Int? { Array(key.utf8).withView { driver.machine.entry(of: $0, 0)?.estimatedBytes } }
-        #expect(["text", "n", "l", "s", "i", "h", "z", "x"].map(bytes) == [2000, 4, 27, 19, 32, 25, 86, 64])
+        expectEqual(["text", "n", "l", "s", "i", "h", "z", "x"].map(bytes), [2000, 4, 27, 19, 32, 25, 86, 64])
         driver.run("xadd x 1-0 f v")
-        #expect(bytes("x") == 64 + 16)
+        expectEqual(bytes("x"), 64 + 16)
         driver.run("xreadgroup group g c streams x >")
-        #expect(bytes("x") == 3 * 64 + 16)
+        expectEqual(bytes("x"), 3 * 64 + 16)
         func replyBytes(_ key: String) -> Int { Array(key.utf8).withView { driver.machine.estimatedReplyBytes(of: $0, in: 0) } }
         driver.run(["rpush", "wide"] + [String](repeating: String(repeating: "x", count: 1000), count: 4))
         #expect(replyBytes("text") == 2000 && replyBytes("none") == 0 && (1000..<2100).contains(replyBytes("wide")))
@@ -67,31 +67,38 @@ import Testing
 
     @Test func sizesAreRoundedUpInMessages() {
         let sizes: [Int] = [-5, 0, 1, 1024, 1025, (10 << 20) - 1, 10 << 20, (10 << 20) + 1]
-        #expect(sizes.map(MemoryBudget.text) == ["0 KiB", "0 KiB", "1 KiB", "1 KiB", "2 KiB", "10240 KiB", "10 MiB", "11 MiB"])
+        expectEqual(sizes.map(MemoryBudget.text), ["0 KiB", "0 KiB", "1 KiB", "1 KiB", "2 KiB", "10240 KiB", "10 MiB", "11 MiB"])
     }
 
     @Test func aWriteIsRefusedOnceACeilingIsReached() {
         grant(maxmemory: 1)
-        #expect(set(costing: 100_000) == "+OK", "as in Redis, the last write may cross maxmemory")
+        expectEqual(set(costing: 100_000), "+OK", "as in Redis, the last write may cross maxmemory")
         grant(maxmemory: 0, node: 0)
-        driver.expect([
-            "set a 1": maxmemoryError, "rpush list a": maxmemoryError, "lpop list": "$1|a", "del k": ":1",
-        ])
-        #expect(driver.run("set a 1") == "+OK", "the deleted string was credited")
+        driver.expect(
+            """
+            set a 1 => \(maxmemoryError)
+            rpush list a => \(maxmemoryError)
+            lpop list => $1|a
+            del k => :1
+            """, throughLog: true)
+        expectEqual(driver.run("set a 1"), "+OK", "the deleted string was credited")
         grant(node: 0)
-        driver.expect(["set a 1": nodeError("writes stop at 80 %"), "lmove list list left left": "$1|b"])
+        driver.expect(
+            """
+            set a 1 => \(nodeError("writes stop at 80 %"))
+            lmove list list left left => $1|b
+            """, throughLog: true)
         grant(node: 1)
-        #expect(set(costing: 65_537) == nodeError("the command needs about 65 KiB, but only 1 KiB are available to it"))
-        #expect(set(costing: 65_536) == "+OK")
+        expectEqual(set(costing: 65_537), nodeError("the command needs about 65 KiB, but only 1 KiB are available to it"))
+        expectEqual(set(costing: 65_536), "+OK")
         grant(node: 70_000)
         #expect(set(costing: 70_001).hasPrefix("-OOM") && set(costing: 70_000) == "+OK")
-        #expect(driver.execution.statistics.memoryRefusals == 5)
+        expectEqual(driver.execution.statistics.memoryRefusals, 5)
         grant(node: 0)
-        #expect(
-            driver.resolve(LogDriver.words("get a")) { command, _ in driver.execution.memoryRefusal(of: command) == nil } == true)
-        #expect(
-            driver.resolve(LogDriver.words("incr a")) { command, _ in driver.execution.memoryRefusal(of: command) != nil } == true
-        )
+        expectEqual(
+            driver.resolve(LogDriver.words("get a")) { command, _ in driver.execution.memoryRefusal(of: command) == nil }, true)
+        expectEqual(
+            driver.resolve(LogDriver.words("incr a")) { command, _ in driver.execution.memoryRefusal(of: command) != nil }, true)
     }
 
     @Test func aTransactionIsRefusedByTheSumOfItsWrites() {
@@ -101,16 +108,16 @@ import Testing
         driver.run("watch w")
         #expect(driver.exec(half, "get none", half).hasPrefix(prefix + usage) && driver.machine.watchedKeyCount == 0)
         grant(node: 100_000)
-        #expect(driver.exec(half, "get none", half) == "*3|+OK|$-1|+OK")
+        expectEqual(driver.exec(half, "get none", half), "*3|+OK|$-1|+OK")
         grant(maxmemory: 0)
-        #expect(driver.exec("del none", "set a 1") == prefix + maxmemoryError.dropFirst())
-        #expect(driver.exec("del none", "llen list") == "*2|:0|:4")
+        expectEqual(driver.exec("del none", "set a 1"), prefix + maxmemoryError.dropFirst())
+        expectEqual(driver.exec("del none", "llen list"), "*2|:0|:4")
     }
 
     @Test func aScriptIsAdmittedWithItsTransaction() {
         let increment = "eval return(redis.call('incr','n')) 0"
         grant(maxmemory: 1)
-        #expect(driver.exec("set a 1", increment) == "*2|+OK|:1")
+        expectEqual(driver.exec("set a 1", increment), "*2|+OK|:1")
         #expect(driver.run(increment).hasPrefix(maxmemoryError))
         #expect(driver.exec("get n", increment).hasPrefix("*2|$1|1|" + maxmemoryError))
     }
@@ -131,11 +138,11 @@ import Testing
         // A running script may exceed the node ceiling by 1 MiB. This SET is charged 66 bytes.
         let exceeded: String = "-\(usage), not counting this script, which has used up the memory available to it."
         grant(node: 66 - (1 << 20))
-        #expect(script("#!lua flags=allow-oom\n\(write)") == "+OK")
+        expectEqual(script("#!lua flags=allow-oom\n\(write)"), "+OK")
         grant(node: 65 - (1 << 20))
         #expect(script("#!lua flags=allow-oom\n\(write)").hasPrefix(exceeded))
-        #expect(script("#!lua flags=allow-oom\nreturn redis.call('rpoplpush', 'list', 'list')") == "$1|d")
-        #expect(script("#!lua\nreturn 1") == nodeError("writes stop at 80 %"))
+        expectEqual(script("#!lua flags=allow-oom\nreturn redis.call('rpoplpush', 'list', 'list')"), "$1|d")
+        expectEqual(script("#!lua\nreturn 1"), nodeError("writes stop at 80 %"))
     }
 
     /// A call holds 64 bytes, plus a published message or the longest argument of a write that is never refused.
@@ -146,7 +153,7 @@ import Testing
         let source: String =
             "local s = string.rep('x', 10000) for i = 1, 40 do redis.call('del', s) end redis.call(\(call)) return 1"
         grant(work: 40 * 10_064 + bytes)
-        #expect(script(source) == ":1")
+        expectEqual(script(source), ":1")
         grant(work: 40 * 10_064 + bytes - 1)
         #expect(script(source).hasPrefix("-OOM the command needs about"))
     }
@@ -154,22 +161,21 @@ import Testing
     @Test func growthThatTheArgumentsDoNotShowIsReserved() {
         // The arguments of each SETRANGE are charged first: 104 bytes with an offset of six digits.
         grant(node: 104 + 200_000)
-        #expect(
-            driver.run("setrange r 200000 x")
-                == nodeError("the command needs about 196 KiB, but only 196 KiB are available to it"))
+        expectEqual(
+            driver.run("setrange r 200000 x"), nodeError("the command needs about 196 KiB, but only 196 KiB are available to it"))
         grant(node: 104 + 200_001)
-        #expect(driver.run("setrange r 200000 x") == ":200001")
+        expectEqual(driver.run("setrange r 200000 x"), ":200001")
         grant(node: 1)
         #expect(driver.run("setrange s 65536 x").hasPrefix("-OOM"))
         grant(node: 1)
-        #expect(driver.run("setrange s 65535 x") == ":65536")
+        expectEqual(driver.run("setrange s 65535 x"), ":65536")
         driver.run("kv.set-parameter maxmemory 100000000")
         grant(maxmemory: 104 + 102_400)
-        #expect(
-            driver.run("setrange t 102400 x")
-                == "\(maxmemoryError) The command needs about 101 KiB, but only 100 KiB are available; it was not executed.")
+        expectEqual(
+            driver.run("setrange t 102400 x"),
+            "\(maxmemoryError) The command needs about 101 KiB, but only 100 KiB are available; it was not executed.")
         grant(maxmemory: 0)
-        #expect(script("#!lua flags=allow-oom\nreturn redis.call('setrange', 't', 102400, 'x')") == ":102401")
+        expectEqual(script("#!lua flags=allow-oom\nreturn redis.call('setrange', 't', 102400, 'x')"), ":102401")
     }
 
     /// A long string may have to be copied with a quarter to spare, from twice the working memory plus the node's budget.
@@ -177,24 +183,24 @@ import Testing
         driver.run("setrange long 79999 x")
         driver.run("setrange short 65535 x")
         grant(node: 102 + 2000, work: 49_000)
-        #expect(driver.run("setrange long 0 y") == ":80000")
+        expectEqual(driver.run("setrange long 0 y"), ":80000")
         grant(node: 102 + 1999, work: 49_000)
-        #expect(
-            driver.run("setrange long 0 y")
-                == "-OOM the command needs about 98 KiB of temporary memory, and node 3 can spare 98 KiB; it was not executed")
+        expectEqual(
+            driver.run("setrange long 0 y"),
+            "-OOM the command needs about 98 KiB of temporary memory, and node 3 can spare 98 KiB; it was not executed")
         grant(node: 1, work: 50_000)
-        #expect(driver.run("setrange long 0 y") == ":80000")
+        expectEqual(driver.run("setrange long 0 y"), ":80000")
         grant(node: 1, work: 50_000)
         #expect(driver.run("setrange long 80000 y").hasPrefix("-OOM the command needs about"))
         grant(node: 1, work: 1000)
-        #expect(driver.run("setrange short 0 y") == ":65536")
+        expectEqual(driver.run("setrange short 0 y"), ":65536")
     }
 
     @Test func onceStoresNoRefusalUnlessTheCommandChangedData() {
         let refused: String = "kv.once b eval return(redis.call('incr','n')) 0"
         for command in ["eval return(1) 0", "eval return(2) 0"] { driver.run(command) }
         grant(maxmemory: 0)
-        #expect(driver.run("kv.once a incr n") == maxmemoryError)
+        expectEqual(driver.run("kv.once a incr n"), maxmemoryError)
         // Caching the script, and later moving it up in the cache, changes the state but no data.
         for _ in 0..<2 { #expect(driver.run(refused).hasPrefix(maxmemoryError) && driver.run("eval return(1) 0") == ":1") }
         grant(node: 1)
@@ -204,40 +210,50 @@ import Testing
         grant(node: 1)
         #expect(driver.run("kv.once d setrange r 99999 x").hasPrefix("-OOM"))
         grant()
-        driver.expect([
-            "kv.once a incr n": ":1", refused: ":2", partial: error, "get m": "$1|1", "kv.once d setrange r 99999 x": ":100000",
-        ])
+        driver.expect(
+            """
+            kv.once a incr n => :1
+            \(refused) => :2
+            \(partial) => \(error)
+            get m => $1|1
+            kv.once d setrange r 99999 x => :100000
+            """, throughLog: true)
         grant(work: 1024)
         let tooLarge: String = "-OOM the reply is larger than the 1 KiB of memory available for it; the command was executed"
-        driver.expect(["kv.once e getdel text": tooLarge, "kv.once e getdel text": tooLarge, "exists text": ":0"])
+        driver.expect(
+            """
+            kv.once e getdel text => \(tooLarge)
+            kv.once e getdel text => \(tooLarge)
+            exists text => :0
+            """, throughLog: true)
     }
 
     @Test func aNewLimitOrPolicyResetsTheCeiling() {
         func remaining() -> Int { driver.execution.budget.maxmemoryRemaining }
         let emptyBytes: Int = 17 * Subtable.byteCount
         driver.run("kv.set-parameter maxmemory 1000000")
-        #expect(remaining() == 1_000_000 - emptyBytes)
+        expectEqual(remaining(), 1_000_000 - emptyBytes)
         grant(maxmemory: 5)
         driver.run("kv.set-parameter maxmemory 1000000 maxmemory-samples 9")
-        #expect(remaining() == 5)
+        expectEqual(remaining(), 5)
         driver.run("kv.set-parameter maxmemory-policy volatile-ttl")
-        #expect(remaining() == 1_000_000 - emptyBytes)
+        expectEqual(remaining(), 1_000_000 - emptyBytes)
         // A measurement from before the change keeps its other numbers, but not its ceiling.
         for (limit, policy) in [(UInt64(1_000_000), UInt64(0)), (999_999, 7)] {
             driver.tell(.memoryBudget, 1, limit, policy, 5, 1 << 60, limit, 1, 1, 1)
             #expect(remaining() == 1_000_000 - emptyBytes && driver.execution.budget.workBytes == Int(limit))
         }
         driver.tell(.memoryBudget, 1, 1_000_000, 7, 5, (1 << 60) + 1, 1, 1, 1, 1)
-        #expect(remaining() == 1_000_000 - emptyBytes, "a number is out of range")
+        expectEqual(remaining(), 1_000_000 - emptyBytes, "a number is out of range")
         driver.run("move text 1")
         grant(maxmemory: 5)
         driver.run("flushdb")
-        #expect(remaining() == 5)
+        expectEqual(remaining(), 5)
         driver.run("flushall")
-        #expect(remaining() == 1_000_000 - emptyBytes)
+        expectEqual(remaining(), 1_000_000 - emptyBytes)
         for limit in [1 << 59, 0, Int.max] {
             driver.run("kv.set-parameter maxmemory \(limit)")
-            #expect(remaining() == MemoryBudget.unlimited)
+            expectEqual(remaining(), MemoryBudget.unlimited)
         }
     }
 }

@@ -45,7 +45,7 @@ import Testing
             machine.call(["EVAL", "for i = 1, \(count) do redis.call(\(call)) end return 1", "0", long])
         }
         #expect(run(count).hasPrefix("-OOM the command needs about"))
-        for _ in 0..<3 { #expect(run(count / 4) == ":1\r\n", "each script starts from zero") }
+        for _ in 0..<3 { expectEqual(run(count / 4), ":1\r\n", "each script starts from zero") }
     }
 
     @Test(arguments: ["'XAUTOCLAIM', 's', 'g', 'new', 0, 0, 'COUNT', 2000", "'XCLAIM', 's', 'g', 'new', 0, unpack(ARGV)"])
@@ -62,8 +62,8 @@ import Testing
 
     @Test func aScriptLogsAtMostAThousandLines() {
         for _ in 0..<2 {
-            #expect(machine.call(["EVAL", "for i = 1, 5000 do redis.log(0, ARGV[1]) end return 1", "0", long]) == ":1\r\n")
-            #expect(execution.deliveries.list.count == 1001)
+            expectEqual(machine.call(["EVAL", "for i = 1, 5000 do redis.log(0, ARGV[1]) end return 1", "0", long]), ":1\r\n")
+            expectEqual(execution.deliveries.list.count, 1001)
             #expect(execution.deliveries.bytes.view.text.hasSuffix("the rest is dropped)"))
             execution.deliveries.removeAll()
         }
@@ -75,7 +75,7 @@ import Testing
         parameters.scripts.instructions = 1_000_000
         execution.setParameters(parameters)
         let source = "local t = {} for i = 1, ARGV[2] do t[i] = ARGV[1] end redis.log(0, unpack(t)) return 1"
-        #expect(machine.call(["EVAL", source, "0", long, "950"]) == ":1\r\n")
+        expectEqual(machine.call(["EVAL", source, "0", long, "950"]), ":1\r\n")
         #expect(machine.call(["EVAL", source, "0", long, "1000"]).contains("instructions"))
     }
 }

@@ -49,10 +49,10 @@ import Testing
     @Test(arguments: writes) func aWriteWhoseReplyDoesNotFitChangesNothing(command: String) {
         let driver = filled(workBytes: 20_000)
         let before = driver.machine.contentDigest()
-        #expect(outcomes([command], driver) == ["refused"])
-        #expect(driver.machine.contentDigest() == before)
+        expectEqual(outcomes([command], driver), ["refused"])
+        expectEqual(driver.machine.contentDigest(), before)
         driver.execution.budget.workBytes = 1 << 20
-        #expect(outcomes([command], driver) == ["data"])
+        expectEqual(outcomes([command], driver), ["data"])
     }
 
     /// The others return what stays in a stream, or the replies of other commands.
@@ -68,13 +68,13 @@ import Testing
         let driver = filled(workBytes: 100_000)
         driver.run("rpush short v")
         let commands = (0..<6).map { command.replacing("#", with: "\($0)") }
-        #expect(
-            outcomes(commands + ["lpop short"], driver) == ["data", "data", "refused", "refused", "refused", "refused", "small"])
-        #expect(outcomes([commands[5]], driver) == ["data"])
+        expectEqual(
+            outcomes(commands + ["lpop short"], driver), ["data", "data", "refused", "refused", "refused", "refused", "small"])
+        expectEqual(outcomes([commands[5]], driver), ["data"])
     }
 
     @Test func entriesOfVersion5AreNotRefused() {
-        #expect(outcomes(["lpop list", "lpop list"], filled(version: .fifth, workBytes: 20_000)) == ["data", "data"])
+        expectEqual(outcomes(["lpop list", "lpop list"], filled(version: .fifth, workBytes: 20_000)), ["data", "data"])
     }
 
     @Test func oneEntryThatWakesManyGroupsServesOnlyThoseThatFit() {
@@ -86,7 +86,7 @@ import Testing
         driver.takeDeliveries()
         driver.run("xadd stream * f \(Self.long)")
         let replies = driver.takeDeliveries()
-        #expect(replies.map { $0.contains("-OOM") } == [false, false] + Array(repeating: true, count: 6))
+        expectEqual(replies.map { $0.contains("-OOM") }, [false, false] + Array(repeating: true, count: 6))
         #expect(driver.run("xreadgroup group g7 c streams stream >").utf8.count > 30_000, "a refused group still has the entry")
     }
 

@@ -24,38 +24,38 @@ import Testing
         }
         let share: Int = driver.execution.share(of: use)
         #expect(count < 2000 && (share - 1 << 20...share + 1 << 20).contains(peak))
-        #expect(driver.run("set plain 1", client: 9999) == "+OK")
+        expectEqual(driver.run("set plain 1", client: 9999), "+OK")
         driver.machine.checkAccounting()
         return count
     }
 
     @Test func noStateButKeysCountsAsKeys() throws {
         let before: Int = driver.machine.keyBytes
-        #expect(driver.machine.systemBytes == 0)
+        expectEqual(driver.machine.systemBytes, 0)
         for command in ["publish c m", "kv.once id get k", "script load return", "watch w"] { driver.run(command) }
         driver.run("blpop l 0", client: 2)
         driver.run("subscribe c", client: 3)
         let sizes: [Int] = SystemUse.allCases.map(driver.execution.storedBytes)
-        #expect(
-            SystemUse.allCases.filter { sizes[$0.rawValue] > 0 }
-                == [.history, .onceReplies, .subscriptions, .blockedCommands, .watches, .scripts])
+        expectEqual(
+            SystemUse.allCases.filter { sizes[$0.rawValue] > 0 },
+            [.history, .onceReplies, .subscriptions, .blockedCommands, .watches, .scripts])
         #expect(driver.machine.keyBytes == before && driver.machine.systemBytes > 0)
         try driver.reload()
-        #expect(SystemUse.allCases.map(driver.execution.storedBytes) == sizes)
+        expectEqual(SystemUse.allCases.map(driver.execution.storedBytes), sizes)
     }
 
     @Test(arguments: [ClusterVersion.fifth, .sixth]) func messagesAgeOutWithoutLaterOnes(version: ClusterVersion) {
         let driver: LogDriver = LogDriver(version: version)
         for number in 0..<300 { driver.run("publish c\(number % 3) m") }
         driver.advance(milliseconds: 299_000)
-        #expect(driver.execution.pubSub.history.messageCount == 300)
+        expectEqual(driver.execution.pubSub.history.messageCount, 300)
         var entries: Int = 0
         while let due = driver.machine.nextExpiryTime, entries < 10 {
             driver.advance(milliseconds: max(0, due.milliseconds - driver.machine.time.milliseconds))
             entries += 1
         }
         #expect(driver.execution.pubSub.history.messageCount == (version == .sixth ? 0 : 300) && entries <= 2)
-        #expect("c0".utf8.map { $0 }.withView { driver.execution.nextOffset(.channel, $0) } == 101)
+        expectEqual("c0".utf8.map { $0 }.withView { driver.execution.nextOffset(.channel, $0) }, 101)
         driver.machine.checkAccounting()
     }
 
@@ -74,14 +74,18 @@ import Testing
 
     @Test func onceIsRefusedInsteadOfForgettingAnID() {
         driver.run(["set", "k", filler(500_000)])
-        #expect(driver.run("kv.once first incr n") == ":1")
+        expectEqual(driver.run("kv.once first incr n"), ":1")
         driver.run("kv.once waiting blpop l 0", client: 2)
         let count: Int = fill(.onceReplies) { driver.run("kv.once \($0) get k") }
         #expect(driver.exec("incr n", once: "block").hasPrefix("-EXECABORT Transaction discarded because of: OOM the stored"))
-        #expect(driver.run("kv.once waiting blpop l 0", client: 3) == "")
-        driver.expect(["kv.once first incr n": ":1", "get n": "$1|1"])
+        expectEqual(driver.run("kv.once waiting blpop l 0", client: 3), "")
+        driver.expect(
+            """
+            kv.once first incr n => :1
+            get n => $1|1
+            """, throughLog: true)
         driver.advance(milliseconds: 86_400_001)
-        driver.expect(["kv.once \(count) incr n": ":2"])
+        driver.expect("kv.once \(count) incr n => :2", throughLog: true)
     }
 
     @Test func blockedCommandsWatchesSubscriptionsAndScriptsHaveShares() {
@@ -90,7 +94,7 @@ import Testing
         _ = fill(.watches) { driver.run(["watch", name + "\($0)"]) }
         _ = fill(.subscriptions) { driver.run(["subscribe", filler(4000) + "\($0)"], client: 99) }
         _ = fill(.scripts) { driver.run(["script", "load", "return \($0) --" + name], client: 98) }
-        for number in 0..<100 { #expect(driver.run(["eval", "return 1 --\(number)" + name, "0"], client: 98) == ":1") }
+        for number in 0..<100 { expectEqual(driver.run(["eval", "return 1 --\(number)" + name, "0"], client: 98), ":1") }
         #expect(driver.execution.storedBytes(of: .scripts) < 2 * driver.execution.share(of: .scripts) + 100_000)
     }
 
@@ -99,9 +103,9 @@ import Testing
         let (shard, key): (ShardDriver, String) = (cluster[1], "{c}" + filler(100_000))
         shard.execution.budget.nodeLimitBytes = SystemMemoryTests.nodeBytes
         shard.changeSetting("kv.set-parameter notify-keyspace-events E$", from: ShardID.first.sender)
-        for _ in 0..<100 { #expect(shard.run("set \(key) 1") == "+OK") }
+        for _ in 0..<100 { expectEqual(shard.run("set \(key) 1"), "+OK") }
         #expect(shard.state.outboxes[.first].byteCount <= shard.execution.share(of: .outboxes) / 2)
-        #expect(shard.execution.statistics.droppedEvents + shard.state.outboxes[.first].last == 100)
+        expectEqual(shard.execution.statistics.droppedEvents + shard.state.outboxes[.first].last, 100)
         let published: Int = (0..<100).count { _ in shard.run("publish news \(key)") == ":0" }
         #expect((40...45).contains(published))
     }

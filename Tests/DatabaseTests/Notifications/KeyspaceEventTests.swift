@@ -36,35 +36,36 @@ import Testing
 
     @Test func eachChangeIsPublishedOnBothChannels() {
         let listener = Listener("KEA")
-        #expect(
-            listener.events("SET a 1 EX 10") == [
+        expectEqual(
+            listener.events("SET a 1 EX 10"),
+            [
                 "space@0__:a set", "event@0__:set a", "space@0__:a expire", "event@0__:expire a",
             ])
-        #expect(listener.events("GET a") == [])
-        #expect(listener.events("SADD a 1") == [])
+        expectEqual(listener.events("GET a"), [])
+        expectEqual(listener.events("SADD a 1"), [])
         listener.machine.database = 3
-        #expect(listener.events("RPUSH l 1") == ["space@3__:l rpush", "event@3__:rpush l"])
-        #expect(listener.events("LPOP l") == ["space@3__:l lpop", "event@3__:lpop l", "space@3__:l del", "event@3__:del l"])
+        expectEqual(listener.events("RPUSH l 1"), ["space@3__:l rpush", "event@3__:rpush l"])
+        expectEqual(listener.events("LPOP l"), ["space@3__:l lpop", "event@3__:lpop l", "space@3__:l del", "event@3__:del l"])
     }
 
     @Test func onlyEnabledEventsArePublished() {
         let listener = Listener("Kl")
-        #expect(listener.events("SET a 1") == [])
-        #expect(listener.events("RPUSH l 1") == ["space@0__:l rpush"])
-        #expect(listener.events("RPOP l") == ["space@0__:l rpop"])
+        expectEqual(listener.events("SET a 1"), [])
+        expectEqual(listener.events("RPUSH l 1"), ["space@0__:l rpush"])
+        expectEqual(listener.events("RPOP l"), ["space@0__:l rpop"])
         listener.machine.call("KV.SET-PARAMETER notify-keyspace-events En")
-        #expect(listener.events("SET a 1") == [])
-        #expect(listener.events("SET b 1") == ["event@0__:new b"])
+        expectEqual(listener.events("SET a 1"), [])
+        expectEqual(listener.events("SET b 1"), ["event@0__:new b"])
         listener.machine.call("KV.SET-PARAMETER notify-keyspace-events A")
-        #expect(listener.events("SET c 1") == [])
+        expectEqual(listener.events("SET c 1"), [])
     }
 
     @Test func storeCommandsPublishKeyMissForMissingSources() {
         let listener = Listener("Em")
         for command in ["ZUNIONSTORE d 2 a b", "ZINTERSTORE d 2 a b", "ZDIFFSTORE d 2 a b", "SUNIONSTORE d a b"] {
-            #expect(listener.events(command) == ["event@0__:keymiss a", "event@0__:keymiss b"], "\(command)")
+            expectEqual(listener.events(command), ["event@0__:keymiss a", "event@0__:keymiss b"], "\(command)")
         }
-        #expect(listener.events("ZRANGESTORE d a 0 -1") == ["event@0__:keymiss a"])
+        expectEqual(listener.events("ZRANGESTORE d a 0 -1"), ["event@0__:keymiss a"])
     }
 
     @Test func lazyAndActiveExpiryPublishOneEvent() {
@@ -74,14 +75,14 @@ import Testing
         listener.machine.call("DEBUG SET-ACTIVE-EXPIRE 0")
         _ = listener.taken()
         listener.machine.pass(milliseconds: 20)
-        #expect(listener.events("SET a 2") == ["event@0__:expired a", "event@0__:set a"])
-        #expect(listener.events("APPEND b 2") == ["event@0__:expired b", "event@0__:append b"])
+        expectEqual(listener.events("SET a 2"), ["event@0__:expired a", "event@0__:set a"])
+        expectEqual(listener.events("APPEND b 2"), ["event@0__:expired b", "event@0__:append b"])
         listener.machine.call("DEBUG SET-ACTIVE-EXPIRE 1")
         listener.machine.call("SET c 1 PX 10")
         _ = listener.taken()
         listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
-        #expect(listener.taken() == ["event@0__:expired c"])
+        expectEqual(listener.taken(), ["event@0__:expired c"])
     }
 
     @Test(arguments: [
@@ -92,20 +93,20 @@ import Testing
         let listener = Listener("Ex")
         for setup in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET a 1", "SADD s 1", "SET b 1 PX 10"] { listener.machine.call(setup) }
         listener.machine.pass(milliseconds: 20)
-        #expect(listener.events(command) == ["event@0__:expired b"])
+        expectEqual(listener.events(command), ["event@0__:expired b"])
     }
 
     @Test func fieldExpiryPublishesEvents() {
         let listener = Listener("Ehg")
-        #expect(listener.events("HSET h a 1 b 2") == ["event@0__:hset h"])
-        #expect(listener.events("HPEXPIRE h 10 FIELDS 1 a") == ["event@0__:hexpire h"])
+        expectEqual(listener.events("HSET h a 1 b 2"), ["event@0__:hset h"])
+        expectEqual(listener.events("HPEXPIRE h 10 FIELDS 1 a"), ["event@0__:hexpire h"])
         listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
-        #expect(listener.taken() == ["event@0__:hexpired h"])
-        #expect(listener.events("HPEXPIRE h 10 FIELDS 1 b") == ["event@0__:hexpire h"])
+        expectEqual(listener.taken(), ["event@0__:hexpired h"])
+        expectEqual(listener.events("HPEXPIRE h 10 FIELDS 1 b"), ["event@0__:hexpire h"])
         listener.machine.pass(milliseconds: 20)
         listener.machine.tick()
-        #expect(listener.taken() == ["event@0__:hexpired h", "event@0__:del h"])
+        expectEqual(listener.taken(), ["event@0__:hexpired h", "event@0__:del h"])
     }
 
     @Test func commandsOfClusterVersion5PublishTheirEvents() {
@@ -120,7 +121,7 @@ import Testing
             ("XADD k ACKED MAXLEN 0 1 f v", "new xadd xtrim"), ("XADD k 2 f v", "xadd"), ("XDELEX k IDS 1 2", "xdel"),
             ("XDELEX k IDS 1 2", ""),
         ] {
-            #expect(listener.events(command) == events.split(separator: " ").map { "event@0__:\($0) k" }, "\(command)")
+            expectEqual(listener.events(command), events.split(separator: " ").map { "event@0__:\($0) k" }, "\(command)")
         }
     }
 
@@ -129,7 +130,7 @@ import Testing
             ("KEA", "AKE"), ("AKEnm", "AKEm"), ("g$lshzxetdKE", "AKE"), ("mnK", "nKm"), ("$gE", "g$E"), ("xE", "xE"),
         ] {
             let kinds = Array(given.utf8).withView { KeyspaceEventKinds($0) }
-            #expect(kinds?.text == shown, "\(given)")
+            expectEqual(kinds?.text, shown, "\(given)")
         }
         #expect(Array("Kq".utf8).withView { KeyspaceEventKinds($0) } == nil)
         let machine = LogDriver()

@@ -166,7 +166,7 @@ import Testing
             machine.call(["SET", "f", row.value])
             let reply = machine.call(["INCRBYFLOAT", "f", row.increment]).dropLast(1).split(separator: "\r\n").joined(
                 separator: "|")
-            #expect(reply.replacing("\r", with: "") == row.reply, "\(row.value) + \(row.increment)")
+            expectEqual(reply.replacing("\r", with: ""), row.reply, "\(row.value) + \(row.increment)")
         }
     }
 }

@@ -36,17 +36,17 @@ import Testing
         let machine = LogDriver()
         machine.call("kv.set-parameter pubsub-history-messages 3 pubsub-history-bytes 100")
         for number in 1...5 { machine.call("publish a \(number)") }
-        #expect(kept(machine, "a") == ["3", "4", "5"])
+        expectEqual(kept(machine, "a"), ["3", "4", "5"])
         #expect(
             kept(machine, "a", from: 4) == ["4", "5"] && kept(machine, "a", from: 6).isEmpty
                 && kept(machine, "a", from: 7) == ["?"])
-        #expect(kept(machine, "a", from: 2) == ["3 a", "3", "4", "5"])
+        expectEqual(kept(machine, "a", from: 2), ["3 a", "3", "4", "5"])
         // This message is too long to retain, but it still takes an offset.
         machine.call("publish a \(String(repeating: "x", count: 100))")
         machine.call("publish a 7")
-        #expect(kept(machine, "a", from: 5) == ["5", "7 a", "7"])
+        expectEqual(kept(machine, "a", from: 5), ["5", "7 a", "7"])
         machine.call("publish a \(String(repeating: "y", count: 60))")
-        #expect(kept(machine, "a").count == 1)
+        expectEqual(kept(machine, "a").count, 1)
     }
 
     /// A publish removes expired messages. Offsets keep increasing.
@@ -57,10 +57,10 @@ import Testing
         machine.pass(milliseconds: 301_000)
         machine.call("publish b 1")
         #expect(kept(machine, "a", from: 3).isEmpty && kept(machine, "a", from: 2) == ["3 a"])
-        #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 1)
+        expectEqual(machine.machine.execution.pubSub.history.emptyChannelCount, 1)
         machine.call("publish a 3")
         #expect(kept(machine, "a", from: 3) == ["3"] && kept(machine, "a", from: 1) == ["3 a", "3"])
-        #expect(machine.machine.execution.pubSub.history.emptyChannelCount == 0)
+        expectEqual(machine.machine.execution.pubSub.history.emptyChannelCount, 0)
     }
 
     /// An unreachable node may still be running. It later gets the events that its clients missed from a state file.
@@ -84,8 +84,8 @@ import Testing
         machine.call("kv.set-parameter pubsub-history-seconds 0")
         machine.call("publish a 2")
         #expect(kept(machine, "a").isEmpty)
-        #expect(
-            machine.call("kv.subscribe a") == "-ERR no messages are kept, so they have no offsets (pubsub-history-messages)\r\n")
+        expectEqual(
+            machine.call("kv.subscribe a"), "-ERR no messages are kept, so they have no offsets (pubsub-history-messages)\r\n")
         machine.call("kv.set-parameter pubsub-history-seconds 10")
         machine.call("publish a 3")
         #expect(kept(machine, "a", from: 1).count == 2 && kept(machine, "a") == ["3"])
@@ -136,9 +136,9 @@ import Testing
         execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 3, execution)
         execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 2, execution)
         execution.indexes.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: start + 5, execution)
-        #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        expectEqual(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence, start + 3)
         execution.indexes.namedSubscribers.nodeReachable(NodeID(1), execution)
-        #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        expectEqual(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence, start + 3)
         execution.indexes.namedSubscribers.clientsDisconnected(of: NodeID(1), before: Incarnation(2), execution)
         #expect(execution.indexes.namedSubscribers.progress.isEmpty)
     }
@@ -185,7 +185,7 @@ import Testing
         execution.setAbsent(NodeID(1), true)
         execution.indexes.namedSubscribers.clientDisconnected(client(owner: 2, 8), after: execution.changes, execution)
         execution.indexes.namedSubscribers.clientDisconnected(client(7), after: last, execution)
-        #expect(comeBack(client(owner: 3, 9)) == last)
+        expectEqual(comeBack(client(owner: 3, 9)), last)
     }
 
     /// Subscriber names, disconnects and unreachable incarnations survive a reload, and expire in time.
@@ -207,14 +207,14 @@ import Testing
         #expect(
             other.indexes.namedSubscribers.departureCount == 1
                 && other.indexes.namedSubscribers.name(of: client(8)) == Array("reader8".utf8))
-        #expect(
-            other.indexes.namedSubscribers.progress[NodeID(1)]?.sequence
-                == execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence)
-        #expect(copy.machine.digest() == machine.machine.digest())
+        expectEqual(
+            other.indexes.namedSubscribers.progress[NodeID(1)]?.sequence,
+            execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence)
+        expectEqual(copy.machine.digest(), machine.machine.digest())
         for one in [machine, copy] {
             one.advance(milliseconds: 3_601_000)
-            #expect(one.machine.execution.indexes.namedSubscribers.departureCount == 0)
+            expectEqual(one.machine.execution.indexes.namedSubscribers.departureCount, 0)
         }
-        #expect(copy.machine.digest() == machine.machine.digest())
+        expectEqual(copy.machine.digest(), machine.machine.digest())
     }
 }

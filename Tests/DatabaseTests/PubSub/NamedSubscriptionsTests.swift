@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// The index must give the same results as a scan over all subscribers of a name, because old log entries are applied through it.
 @Suite struct NamedSubscriptionsTests {
@@ -24,15 +25,15 @@ import Testing
             all.append(own)
             delivered += UInt64(random.index(below: 3))
             let cohorts = index.cohorts(beside: own)
-            #expect(cohorts.map(\.owner) == Set(others.map(\.cohort.owner)).sorted())
+            expectEqual(cohorts.map(\.owner), Set(others.map(\.cohort.owner)).sorted())
             for one in cohorts {
-                #expect(
-                    index.first(in: one, after: delivered, beside: own)
-                        == others.first { $0.cohort == one && $0.since > delivered })
+                expectEqual(
+                    index.first(in: one, after: delivered, beside: own), others.first { $0.cohort == one && $0.since > delivered }
+                )
                 let reached = all.filter { $0.cohort == one }.map { member in
                     member.sent.map { $0 >= delivered } == true ? member.since : delivered
                 }
-                #expect(index.deliveredToAll(in: one, by: delivered) == reached.min())
+                expectEqual(index.deliveredToAll(in: one, by: delivered), reached.min())
             }
         }
     }

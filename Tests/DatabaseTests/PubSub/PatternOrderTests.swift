@@ -12,7 +12,11 @@ import Testing
             let numbers: [Int] = range.sorted { $0 * 37 % 251 < $1 * 37 % 251 }  // A fixed shuffle.
             driver.run([command] + numbers.map { "[a\($0)]" }, client: 2)
             subscribed.formSymmetricDifference(numbers)
-            driver.expect(["publish a m": ":\(subscribed.count)", "spublish a m": ":0"])
+            driver.expect(
+                """
+                publish a m => :\(subscribed.count)
+                spublish a m => :0
+                """, throughLog: true)
             expectEqual(driver.takeDeliveries(), subscribed.sorted().map { "to [2]: pmessage [a\($0)] a m" })
         }
     }

@@ -41,7 +41,7 @@ import Testing
         if event == "absent" { driver.tell(.nodeAbsent, 2, 1, 3, 0) }
         if event == "returned" { driver.tell(.nodeReturned, node: 2) }
         driver.advance(milliseconds: elapsed - elapsed / 2)
-        #expect(subscribe(2) == (resumes ? ["2", "3"] : []))
+        expectEqual(subscribe(2), resumes ? ["2", "3"] : [])
         #expect(subscribe(3).isEmpty, "a client of this name is connected")
     }
 
@@ -55,7 +55,7 @@ import Testing
         publish("4")
         let numbers: [UInt64] = news == .contactLost ? [2, 1, .max] : news == .nodeRemoved ? [2] : [101, seen]
         driver.tell(news, node: news == .clientDisconnected ? 2 : 1, words: numbers.map { Wire().u64($0).bytes })
-        #expect(received() == ["2", "3"])
+        expectEqual(received(), ["2", "3"])
         driver.tell(.incarnationEnds, node: 2)
         #expect(received().isEmpty && driver.execution.indexes.namedSubscribers.departureCount == 0)
     }
@@ -69,7 +69,7 @@ import Testing
         try driver.reload()
         driver.tell(.clientDisconnected, node: 3, 201, wasReceived ? after : before)
         publish("4")
-        #expect(subscribe(2) == (wasReceived ? ["4"] : ["2", "3", "4"]))
+        expectEqual(subscribe(2), wasReceived ? ["4"] : ["2", "3", "4"])
     }
 
     @Test func aPatternResumesAllItsChannelsInOrderAndReportsOneGap() {
@@ -81,21 +81,20 @@ import Testing
         }
         driver.tell(.subscriberNamed, words: [Wire().u64(2).bytes, [0x6E]])
         driver.run("psubscribe c*", client: 2)
-        #expect(
-            driver.takeDeliveries()
-                == ["message __kv__:gap 0 c*", "pmessage c* c1 2", "pmessage c* c2 3", "pmessage c* c2 4"].map { "to [2]: \($0)" }
-        )
+        expectEqual(
+            driver.takeDeliveries(),
+            ["message __kv__:gap 0 c*", "pmessage c* c1 2", "pmessage c* c2 3", "pmessage c* c2 4"].map { "to [2]: \($0)" })
     }
 
     /// Without progress reports, as in the state of an older release, the last second of messages is uncertain.
     @Test func theHistoryFindsTheStartOfAnInterval() {
         func start(_ milliseconds: Int64) -> UInt64 { driver.execution.pubSub.history.sequence(before: milliseconds, or: 999) }
-        #expect(start(0) == 999)
+        expectEqual(start(0), 999)
         let sequences: [UInt64] = (0..<7).map { _ in
             driver.advance(milliseconds: 500)
             return publish("m")
         }
-        #expect([0, 499, 500, 1000, 2999, 9000].map(start) == [6, 6, 5, 4, 1, 0].map { sequences[$0] - 1 })
+        expectEqual([0, 499, 500, 1000, 2999, 9000].map(start), [6, 6, 5, 4, 1, 0].map { sequences[$0] - 1 })
     }
 
     /// Trimmed messages and revived channels leave entries in the history's queues, which are compacted now and then.
@@ -111,6 +110,6 @@ import Testing
                 "\(round)")
         }
         var history: MessageHistory = driver.execution.pubSub.history
-        #expect((0..<3).map { _ in history.evictOldestEmpty()?.name.text } == ["old", "busy", nil])
+        expectEqual((0..<3).map { _ in history.evictOldestEmpty()?.name.text }, ["old", "busy", nil])
     }
 }

@@ -25,27 +25,27 @@ import Testing
         driver.run("subscribe c", client: 2)
         for text in ["other", "n"] { name(2, text) }
         driver.tell(.clientDisconnected, 2, seen)
-        same(position, seen)
-        same(named.name(of: LogDriver.client(2)), nil)
+        expectEqual(position, seen)
+        expectEqual(named.name(of: LogDriver.client(2)), nil)
     }
 
     @Test func aClientWhoseNameWasClearedLeavesNoPosition() {
         name(2, "n", then: "subscribe c")
         name(2, "")
-        same(execution.system.count, 2, "the subscription and the node's progress")
+        expectEqual(execution.system.count, 2, "the subscription and the node's progress")
         driver.tell(.clientDisconnected, 2, .max)
-        same(position, nil)
+        expectEqual(position, nil)
     }
 
     @Test func aDepartureNeverMovesBackAndLastsAsLongAsTheHistory() {
         driver.run("kv.set-parameter pubsub-history-seconds 3601")
         for (given, stored) in [(UInt64(5), UInt64(5)), (4, 5), (6, 6)] {
             named.setDeparture(.channel, ByteView("c"), [0x6E], after: given, execution)
-            same([position, UInt64(named.departureCount)], [stored, 1])
+            expectEqual([position, UInt64(named.departureCount)], [stored, 1])
         }
-        same(departure?.expiryTime, execution.nowMilliseconds + 3_601_000)
+        expectEqual(departure?.expiryTime, execution.nowMilliseconds + 3_601_000)
         driver.machine.indexSystemKeys()
-        same(named.departureCount, 1)
+        expectEqual(named.departureCount, 1)
     }
 
     @Test func progressIsStoredOnlyWhenItChanges() throws {
@@ -57,7 +57,7 @@ import Testing
             try driver.reload()
             let progress: DeliveryProgress = try #require(named.progress[NodeID(2)])
             let lost: Int64 = progress.unreachableSince == 0 ? -1 : driver.machine.time.milliseconds - progress.unreachableSince
-            same([Int(progress.sequence), Int(execution.changes), Int(lost)], expected, at: at)
+            expectEqual([Int(progress.sequence), Int(execution.changes), Int(lost)], expected, sourceLocation: at)
         }
         try expect([1, 5, -1]) { driver.tell(.subscribersCaughtUp, node: 2, 1) }
         try expect([1, 5, -1]) { named.nodeDelivered(NodeID(2), Incarnation(2), 3, execution) }
@@ -84,7 +84,7 @@ import Testing
             driver.run("publish c m")
         }
         driver.tell(.nodeRemoved, 2)
-        same(position, first)
+        expectEqual(position, first)
     }
 
     @Test func aMoveTakesTheWorstPositionOfEachChannelAndName() {
@@ -99,13 +99,13 @@ import Testing
             named.takePositions(execution) { $0.count == 1 }.map { "\($0.channel.text) \($0.name.text) \($0.hasGap)" }
         }
         named.setDeparture(.shard, ByteView("a"), [0x79], after: last - 1, execution)
-        same(take(), ["a w false", "a x true", "a y true", "b x false"])
+        expectEqual(take(), ["a w false", "a x true", "a y true", "b x false"])
         named.setDeparture(.shard, ByteView("a"), [0x76], after: last, execution)
         named.setDeparture(.shard, ByteView("stays"), [0x7A], after: 0, execution)
         named.setDeparture(.channel, ByteView("a"), [0x7A], after: 0, execution)
         execution.pubSub.history.evictedThrough = last + 1
-        same(take(), ["a v false", "a w false", "a x true", "b x true"])
-        same(named.departureCount, 2)
+        expectEqual(take(), ["a v false", "a w false", "a x true", "b x true"])
+        expectEqual(named.departureCount, 2)
     }
 
     @Test func aNameKeepsItsNumberUntilItsLastClientLeaves() {
@@ -113,37 +113,37 @@ import Testing
         let (a, b) = (LogDriver.client(1), LogDriver.client(2))
         for client in [a, b, a] { names.set([1], of: client) }
         let number: UInt64? = names.number(of: a)
-        same([1, 2].map { names.clients(of: NodeID(1), before: Incarnation($0)) }, [[], [a, b]])
+        expectEqual([1, 2].map { names.clients(of: NodeID(1), before: Incarnation($0)) }, [[], [a, b]])
         names.remove(a)
-        same([names.number(of: a), names.number(of: b)], [nil, number])
+        expectEqual([names.number(of: a), names.number(of: b)], [nil, number])
         names.remove(b)
         names.set([1], of: a)
-        same(names.number(of: a) == number, false)
+        expectEqual(names.number(of: a) == number, false)
     }
 
     @Test func aTopicKnowsTheSubscribersOfEachNode() {
         let topic: Topic = Topic(.channel, [], hash: 0, number: 1, first: LogDriver.client(201))
-        same([0, 301, 2, 2, 101].map { topic.add(LogDriver.client($0)) }, [true, true, true, false, true])
-        same([101, 3].map { topic.remove(LogDriver.client($0)) }, [true, false])
+        expectEqual([0, 301, 2, 2, 101].map { topic.add(LogDriver.client($0)) }, [true, true, true, false, true])
+        expectEqual([101, 3].map { topic.remove(LogDriver.client($0)) }, [true, false])
         _ = topic.add(ClientReference(owner: NodeID(1), incarnation: Incarnation(2), connection: 9))
         var (nodes, connections): ([UInt32], [UInt64]) = ([], [])
         topic.forEachNode { nodes.append($0.rawValue) }
         for node in nodes { topic.forEachConnection(of: NodeID(node), Incarnation(1)) { connections.append($0) } }
-        same(nodes, [1, 3, 4])
-        same(connections, [0, 2, 201, 301])
-        same([1, 2, 3].map { topic.count(of: NodeID($0)) }, [3, 0, 1])
-        same([1, 2, 3].map { topic.firstSubscriber(of: NodeID($0))?.connection }, [0, nil, 201])
+        expectEqual(nodes, [1, 3, 4])
+        expectEqual(connections, [0, 2, 201, 301])
+        expectEqual([1, 2, 3].map { topic.count(of: NodeID($0)) }, [3, 0, 1])
+        expectEqual([1, 2, 3].map { topic.firstSubscriber(of: NodeID($0))?.connection }, [0, nil, 201])
     }
 
     @Test func subscriptionsOfAllKindsCountTowardsAClientsLimit() {
         let pairs: [(Int, Int)] = [(0, 100_001), (1, 99_999), (1, 100_000), (2, 99_999)]
-        same(pairs.map { Execution.refusal(ofSubscriptions: $0, beside: $1) == nil }, [true, true, false, false])
+        expectEqual(pairs.map { Execution.refusal(ofSubscriptions: $0, beside: $1) == nil }, [true, true, false, false])
         for command in ["subscribe a", "psubscribe a", "ssubscribe a"] { driver.run(command) }
         withArguments([[0x61]] + [[UInt8]](repeating: [], count: 99_998)) { arguments in
             let errors: [String?] = [0..<99_998, 1..<99_999].map {
                 execution.refusal(ofSubscribing: .channel, arguments.views, $0, by: LogDriver.client(1))
             }
-            same(errors, [nil, "ERR a client may have 100000 subscriptions, and this one has 3"])
+            expectEqual(errors, [nil, "ERR a client may have 100000 subscriptions, and this one has 3"])
         }
     }
 
@@ -155,7 +155,7 @@ import Testing
             let refused: [Bool] = [0..<65_536, 1..<65_537].map {
                 execution.refusal(ofSubscribing: .channel, arguments.views, $0, by: LogDriver.client(1)) != nil
             }
-            same(refused, [false, version == .second])
+            expectEqual(refused, [false, version == .second])
         }
     }
 
@@ -168,7 +168,7 @@ import Testing
         driver.advance(milliseconds: 1001)
         for count in [9, limit == "messages" ? 1 : 2] {
             driver.run("publish c m")
-            same([execution.pubSub.history.messageCount, execution.pubSub.history.byteCount], [count, count * 128])
+            expectEqual([execution.pubSub.history.messageCount, execution.pubSub.history.byteCount], [count, count * 128])
         }
     }
 
@@ -178,7 +178,7 @@ import Testing
         let bytes: Int = 67_108_864 - 352 + excess  // Less two messages of 128 bytes, and this one's overhead of 96.
         execution.pubSub.history.append(.init(sequence: 1, time: .max, channel: large), offset: 1, bytes: bytes)
         driver.run("publish b m")
-        same(execution.pubSub.history.emptyChannelCount, excess)
+        expectEqual(execution.pubSub.history.emptyChannelCount, excess)
     }
 
     @Test func anEventEntersTheHistoryForASubscriberOnAnAbsentNode() {
@@ -187,31 +187,33 @@ import Testing
                 let driver: LogDriver = LogDriver(version: version)
                 driver.run(command, client: 101)
                 driver.tell(.nodeAbsent, 2, 1, 1, 0)
-                same(driver.execution.publish(ByteView("e"), .empty, isEvent: true), 0)
-                same(driver.execution.pubSub.history.isEmpty, version == .first || command.contains("x" as Character), command)
+                expectEqual(driver.execution.publish(ByteView("e"), .empty, isEvent: true), 0)
+                expectEqual(
+                    driver.execution.pubSub.history.isEmpty, version == .first || command.contains("x" as Character), "\(command)"
+                )
             }
         }
     }
 
     @Test func theDrainedPositionStaysBeforeUndeliveredMessages() {
         for command in ["subscribe c", "publish other m"] { driver.run(command) }
-        same(driver.machine.drainedSequence, 2)
+        expectEqual(driver.machine.drainedSequence, 2)
         for message in 1...3 { driver.run("publish c \(message)") }
-        same(driver.machine.drainedSequence, 2)
+        expectEqual(driver.machine.drainedSequence, 2)
         driver.takeDeliveries()
-        same(driver.machine.drainedSequence, 5)
+        expectEqual(driver.machine.drainedSequence, 5)
         execution.send([MissedMessages(kind: .channel, topic: [0x63], after: 3, through: 4)], to: LogDriver.client(1))
         driver.machine.sendMissed(to: LogDriver.client(1), after: 4)
-        same(driver.takeDeliveries(), ["to [1]: message c 2", "to [1]: message c 3"])
+        expectEqual(driver.takeDeliveries(), ["to [1]: message c 2", "to [1]: message c 3"])
         execution.pubSub.history.evictedThrough = 2
         for (kind, name, after, gaps) in [
             (TopicKind.pattern, "o*", 1, 1), (.channel, "other", 1, 0), (.shard, "x", 1, 1), (.shard, "x", 2, 0),
         ] {
             let missed: MissedMessages = MissedMessages(kind: kind, topic: Array(name.utf8), after: UInt64(after), through: 0)
             for client in [UInt64(1), 101] { execution.send([missed], to: LogDriver.client(client)) }
-            same(driver.takeDeliveries().count, gaps, name)
+            expectEqual(driver.takeDeliveries().count, gaps, "\(name)")
         }
         execution.send([], to: LogDriver.client(201))
-        same(execution.deliveries.nodesToNotify, [NodeID(2)])
+        expectEqual(execution.deliveries.nodesToNotify, [NodeID(2)])
     }
 }

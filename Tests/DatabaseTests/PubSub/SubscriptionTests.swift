@@ -32,27 +32,34 @@ import Testing
 
     @Test func repliesReportSubscriptionCounts() {
         let machine = LogDriver()
-        expect(
-            machine,
-            [
-                ("subscribe a b a", "*3|$9|subscribe|$1|a|:1|*3|$9|subscribe|$1|b|:2|*3|$9|subscribe|$1|a|:2"),
-                ("psubscribe a*", "*3|$10|psubscribe|$2|a*|:3"), ("ssubscribe a", "*3|$10|ssubscribe|$1|a|:1"),
-                ("pubsub channels", "*2|$1|a|$1|b"), ("pubsub channels b*", "*1|$1|b"), ("pubsub shardchannels", "*1|$1|a"),
-                ("pubsub numpat", ":1"), ("pubsub numsub a c", "*4|$1|a|:1|$1|c|:0"), ("pubsub numsub", "*0"),
-                ("pubsub shardnumsub a b", "*4|$1|a|:1|$1|b|:0"), ("publish a x", ":2"), ("spublish a x", ":1"),
-                ("spublish b x", ":0"), ("unsubscribe c", "*3|$11|unsubscribe|$1|c|:3"),
-                ("unsubscribe", "*3|$11|unsubscribe|$1|a|:2|*3|$11|unsubscribe|$1|b|:1"),
-                ("unsubscribe", "*3|$11|unsubscribe|$-1|:1"), ("punsubscribe", "*3|$12|punsubscribe|$2|a*|:0"),
-                ("sunsubscribe", "*3|$12|sunsubscribe|$1|a|:0"), ("sunsubscribe", "*3|$12|sunsubscribe|$-1|:0"),
-                ("publish a x", ":0"), ("pubsub channels", "*0"),
-                (
-                    "pubsub channels a b",
-                    "-ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP."
-                ),
-            ])
-        #expect(records(machine) == 0)
+        machine.expect(
+            """
+            subscribe a b a => *3|$9|subscribe|$1|a|:1|*3|$9|subscribe|$1|b|:2|*3|$9|subscribe|$1|a|:2
+            psubscribe a* => *3|$10|psubscribe|$2|a*|:3
+            ssubscribe a => *3|$10|ssubscribe|$1|a|:1
+            pubsub channels => *2|$1|a|$1|b
+            pubsub channels b* => *1|$1|b
+            pubsub shardchannels => *1|$1|a
+            pubsub numpat => :1
+            pubsub numsub a c => *4|$1|a|:1|$1|c|:0
+            pubsub numsub => *0
+            pubsub shardnumsub a b => *4|$1|a|:1|$1|b|:0
+            publish a x => :2
+            spublish a x => :1
+            spublish b x => :0
+            unsubscribe c => *3|$11|unsubscribe|$1|c|:3
+            unsubscribe => *3|$11|unsubscribe|$1|a|:2|*3|$11|unsubscribe|$1|b|:1
+            unsubscribe => *3|$11|unsubscribe|$-1|:1
+            punsubscribe => *3|$12|punsubscribe|$2|a*|:0
+            sunsubscribe => *3|$12|sunsubscribe|$1|a|:0
+            sunsubscribe => *3|$12|sunsubscribe|$-1|:0
+            publish a x => :0
+            pubsub channels => *0
+            pubsub channels a b => -ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP.
+            """)
+        expectEqual(records(machine), 0)
         machine.version = .three
-        expect(machine, [("unsubscribe", ">3|$11|unsubscribe|_|:0")])
+        machine.expect("unsubscribe => >3|$11|unsubscribe|_|:0")
     }
 
     /// Subscribers of other nodes and incarnations are counted, but their own nodes deliver to them.
@@ -64,10 +71,10 @@ import Testing
             Array("a".utf8).withView { #expect(execution.addSubscription(.channel, $0, client)) }
         }
         Array("?".utf8).withView { #expect(execution.addSubscription(.pattern, $0, listener(9))) }
-        #expect(machine.call("publish a hello") == ":6\r\n")
-        #expect(delivered(machine) == ["[7, 8, 9] *3|$7|message|$1|a|$5|hello", "[9] *4|$8|pmessage|$1|?|$1|a|$5|hello"])
+        expectEqual(machine.call("publish a hello"), ":6\r\n")
+        expectEqual(delivered(machine), ["[7, 8, 9] *3|$7|message|$1|a|$5|hello", "[9] *4|$8|pmessage|$1|?|$1|a|$5|hello"])
         machine.call("publish b bye")
-        #expect(delivered(machine) == ["[9] *4|$8|pmessage|$1|?|$1|b|$3|bye"])
+        expectEqual(delivered(machine), ["[9] *4|$8|pmessage|$1|?|$1|b|$3|bye"])
         machine.call("publish bb bye")
         #expect(delivered(machine).isEmpty)
     }
@@ -81,12 +88,12 @@ import Testing
                 Array(name.utf8).withView { #expect(execution.addSubscription(kind, $0, client)) }
             }
         }
-        #expect(records(machine) == 16)
+        expectEqual(records(machine), 16)
         machine.machine.clientDisconnected(clients[0])
-        #expect(machine.call("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:3\r\n")
+        expectEqual(machine.call("pubsub numsub a b"), "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:3\r\n")
         machine.tick()
         machine.machine.incarnationsEnded(of: NodeID(2), before: Incarnation(2))
-        #expect(machine.call("pubsub numsub a b") == "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:2\r\n")
+        expectEqual(machine.call("pubsub numsub a b"), "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:2\r\n")
         #expect(records(machine) == 8 && execution.subscriptions.count == 8)
         machine.checkInvariants()
     }
@@ -98,24 +105,24 @@ import Testing
         machine.call("psubscribe *")
         machine.call("ssubscribe c")
         machine.machine.indexSystemKeys()
-        #expect(machine.call("pubsub channels") == "*3\r\n$0\r\n\r\n$1\r\na\r\n$1\r\nb\r\n")
-        #expect(machine.machine.subscriptionCounts(of: listener(7)) == machine.machine.topicCounts)
+        expectEqual(machine.call("pubsub channels"), "*3\r\n$0\r\n\r\n$1\r\na\r\n$1\r\nb\r\n")
+        expectEqual(machine.machine.subscriptionCounts(of: listener(7)), machine.machine.topicCounts)
         #expect(machine.call("publish a x") == ":2\r\n" && machine.call("spublish c x") == ":1\r\n")
         machine.tick()
         machine.machine.clientDisconnected(listener(7))
-        #expect(records(machine) == 0)
+        expectEqual(records(machine), 0)
     }
 
     @Test func errorsNameTheLimit() {
         let machine = LogDriver()
         let long = String(repeating: "x", count: Execution.topicBytesMax + 1)
-        #expect(
-            machine.call("subscribe a \(long)")
-                == "-ERR a channel or pattern to listen to has 4097 bytes, over the limit of 4096\r\n")
+        expectEqual(
+            machine.call("subscribe a \(long)"),
+            "-ERR a channel or pattern to listen to has 4097 bytes, over the limit of 4096\r\n")
         let many = (0..<Execution.subscriptionsOfClientMax).map { String($0) }
         machine.call(["subscribe"] + many)
-        #expect(machine.call("subscribe 1") == "*3\r\n$9\r\nsubscribe\r\n$1\r\n1\r\n:100000\r\n")
-        #expect(machine.call("subscribe 1 a") == "-ERR a client may have 100000 subscriptions, and this one has 100000\r\n")
-        #expect(machine.call("publish a x") == ":0\r\n")
+        expectEqual(machine.call("subscribe 1"), "*3\r\n$9\r\nsubscribe\r\n$1\r\n1\r\n:100000\r\n")
+        expectEqual(machine.call("subscribe 1 a"), "-ERR a client may have 100000 subscriptions, and this one has 100000\r\n")
+        expectEqual(machine.call("publish a x"), ":0\r\n")
     }
 }

@@ -56,7 +56,7 @@ import Testing
                     let time = Array("\(key.attributes.expiryTime ?? 0)".utf8)
                     let words = [Array("RESTORE".utf8), key.name.array, time, payload.view.array, Array("ABSTTL".utf8)]
                     let reply = String(decoding: machine.call(bytes: words), as: UTF8.self)
-                    #expect(reply == "+OK\r\n", "\(key.name.text): \(reply)")
+                    expectEqual(reply, "+OK\r\n", "\(key.name.text): \(reply)")
                 }
             }
         }
@@ -87,23 +87,23 @@ import Testing
             // Before version 5 there is no checksum after the end marker.
             let file = Files.file(
                 head, [[254, 0], Files.string("k", "v")], sum: version < 5 ? [] : [UInt8](repeating: 0, count: 8))
-            #expect(try load(file, into: machine) == Rest())
-            #expect(machine.call("GET k") == "$1\r\nv\r\n", "\(version)")
+            try expectEqual(load(file, into: machine), Rest())
+            expectEqual(machine.call("GET k"), "$1\r\nv\r\n", "\(version)")
         }
         for head in ["VALKEY080", "VALKEY081"] {
             let machine = LogDriver()
             try load(Files.file(head, [Files.string("k", "v")]), into: machine)
-            #expect(machine.call("GET k") == "$1\r\nv\r\n", "\(head)")
+            expectEqual(machine.call("GET k"), "$1\r\nv\r\n", "\(head)")
         }
         for (head, version) in [("REDIS0000", 0), ("REDIS0018", 18), ("REDIS0080", 80), ("VALKEY011", 11), ("VALKEY082", 82)] {
-            #expect(error(Files.file(head, [])) == .unsupportedVersion(version))
+            expectEqual(error(Files.file(head, [])), .unsupportedVersion(version))
         }
         for head in ["REDIS001", "REDIS00x1", "VALKEY1x1", "REDISXXXX", "VALUES080", ""] {
-            #expect(error(Array(head.utf8)) == .notAnRDBFile, "\(head)")
+            expectEqual(error(Array(head.utf8)), .notAnRDBFile, "\(head)")
         }
-        #expect(
-            error(Files.file("REDIS0018", []))?.text
-                == "it has RDB version 18; the supported versions are 1 to 17, and Valkey's 80 and 81")
+        expectEqual(
+            error(Files.file("REDIS0018", []))?.text,
+            "it has RDB version 18; the supported versions are 1 to 17, and Valkey's 80 and 81")
     }
 
     /// Redis 2.4: hashes as zipmaps, expiry times in seconds, no auxiliary fields and no checksum.
@@ -130,19 +130,26 @@ import Testing
                 Files.key(3, "set", [3, 1, 0x61, 3, 0x32, 0x2E, 0x35, 1, 0x62, 254, 1, 0x63, 255]), [254, 3],
                 Files.string("elsewhere", "w"),
             ], sum: [])
-        #expect(try load(file, into: machine) == Rest())
-        expect(
-            machine,
-            [
-                ("HGETALL zipmap", "*4|$1|f|$2|12|$1|g|$1|x"), ("LRANGE ziplist 0 -1", "*3|$1|a|$1|5|$4|-300"),
-                ("SMEMBERS intset", "*2|$2|-2|$1|7"), ("ZRANGE scored 0 -1 WITHSCORES", "*2|$1|m|$3|1.5"),
-                ("GET number", "$3|300"),
-                ("LRANGE list 0 -1", "*2|$1|a|$2|-1"),
-                ("ZRANGE set 0 -1 WITHSCORES", "*6|$1|c|$4|-inf|$1|a|$3|2.5|$1|b|$3|inf"), ("PTTL soon", ":100000"),
-                ("PTTL number", ":-1"), ("DBSIZE", ":8"),
-            ])
+        try expectEqual(load(file, into: machine), Rest())
+        machine.expect(
+            """
+            HGETALL zipmap => *4|$1|f|$2|12|$1|g|$1|x
+            LRANGE ziplist 0 -1 => *3|$1|a|$1|5|$4|-300
+            SMEMBERS intset => *2|$2|-2|$1|7
+            ZRANGE scored 0 -1 WITHSCORES => *2|$1|m|$3|1.5
+            GET number => $3|300
+            LRANGE list 0 -1 => *2|$1|a|$2|-1
+            ZRANGE set 0 -1 WITHSCORES => *6|$1|c|$4|-inf|$1|a|$3|2.5|$1|b|$3|inf
+            PTTL soon => :100000
+            PTTL number => :-1
+            DBSIZE => :8
+            """)
         machine.database = 3
-        expect(machine, [("GET elsewhere", "$1|w"), ("DBSIZE", ":1")])
+        machine.expect(
+            """
+            GET elsewhere => $1|w
+            DBSIZE => :1
+            """)
     }
 
     // MARK: records
@@ -165,30 +172,34 @@ import Testing
                 Files.string("d", "4"),
             ])
         let machine = LogDriver()
-        #expect(
-            try load(redis + Array("*1\r\n".utf8), into: machine)
-                == Rest(
-                    functions: [nil, nil, "#!lua name=lib"], modules: ["ReJSON-RL"],
-                    facts: ["redis-ver=7.4.5", "mvcc-tstamp=17"], behind: 4))
-        expect(machine, [("PTTL a", ":50000"), ("PTTL b", ":-1"), ("MGET a b c d", "*4|$1|1|$1|2|$1|3|$1|4")])
+        try expectEqual(
+            load(redis + Array("*1\r\n".utf8), into: machine),
+            Rest(
+                functions: [nil, nil, "#!lua name=lib"], modules: ["ReJSON-RL"],
+                facts: ["redis-ver=7.4.5", "mvcc-tstamp=17"], behind: 4))
+        machine.expect(
+            """
+            PTTL a => :50000
+            PTTL b => :-1
+            MGET a b c d => *4|$1|1|$1|2|$1|3|$1|4
+            """)
 
         // The same opcode means a different record in a Valkey file.
         let valkey = Files.file(
             "VALKEY080", [[244, 1, 1, 0, 243] + Files.text("job") + [2, 0, 9, 20, 0x40, 0x80], Files.string("a", "1")])
-        #expect(try load(valkey, into: LogDriver()).slotImports == 1)
-        #expect(error(Files.file("VALKEY080", [[107, 3]])) == .unknownRecord(107, offset: 9))
-        #expect(error(Files.file("REDIS0012", [[254, 0], [200]])) == .unknownRecord(200, offset: 11))
-        #expect(error(Files.file("REDIS0009", [Files.key(6, "m", [1])])) == .unknownRecord(6, offset: 9))
+        try expectEqual(load(valkey, into: LogDriver()).slotImports, 1)
+        expectEqual(error(Files.file("VALKEY080", [[107, 3]])), .unknownRecord(107, offset: 9))
+        expectEqual(error(Files.file("REDIS0012", [[254, 0], [200]])), .unknownRecord(200, offset: 11))
+        expectEqual(error(Files.file("REDIS0009", [Files.key(6, "m", [1])])), .unknownRecord(6, offset: 9))
     }
 
     @Test func corruptionErrorNamesTheKey() {
         typealias Files = RDBFileTests
         let cut = Array(Files.file("REDIS0011", [Files.key(1, "a\u{1B}b", [3, 1, 0x61])]).prefix(17))
-        #expect(error(cut) == .damaged(.invalidLength, offset: 15, key: [0x61, 0x1B, 0x62]))
-        #expect(
-            error(cut)?.text
-                == "it is damaged at byte 15 in key \"a\\x1bb\": a length is invalid or exceeds the remaining data")
-        #expect(error(Files.file("REDIS0011", [], sum: [1, 0, 0, 0, 0, 0, 0, 0])) == .wrongChecksum)
+        expectEqual(error(cut), .damaged(.invalidLength, offset: 15, key: [0x61, 0x1B, 0x62]))
+        expectEqual(
+            error(cut)?.text, "it is damaged at byte 15 in key \"a\\x1bb\": a length is invalid or exceeds the remaining data")
+        expectEqual(error(Files.file("REDIS0011", [], sum: [1, 0, 0, 0, 0, 0, 0, 0])), .wrongChecksum)
     }
 
     /// The decompression limit applies to each key name separately, so many large names are not corruption.
@@ -207,7 +218,7 @@ import Testing
                     Issue.record("expected a key")
                     return
                 }
-                #expect(key.name.count == 1 + 264 * references)
+                expectEqual(key.name.count, 1 + 264 * references)
             }
             guard case .end = try reader.next() else {
                 Issue.record("expected the end of the file")
@@ -255,14 +266,21 @@ import Testing
         try load(redis, into: machine)
         try load(valkey, into: machine)
         for key in ["candidate", "packedcandidate", "large", "small", "valkey"] {
-            expect(
-                machine, [("HPEXPIRETIME \(key) FIELDS 2 a b", "*2|:\(expiryTime)|:-1"), ("HMGET \(key) a b", "*2|$1|1|$1|2")])
+            machine.expect(
+                """
+                HPEXPIRETIME \(key) FIELDS 2 a b => *2|:\(expiryTime)|:-1
+                HMGET \(key) a b => *2|$1|1|$1|2
+                """)
         }
         // Valkey has no maximum expiry time, so it is clamped to ours. Expired fields are dropped.
         let late = Files.key(22, "late", [1] + pair + Files.integer(.max))
         let due = Files.key(22, "due", [1] + pair + Files.integer(5))
         try load(Files.file("VALKEY080", [late, due]), into: machine)
-        expect(machine, [("HPEXPIRETIME late FIELDS 1 a", "*1|:70368744177663"), ("EXISTS due", ":0")])
+        machine.expect(
+            """
+            HPEXPIRETIME late FIELDS 1 a => *1|:70368744177663
+            EXISTS due => :0
+            """)
     }
 
     /// Redis 8.10 stores field names once, in a template that many hashes share.
@@ -279,15 +297,15 @@ import Testing
             ])
         let machine = LogDriver()
         try load(file, into: machine)
-        expect(
-            machine,
-            [
-                ("HGETALL packed", "*4|$2|id|$1|7|$4|name|$1|x"), ("HGETALL strings", "*4|$2|id|$1|8|$4|name|$1|y"),
-                ("GET k", "$1|v"),
-            ])
-        #expect(
-            error(Files.file("REDIS0015", [Files.key(32, "k", [5, 0])])) == .damaged(.invalidTemplate, offset: 13, key: [0x6B]))
-        #expect(error(Files.file("REDIS0015", [[242, 1, 0]])) == .damaged(.invalidTemplate, offset: 12))
+        machine.expect(
+            """
+            HGETALL packed => *4|$2|id|$1|7|$4|name|$1|x
+            HGETALL strings => *4|$2|id|$1|8|$4|name|$1|y
+            GET k => $1|v
+            """)
+        expectEqual(
+            error(Files.file("REDIS0015", [Files.key(32, "k", [5, 0])])), .damaged(.invalidTemplate, offset: 13, key: [0x6B]))
+        expectEqual(error(Files.file("REDIS0015", [[242, 1, 0]])), .damaged(.invalidTemplate, offset: 12))
         // In DUMP payloads the names are stored with the values, as a listpack or one by one.
         let listed: [UInt8] = [14, 0, 0, 0, 2, 0, 0x81, 0x61, 2, 0x82, 0x62, 0x63, 3, 0xFF]
         for (body, reply) in [
@@ -298,8 +316,8 @@ import Testing
             payload.append(body)
             DumpPayload.appendFooter(to: payload, version: 15)
             let words = ["RESTORE", "h", "0", "REPLACE"].map { Array($0.utf8) }
-            #expect(machine.call(bytes: Array(words[0...2]) + [payload.view.array, words[3]]) == Array("+OK\r\n".utf8))
-            expect(machine, [("HGETALL h", reply)])
+            expectEqual(machine.call(bytes: Array(words[0...2]) + [payload.view.array, words[3]]), Array("+OK\r\n".utf8))
+            machine.expect("HGETALL h => \(reply)")
         }
     }
 
@@ -321,7 +339,12 @@ import Testing
         for (now, small, large) in rows {
             let machine = LogDriver()
             try load(file, into: machine, now: now)
-            expect(machine, [("SORT small ALPHA", small), ("SORT large ALPHA", large), ("GET k", "$1|v")])
+            machine.expect(
+                """
+                SORT small ALPHA => \(small)
+                SORT large ALPHA => \(large)
+                GET k => $1|v
+                """)
         }
         // If all members have expired, so has the key.
         try Files.file("REDIS0017", [Files.key(35, "k", Files.integer(5) + [1, 1, 1, 0x61])]).withView { view in
@@ -347,8 +370,12 @@ import Testing
             let length = [0x80] + withUnsafeBytes(of: bytes.bigEndian) { Array($0) }
             let machine = LogDriver()
             try load(Files.file("REDIS0014", [Files.key(18, "l", [1, 2] + length + packed)]), into: machine)
-            #expect(machine.call("LINDEX l 0") == "$16378\r\n" + String(repeating: "x", count: 16_378) + "\r\n")
-            expect(machine, [("LLEN l", ":2"), ("LINDEX l 1", "$4|tail")])
+            expectEqual(machine.call("LINDEX l 0"), "$16378\r\n" + String(repeating: "x", count: 16_378) + "\r\n")
+            machine.expect(
+                """
+                LLEN l => :2
+                LINDEX l 1 => $4|tail
+                """)
         }
     }
 
@@ -373,16 +400,14 @@ import Testing
             let new = Files.key(19, "new", Files.stream(length: length, added: [1, 0, 0, 0, 2]) + [0])
             try load(Files.file("REDIS0010", [old, new]), into: machine)
             for key in ["old", "new"] {
-                expect(
-                    machine,
-                    [
-                        ("XLEN \(key)", ":2"), ("XRANGE \(key) - +", "*2|*2|$3|1-0|*2|$1|f|$1|7|*2|$3|2-0|*2|$1|f|$1|8"),
-                        ("XGROUP CREATE \(key) g 0", "+OK"),
-                        (
-                            "XINFO GROUPS \(key)",
-                            "*1|*12|$4|name|$1|g|$9|consumers|:0|$7|pending|:0|$17|last-delivered-id|$3|0-0|$12|entries-read|$-1|$3|lag|:2"
-                        ),
-                    ])
+                machine.expect(
+                    """
+                    XLEN \(key) => :2
+                    XRANGE \(key) - + => *2|*2|$3|1-0|*2|$1|f|$1|7|*2|$3|2-0|*2|$1|f|$1|8
+                    XGROUP CREATE \(key) g 0 => +OK
+                    XINFO GROUPS \(key) => *1|*12|$4|name|$1|g|$9|consumers|:0|$7|pending|:0|$17|last-delivered-id|$3|0-0|$12|\
+                    entries-read|$-1|$3|lag|:2
+                    """)
             }
         }
     }
@@ -405,20 +430,20 @@ import Testing
                 Files.string("k", "v"),
             ])
         try load(file, into: machine)
-        expect(
-            machine,
-            [
-                ("XPENDING six g - + 9", "*2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$3|ann|:1000|:3"),
-                ("XPENDING eight g - + 9", "*2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$0||:1000|:3"), ("GET k", "$1|v"),
-                ("XAUTOCLAIM eight g bob 0 2 JUSTID", "*3|$3|0-0|*1|$3|2-0|*0"),
-            ])
+        machine.expect(
+            """
+            XPENDING six g - + 9 => *2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$3|ann|:1000|:3
+            XPENDING eight g - + 9 => *2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$0||:1000|:3
+            GET k => $1|v
+            XAUTOCLAIM eight g bob 0 2 JUSTID => *3|$3|0-0|*1|$3|2-0|*0
+            """)
         // A released entry must be pending and must not belong to a consumer.
         for released in [[1] + Files.id(1, 0), [1] + Files.id(9, 0), [0]] {
             let payload = ByteBuffer()
             payload.append([27] + head + pending + ann + released + sent)
             DumpPayload.appendFooter(to: payload, version: 14)
             let words = ["RESTORE", "bad", "0"].map { Array($0.utf8) } + [payload.view.array]
-            #expect(machine.call(bytes: words) == Array("-ERR Bad data format\r\n".utf8))
+            expectEqual(machine.call(bytes: words), Array("-ERR Bad data format\r\n".utf8))
         }
     }
 

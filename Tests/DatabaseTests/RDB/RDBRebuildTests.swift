@@ -54,7 +54,7 @@ import Testing
             RDBRebuild.write(.collection(stream), key: key, to: CommandWriter(buffer)) { written += 1 }
         }
         let commands = commands(buffer)
-        #expect(commands.count == written)
+        expectEqual(commands.count, written)
         for command in commands {
             let reply = String(decoding: machine.call(bytes: command), as: UTF8.self)
             #expect(!reply.hasPrefix("-"), "\(reply)")
@@ -65,7 +65,7 @@ import Testing
         ]
         for command in asked {
             let replies = ["s", "copy"].map { machine.call(command.replacing("KEY", with: $0)) }
-            #expect(replies[0] == replies[1], "\(command)")
+            expectEqual(replies[0], replies[1], "\(command)")
         }
         let facts = ["s", "copy"].map { key in
             let lines = machine.call("xinfo stream \(key)").split(separator: "\r\n").map(String.init)
@@ -73,7 +73,7 @@ import Testing
                 lines.firstIndex(of: name).map { lines[$0 + 1] + lines[$0 + 2] } ?? name
             }
         }
-        #expect(facts[0] == facts[1])
+        expectEqual(facts[0], facts[1])
     }
 
     /// Each command has at most 4 MB and a limited number of arguments.
@@ -94,9 +94,9 @@ import Testing
         let buffer = ByteBuffer()
         Array("copy".utf8).withView { RDBRebuild.write(.collection(value), key: $0, to: CommandWriter(buffer)) {} }
         let commands = commands(buffer)
-        #expect(commands.count == 20_000 * each / 8192 + 1)
+        expectEqual(commands.count, 20_000 * each / 8192 + 1)
         for command in commands { machine.call(bytes: command) }
-        #expect(machine.call("DEBUG DIGEST-VALUE k") == machine.call("DEBUG DIGEST-VALUE copy"))
-        #expect(machine.call(question.replacing("KEY", with: "k")) == machine.call(question.replacing("KEY", with: "copy")))
+        expectEqual(machine.call("DEBUG DIGEST-VALUE k"), machine.call("DEBUG DIGEST-VALUE copy"))
+        expectEqual(machine.call(question.replacing("KEY", with: "k")), machine.call(question.replacing("KEY", with: "copy")))
     }
 }

@@ -61,10 +61,10 @@ import Testing
             let places = SortedOffsets(hashes.enumerated().map { SortedOffsets.Place(hash: $1, offset: $0) })
             let isSorted = (0..<places.count).map { places[$0].hash } == hashes.sorted()
             #expect(isSorted, "\(note)")
-            #expect(Set((0..<places.count).map { places[$0].offset }).count == hashes.count, "\(note)")
+            expectEqual(Set((0..<places.count).map { places[$0].offset }).count, hashes.count, "\(note)")
             let isWhole = (0..<places.count).allSatisfy { hashes[places[$0].offset] == places[$0].hash }
             #expect(isWhole, "\(note)")
-            #expect(places.hasEqual == (Set(hashes).count < hashes.count), "\(note)")
+            expectEqual(places.hasEqual, Set(hashes).count < hashes.count, "\(note)")
         }
         for count in [0, 1, 2, 3, 17, 1000, 20_000] {
             check((0..<count).map { _ in random.next() }, "spread evenly, \(count)")
@@ -119,7 +119,7 @@ import Testing
         made._checkInvariants()
         let isSame = content(root) == content(hash.page)
         #expect(isSame)
-        #expect(made.digest(seed: 1) == hash.digest(seed: 1))
+        expectEqual(made.digest(seed: 1), hash.digest(seed: 1))
         // The loaded table can be modified as usual.
         for (field, _) in pairs.prefix(300) { #expect(field.withView { made.remove($0, seed: RDBTableTests.seed) }) }
         made._checkInvariants()
@@ -199,7 +199,7 @@ import Testing
                         Issue.record("a duplicate element in type \(type) must be rejected")
                         continue
                     }
-                    #expect(error == .duplicate)
+                    expectEqual(error, .duplicate)
                 }
             }
             for (type, entries) in [(UInt8(20), words), (16, words.flatMap { [$0, word("v")] })] {
@@ -207,7 +207,7 @@ import Testing
                     Issue.record("distinct elements must be accepted")
                     continue
                 }
-                #expect(value.count == count)
+                expectEqual(value.count, count)
             }
         }
         // The same integer in two encodings is a duplicate.
@@ -255,7 +255,7 @@ import Testing
                         Issue.record("an adopted listpack must be valid: \(type) \(bytes)")
                         return
                     }
-                    #expect(reader.remaining == list.count)
+                    expectEqual(reader.remaining, list.count)
                     var (seen, position, index) = (Set<[UInt8]>(), list.first, 0)
                     while reader.remaining > 0, position < list.end {
                         let element = reader.next()

@@ -86,7 +86,7 @@ import Testing
         target.pass(milliseconds: Int(source.first.now.milliseconds - target.first.now.milliseconds))
         let (sent, received): ([String: Digest], [String: Digest]) = (source.keys, target.keys)
         let different: [String] = Set(sent.keys).union(received.keys).filter { sent[$0] != received[$0] }.sorted()
-        #expect(different == [], sourceLocation: place)
+        expectEqual(different, [], sourceLocation: place)
         try cleanUp()
         #expect(source.keys.isEmpty, sourceLocation: place)
     }
@@ -184,7 +184,7 @@ import Testing
             if let (view, digest) = saving {
                 let bytes: ByteBuffer = ByteBuffer()
                 while !view.encode(into: bytes, budgetBytes: 1 << 20) {}
-                #expect(try EncodedState.load(bytes.view.array).get().digest() == digest)
+                try expectEqual(EncodedState.load(bytes.view.array).get().digest(), digest)
             }
             saving = target.first.machine.openView().map { ($0, target.first.machine.digest()) }
         }
@@ -194,7 +194,7 @@ import Testing
 
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func changesInPlaceTravelAsEdits(seed: UInt64) throws {
         try moveWhileWriting(seed: seed, others: false)
-        #expect(move.keyCount == 6, "no key is sent twice")
+        expectEqual(move.keyCount, 6, "no key is sent twice")
     }
 
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func allOtherChangesArrive(seed: UInt64) throws {
@@ -245,7 +245,7 @@ import Testing
         let write: [UInt8] = Self.item(.command, LogDriver.words("setrange k 0") + [[UInt8](repeating: 97, count: 3 << 20)])
         for _ in 0..<7 { source.apply([write]) }
         #expect(source.first.state.outboxes[.first].byteCount <= LargeKeySender.backlogBytesMax)
-        #expect(source.first.state.moves.changedKeyCount == 1)
+        expectEqual(source.first.state.moves.changedKeyCount, 1)
         try finish()
     }
 
@@ -269,7 +269,7 @@ import Testing
         target.pass(milliseconds: 200)
         source.run("pexpire k 1000")
         try finish()
-        #expect(target.first.run("pttl k") == ":800")
+        expectEqual(target.first.run("pttl k"), ":800")
     }
 
     // MARK: failures

@@ -21,8 +21,8 @@ import Testing
     private func offer(_ slots: SlotSet) -> Wire { Wire(bytes: ByteBuffer.bytes(slots.append)).raw(map.encoded) }
     private func value(_ key: String) -> Wire { Wire().byte(0).text(key).byte(0x80 | ValueType.string.rawValue).text("v") }
     private func expect(_ phase: SlotMove.Phase, at place: SourceLocation = #_sourceLocation) throws {
-        #expect(moves.move.phase == phase, sourceLocation: place)
-        #expect(try shard.machine.readBack().machine.shard?.moves.move == moves.move, sourceLocation: place)
+        expectEqual(moves.move.phase, phase, sourceLocation: place)
+        try expectEqual(shard.machine.readBack().machine.shard?.moves.move, moves.move, sourceLocation: place)
     }
 
     @Test func stepsKeepTheirBudgetAndCatchingUpEndsAfterFourPasses() throws {
@@ -31,24 +31,24 @@ import Testing
         begin()
         shard.run(write)
         shard.tell(.moveStep, moves.move.id + 1, 1_000, 1_000)
-        #expect([moves.progress, moves.changedKeyCount] == [0, 0])
+        expectEqual([moves.progress, moves.changedKeyCount], [0, 0])
         // Each key takes nine bytes.
         for (visits, bytes, keys): (UInt64, UInt64, UInt64) in [(2, 99, 2), (9, 9, 3), (9, 10, 5), (2, 99, 6)] {
             step(visits: visits, bytes: bytes)
-            #expect([moves.move.keyCount, moves.move.byteCount] == [keys, keys * 9])
+            expectEqual([moves.move.keyCount, moves.move.byteCount], [keys, keys * 9])
         }
         for _ in 0..<2 { shard.run(write) }
         let cost: Int = 2 * 5 + 128
         for _ in 0..<2 {
-            #expect(moves.changed.byteCount == 6 * cost)
+            expectEqual(moves.changed.byteCount, 6 * cost)
             try shard.reload()
         }
         step()
-        #expect(shard.messages(to: 2) == "begin keys keys keys keys")
-        #expect(moves.move.lastMessage == 5)
-        #expect(moves.progress == 1_000)
+        expectEqual(shard.messages(to: 2), "begin keys keys keys keys")
+        expectEqual(moves.move.lastMessage, 5)
+        expectEqual(moves.progress, 1_000)
         for _ in 0...24 {
-            #expect(moves.move.phase == .catchingUp)
+            expectEqual(moves.move.phase, .catchingUp)
             shard.run(write)
             step(visits: 1)
         }
@@ -56,9 +56,9 @@ import Testing
         #expect(shard.ask(.abort(id: moves.move.id + 1, reason: "no")).hasPrefix("-ERR"))
         shard.ask(.abort(id: moves.move.id, reason: "stop"))
         shard.take(.failed, moves.move.id, from: 2)
-        #expect(shard.execution.statistics.movesAborted == 1)
+        expectEqual(shard.execution.statistics.movesAborted, 1)
         step(visits: 4)
-        #expect(moves.changed.byteCount == cost)
+        expectEqual(moves.changed.byteCount, cost)
         step(visits: 1)
         try expect(.finished)
     }
@@ -70,11 +70,11 @@ import Testing
         for (database, progress) in [(0, 250), (1, 500), (16, 750)] {
             let cursor = KeyCursor(database: database, position: 1 << 47)
             moves.store.move.cursor = cursor
-            #expect(moves.progress == progress)
-            #expect(KeyCursor(number: cursor.number) == cursor)
+            expectEqual(moves.progress, progress)
+            expectEqual(KeyCursor(number: cursor.number), cursor)
         }
         #expect(KeyCursor(number: 17 << 48) == nil)
-        #expect(KeyCursor.end.number == 0)
+        expectEqual(KeyCursor.end.number, 0)
     }
 
     @Test(arguments: [50_999, 51_000]) func sourceCommitsOnlyOnATimelyAnswerToItsSeal(lag: UInt64) throws {
@@ -85,18 +85,18 @@ import Testing
         shard.now.microseconds += 1
         step()
         let due: Int64 = shard.now.milliseconds + 51
-        #expect(moves.nextTimeout == due)
+        expectEqual(moves.nextTimeout, due)
         shard.take(.ready, id + 1, Wire().u64(now), from: 2)
         shard.take(.ready, id, Wire().u64(now), from: 1)
         shard.take(.ready, id, Wire().u64(now).byte(0), from: 2)
         try expect(.sealed)
-        #expect([3_301, 3_302].map(moves.isSwitching) == [true, false])
+        expectEqual([3_301, 3_302].map(moves.isSwitching), [true, false])
         for _ in 0..<2 { shard.take(.ready, id, Wire().u64(now - lag), from: 2) }
-        #expect(shard.messages(to: 2) == (lag == 51_000 ? "begin keys seal abort" : "begin keys seal take"))
+        expectEqual(shard.messages(to: 2), lag == 51_000 ? "begin keys seal abort" : "begin keys seal take")
         if lag == 51_000 { return }
-        #expect([shard.execution.statistics.slotsMovedOut, shard.state.record.slots.epoch] == [2, 1])
+        expectEqual([shard.execution.statistics.slotsMovedOut, shard.state.record.slots.epoch], [2, 1])
         step(visits: 2)
-        #expect(shard.execution.keyspaces[0].hiddenCount == 1)
+        expectEqual(shard.execution.keyspaces[0].hiddenCount, 1)
         step()
         let moved = shard.state.record.slots
         for (announced, sender) in [(map, 2), (map.assigning(own, to: ShardID(1), epoch: 1), 1), (moved, 2)] {
@@ -115,7 +115,7 @@ import Testing
         source.run("publish n 2")
         #expect(source.state.moves.move.awaitsRelay)
         source.tell(.messagesAcknowledged, 0, 1)
-        #expect(source.messages(to: 2) == "begin seal")
+        expectEqual(source.messages(to: 2), "begin seal")
         #expect(!source.state.moves.move.awaitsRelay)
     }
 
@@ -129,8 +129,8 @@ import Testing
         let counts: [Int] = [
             Int(moves.move.keyCount), Int(moves.move.byteCount), shard.execution.budget.charged - charged, moves.progress,
         ]
-        #expect(counts == [2, 12, 76, 0])
-        #expect(shard.execution.keyspaces[0].moving?.areMuted == true)
+        expectEqual(counts, [2, 12, 76, 0])
+        expectEqual(shard.execution.keyspaces[0].moving?.areMuted, true)
         for kind: ShardMessage.Kind in [.seal, .seal, .keys] { shard.take(kind, 7, value("{a}2"), from: 2) }
         for payload in [Wire().u64(now, 1).dropLast(), Wire().u64(1 << 62, 1), Wire().u64(now, 1 << 62)] {
             shard.take(.take, 7, payload, from: 2)
@@ -138,15 +138,15 @@ import Testing
         #expect(shard.ask(.abort(id: 0, reason: "no")).hasPrefix("-ERR"))
         shard.run("flushall")
         try expect(.ready)
-        #expect(shard.execution.keyspaces[0].moving?.areMuted == false)
+        expectEqual(shard.execution.keyspaces[0].moving?.areMuted, false)
         for kind: ShardMessage.Kind in [.take, .abort] { shard.take(kind, 7, Wire().u64(now + 1, 4), from: 2) }
         try expect(.taking)
         shard.now.microseconds += 1
         shard.tell(.nodeReturned)
         try expect(.finished)
-        #expect([0, 1, 2].map(shard.messages) == ["", "slots", "failed failed ready slots"])
-        #expect([shard.execution.statistics.slotsMovedIn, shard.state.record.slots.epoch] == [2, 4])
-        #expect(shard.run("keys *", connection: 2) == "*1|$1|a")
+        expectEqual([0, 1, 2].map(shard.messages), ["", "slots", "failed failed ready slots"])
+        expectEqual([shard.execution.statistics.slotsMovedIn, shard.state.record.slots.epoch], [2, 4])
+        expectEqual(shard.run("keys *", connection: 2), "*1|$1|a")
         #expect(shard.execution.keyspaces[0].moving == nil)
     }
 
@@ -156,7 +156,7 @@ import Testing
         if reason == "is out of memory" { shard.execution.budget.maxmemoryCeiling = 0 }
         for _ in 0..<2 { shard.take(.keys, 7, Wire().byte(17, 0, 0), from: 2) }
         #expect(moves.move.failure.contains(reason))
-        #expect(shard.messages(to: 2) == "failed")
+        expectEqual(shard.messages(to: 2), "failed")
     }
 
     @Test func oversizedKeyIsNamedInPrintableCharacters() {
@@ -176,7 +176,7 @@ import Testing
         let found: [UInt64?] = [(0, 0), (1, 1), (99, 15), (99, 16)].map {
             SlotArrivals(of: shard.execution).sequence(of: $0, epoch: $1).map { $0 - start }
         }
-        #expect(found == [nil, 1, nil, 16])
+        expectEqual(found, [nil, 1, nil, 16])
     }
 
     @Test(arguments: [
@@ -186,16 +186,16 @@ import Testing
     func remainingTimeoutReplacesItsArgument(command: String) {
         var words = LogDriver.words(command)
         BlockingTimeout.set(in: &words, milliseconds: 2_001)
-        #expect(words == LogDriver.words(command.replacing(" S", with: " 2.001").replacing(" M", with: " 2001")))
+        expectEqual(words, LogDriver.words(command.replacing(" S", with: " 2.001").replacing(" M", with: " 2001")))
     }
 
     @Test func bouncedConnectionIsRememberedUntilItEnds() throws {
         begin()
         for command in ["get a", "get f"] { shard.run(command) }
-        #expect(shard.execution.statistics.commandsBounced == 2)
+        expectEqual(shard.execution.statistics.commandsBounced, 2)
         try shard.reload()
         let found: [Bool] = [(1, 1), (2, 2), (1, 2)].map { shard.machine.hasClients(of: NodeID($0), before: Incarnation($1)) }
-        #expect(found == [false, false, true])
+        expectEqual(found, [false, false, true])
         shard.tell(.clientDisconnected, 1)
         try shard.reload()
         #expect(shard.state.bounces.clients.isEmpty)
@@ -209,10 +209,10 @@ import Testing
         shard.take(.keys, 7, value("a"), from: 2)
         cursor = KeyCursor()
         shard.machine.measureKeys(from: &cursor, count: 99) { _, _, _ in counts[1] += 1 }
-        #expect(counts == [2, 3])
+        expectEqual(counts, [2, 3])
         shard.machine.removeKeys(
             notOwnedIn: map.assigning(.all, to: ShardID(1), epoch: 1).assigning(foreign, to: .first, epoch: 2))
-        #expect(shard.run("keys *") == "*1|$1|a")
+        expectEqual(shard.run("keys *"), "*1|$1|a")
     }
 
     @Test func subscriptionResumesOnlyAfterItsOwnMoveAndWithPermission() {
@@ -229,11 +229,11 @@ import Testing
         shard.changeSetting("acl setuser one on &b")
         SlotArrivals.add(own, epoch: 4, to: shard.execution)
         let refused = [ask(.subscribe), ask(.resume, "b {b}2"), ask(.resume, user: 9), ask(.resume, epoch: 3)]
-        #expect(Set(refused) == [.refused])
+        expectEqual(Set(refused), [.refused])
         let others = [ask(.resume, "b a"), ask(.resume), ask(.unsubscribe, user: 9)]
-        #expect(others == [.notOwner, .done, .done])
+        expectEqual(others, [.notOwner, .done, .done])
         shard.changeSetting("kv.set-parameter pubsub-history-messages 0")
-        #expect(ask(.resume) == .refused)
+        expectEqual(ask(.resume), .refused)
     }
 
     @Test(arguments: [
@@ -260,7 +260,7 @@ import Testing
         plain.tell(.clusterVersion, 5)
         full.tell(.shardCreated, 0, 250, 1, 1)
         candidate.tell(.shardCreated, 3, 0, 7, 5)
-        #expect([shard, full, candidate].map(\.execution.access.parameters.isProtected) == [false, true, true])
+        expectEqual([shard, full, candidate].map(\.execution.access.parameters.isProtected), [false, true, true])
         shard.state.transactions.locks.acquire(LockSet(isWholeShard: true))
         let rows: [(ShardDriver, ShardRequest, String)] = [
             (plain, .remove, "not sharded"), (plain, .enable(identity: 0), "identity is 0"), (plain, .enable(identity: 1), "+OK"),
@@ -285,45 +285,45 @@ import Testing
         }
         shard.run("eval return(2) 0")
         shard.report(ShardDriver.members(1, 10_001))
-        #expect([add(3), add(3), add(3, identity: 8)].map { shard.ask($0) == "+OK" } == [true, true, false])
+        expectEqual([add(3), add(3), add(3, identity: 8)].map { shard.ask($0) == "+OK" }, [true, true, false])
         added.take(.joined, 1, Wire().u64(1, 1).raw(shard.state.record.slots.encoded), from: 2)
         other.take(.added, 1, ShardDriver.members(3, 30_001), from: 2)
-        #expect(other.state.record.slots == map)
+        expectEqual(other.state.record.slots, map)
         for receiver in [added, other] { receiver.receiveAll(from: shard) }
         added.take(.joined, 1, Wire().u64(1, 1).raw(shard.state.record.slots.encoded), from: 0)
         added.take(.setting, 1, Wire().text("cross-shard-timeout-ms").u64(20), from: 0)
         let record = added.state.record
-        #expect([record.settingsVersion, record.generation, record.lastUserID] == [9, 10, 3])
-        #expect(added.machine.users.all.map(\.id) == [2, 0, 1])
-        #expect(added.execution.crossShard.timeoutMilliseconds == 10)
-        #expect([.script, .volatileChannels, .sentinelNames, .shard].map(added.count) == [1, 1, 1, 2])
+        expectEqual([record.settingsVersion, record.generation, record.lastUserID], [9, 10, 3])
+        expectEqual(added.machine.users.all.map(\.id), [2, 0, 1])
+        expectEqual(added.execution.crossShard.timeoutMilliseconds, 10)
+        expectEqual([.script, .volatileChannels, .sentinelNames, .shard].map(added.count), [1, 1, 1, 2])
         added.receiveAll(from: other)
         for greeting: UInt64 in [0, 1] {
             added.take(.begin, 7, offer(foreign), from: 2)
             added.take(.slots, greeting, Wire(bytes: map.encoded), from: 2)
         }
         added.take(.begin, 7, offer(foreign), from: 2)
-        #expect(added.ask(.remove) == "-ERR shard 3 is in a move")
+        expectEqual(added.ask(.remove), "-ERR shard 3 is in a move")
         added.take(.abort, 7, from: 2)
         added.ask(.remove)
         added.take(.begin, 8, offer(foreign), from: 2)
-        #expect([0, 2].map(added.messages) == ["", "failed failed failed"])
+        expectEqual([0, 2].map(added.messages), ["", "failed failed failed"])
         #expect(added.state.isChanging)
         added.tell(.messagesAcknowledged, 2, 3)
-        #expect(added.ask(.remove) == "+OK")
-        #expect(added.state.record.status == .left)
+        expectEqual(added.ask(.remove), "+OK")
+        expectEqual(added.state.record.status, .left)
         shard.ask(.move(own, to: added.id, rate: 0, pauseLimit: 50))
         for generation: UInt64 in [9, 10] {
-            #expect(shard.state.record.slots.shardCount == 4)
+            expectEqual(shard.state.record.slots.shardCount, 4)
             for receiver in [shard, other] { receiver.incarnations[added.id.sender] = generation }
             shard.receiveAll(from: added)
         }
-        #expect(moves.move.failure == "shard 3 was removed")
+        expectEqual(moves.move.failure, "shard 3 was removed")
         for kind: ShardMessage.Kind in [.left, .removed] { other.take(kind, 3, Wire(bytes: map.encoded), from: 3) }
-        #expect(other.state.record.slots.shardCount == 4)
+        expectEqual(other.state.record.slots.shardCount, 4)
         other.receiveAll(from: shard)
-        #expect([other.count(.shard), other.count(.outbox), other.state.outboxes.messageCount] == [1, 0, 0])
-        #expect([shard, other].map(\.state.record.settingsVersion) == [10, 10])
+        expectEqual([other.count(.shard), other.count(.outbox), other.state.outboxes.messageCount], [1, 0, 0])
+        expectEqual([shard, other].map(\.state.record.settingsVersion), [10, 10])
         try shard.reload()
     }
 }

@@ -56,9 +56,9 @@ import Testing
         }
         finish()
         #expect(owners() == [0, 0, 0] && source.execution.keyspaces[0].count == 0)
-        #expect(["pttl a", "exists d", "get {a}new", "dbsize"].map { target.run($0) } == [":500", ":0", "$1|1", ":4"])
+        expectEqual(["pttl a", "exists d", "get {a}new", "dbsize"].map { target.run($0) }, [":500", ":0", "$1|1", ":4"])
         #expect(target.run("xpending {a}s g").hasPrefix("*4|:1|"))
-        #expect(["kv.once id incr {a}n", "kv.once id2 incr {a}n", "get {a}n"].map { target.run($0) } == [":1", ":2", "$1|2"])
+        expectEqual(["kv.once id incr {a}n", "kv.once id2 incr {a}n", "get {a}n"].map { target.run($0) }, [":1", ":2", "$1|2"])
     }
 
     @Test func movedSubscribersEndAtTheirLimit() throws {
@@ -81,7 +81,7 @@ import Testing
         source.run("set d 2", from: guest, connection: 2)
         source.tell(.clientResumed, from: guest, 1)
         source.run("get d", from: guest)
-        #expect(source.records(of: guest).map { $0.prefix(9) } == ["bounced 1", "bounced 2", "reply 3 +", "reply 5 $"])
+        expectEqual(source.records(of: guest).map { $0.prefix(9) }, ["bounced 1", "bounced 2", "reply 3 +", "reply 5 $"])
     }
 
     @Test func freezeWaitsForLocksAndAbortsAtItsLimit() {
@@ -89,7 +89,7 @@ import Testing
         cluster.deliver(from: 1, to: 2)
         begin(pauseLimit: 50)
         step(source)
-        #expect(source.state.moves.move.phase == .frozen)
+        expectEqual(source.state.moves.move.phase, .frozen)
         cluster.advance(milliseconds: 50, in: [2])
         #expect(source.state.moves.move.failure.hasPrefix("writes to the slots were paused for 50 ms"))
         finish()
@@ -99,7 +99,7 @@ import Testing
     @Test func transactionWithAnOldMapIsNotExecuted() {
         begin()
         finish()
-        for command in ["mset c 1 a 1", "flushall", "kv.once id mset a 1 c 1"] { #expect(cluster.call(command) == ":-2") }
+        for command in ["mset c 1 a 1", "flushall", "kv.once id mset a 1 c 1"] { expectEqual(cluster.call(command), ":-2") }
         #expect(cluster.isIdle && cluster[1].run("exists c") == ":0")
     }
 
@@ -120,7 +120,7 @@ import Testing
         let cluster = ThreeShards(reloads: false)
         let (source, target, subscriber) = (cluster[2], cluster[0], NodeID(10_001))
         for shard in cluster.shards { shard.tell(.clusterVersion, version) }
-        #expect(source.run("kv.set-parameter notify-keyspace-events Ex") == "+OK")
+        expectEqual(source.run("kv.set-parameter notify-keyspace-events Ex"), "+OK")
         target.run("subscribe __keyevent@0__:expired", from: subscriber)
         source.run("set a 1 px 100")
         source.run("set d 1 px 300")
@@ -130,9 +130,9 @@ import Testing
             source.tell(.moveStep, source.state.moves.move.id, 1_000, 1 << 20)
             cluster.settle()
         }
-        #expect(target.run("mget a d") == "*2|$-1|$1|1")
+        expectEqual(target.run("mget a d"), "*2|$-1|$1|1")
         let keys = target.records(of: subscriber).filter { $0.hasPrefix("message") }.map { $0.split(separator: "|").last }
-        #expect(keys == (version == 6 ? ["a"] : []))
+        expectEqual(keys, version == 6 ? ["a"] : [])
     }
 
     @Test func slowClockInTheTargetAbortsTheMove() {
@@ -155,8 +155,8 @@ import Testing
         step(source)
         cluster.settle()
         finish()
-        #expect(owners() == [0, 0, 0])
-        #expect(["kv.once new0 incr b", "kv.once new1 incr b"].map { target.run($0) } == [":1", ":2"])
+        expectEqual(owners(), [0, 0, 0])
+        expectEqual(["kv.once new0 incr b", "kv.once new1 incr b"].map { target.run($0) }, [":1", ":2"])
     }
 
     @Test func evictionChoosesAmongTheVisibleKeys() {
@@ -164,7 +164,7 @@ import Testing
         for index in 0..<20 { source.run("set {a}\(index) 1") }
         begin()
         copy()
-        #expect(EvictionPool.evictableCount(in: target.execution) == 0)
+        expectEqual(EvictionPool.evictableCount(in: target.execution), 0)
         target.run("set b 1")
         var (pool, random, chosen) = (EvictionPool(), RandomGenerator(seed: 1), ByteBuffer())
         for _ in 0..<20 {
@@ -173,7 +173,7 @@ import Testing
         let versions = stride(from: 9, to: chosen.count, by: EvictedKey.byteCount).map {
             chosen.view.integer(at: $0, as: UInt64.self)
         }
-        #expect(Set(versions) == [target.machine.entry(of: ByteView("b"), 0)?.version ?? 0])
+        expectEqual(Set(versions), [target.machine.entry(of: ByteView("b"), 0)?.version ?? 0])
     }
 
     @Test(arguments: [0, 2]) func flushAbortsTheMove(shard: Int) {
@@ -188,7 +188,7 @@ import Testing
 
     @Test func poppedElementFollowsItsKey() {
         source.run("rpush a x y")
-        #expect(source.run("blpop a 0", connection: 7) == "*2|$1|a|$1|x")
+        expectEqual(source.run("blpop a 0", connection: 7), "*2|$1|a|$1|x")
         begin()
         finish()
         source.tell(.clientDisconnected, 7)
@@ -204,16 +204,16 @@ import Testing
         source.machine.resetSessions()
         try source.reload()
         finish()
-        #expect(target.run("lrange a 0 -1") == "*2|$1|x|$1|y")
+        expectEqual(target.run("lrange a 0 -1"), "*2|$1|x|$1|y")
     }
 
     @Test func gatheredCommandKeepsTheHiddenCopy() {
         source.run("sadd a x")
         begin()
         copy()
-        #expect(cluster.call("sunionstore b a") == ":0|:1")
+        expectEqual(cluster.call("sunionstore b a"), ":0|:1")
         finish()
-        #expect(target.run("smembers a") == "*1|$1|x")
+        expectEqual(target.run("smembers a"), "*1|$1|x")
     }
 
     @Test func hiddenKeysAreNotEvicted() throws {
@@ -225,17 +225,17 @@ import Testing
         let key = Wire().byte(0).u64(target.execution.keyspaces[0].hashOf(entry.key), entry.version).bytes
         target.send(.internalCommand, [[InternalCommand.evict.rawValue], Wire().u64(1).bytes, key], from: nil, connection: 0)
         finish()
-        #expect(target.run("get a") == "$1|1")
+        expectEqual(target.run("get a"), "$1|1")
     }
 
     @Test func impossibleRequestsAreRefused() {
         #expect(ask(.move(slots, to: .first, rate: 0, pauseLimit: 1), cluster[1]).hasPrefix("-ERR shard 1 does not own all"))
         #expect(ask(.move(slots, to: ShardID(3), rate: 0, pauseLimit: 1), source).hasPrefix("-ERR there is no shard 3"))
-        #expect(ask(.remove, source) == "-ERR shard 2 still owns 5461 slots")
+        expectEqual(ask(.remove, source), "-ERR shard 2 still owns 5461 slots")
         #expect(ask(.remove, cluster[1]).hasPrefix("-ERR only the last shard can be removed"))
-        #expect(ask(.abort(id: 0, reason: "no"), source) == "-ERR shard 2 is in no move that it can abort")
+        expectEqual(ask(.abort(id: 0, reason: "no"), source), "-ERR shard 2 is in no move that it can abort")
         begin()
-        #expect(ask(.move(slots, to: .first, rate: 0, pauseLimit: 1), source) == "-ERR shard 2 is in another move")
+        expectEqual(ask(.move(slots, to: .first, rate: 0, pauseLimit: 1), source), "-ERR shard 2 is in another move")
     }
 
     @Test func corruptMessagesAndRecordsAreHarmless() throws {
@@ -290,7 +290,7 @@ import Testing
             guard try test.source.reloadIfAccepted() else { continue }
             loads += 1
             test.finish()
-            #expect(test.owners() == [0, 0, 0])
+            expectEqual(test.owners(), [0, 0, 0])
         }
         #expect((5...35).contains(loads))
     }

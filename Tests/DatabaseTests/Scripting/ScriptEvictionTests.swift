@@ -20,11 +20,11 @@ import Testing
         for number in 4..<ScriptCache.evaluatedMax { clients.run("EVAL return(\(number)) 0") }
         if reloads { try clients.reload() }
         for (step, number) in order.enumerated() {
-            #expect(clients.run("SCRIPT EXISTS \(hash(number))") == "*1|:1")
+            expectEqual(clients.run("SCRIPT EXISTS \(hash(number))"), "*1|:1")
             clients.run("EVAL return(\(1000 + step)) 0")
-            #expect(clients.run("SCRIPT EXISTS \(hash(number))") == "*1|:0")
+            expectEqual(clients.run("SCRIPT EXISTS \(hash(number))"), "*1|:0")
         }
-        #expect(clients.machine.execution.system.count == ScriptCache.evaluatedMax)
+        expectEqual(clients.machine.execution.system.count, ScriptCache.evaluatedMax)
     }
 
     /// A node that has just loaded its state has no compiled scripts, and rebuilds the order from the stored keys.
@@ -36,10 +36,10 @@ import Testing
             let commands: [String] = ["EVAL return(\(number)) 0", "EVALSHA \(hash(number)) 0", "SCRIPT LOAD return(\(number))"]
             let command: String = random.chance(1, in: 30) ? "SCRIPT FLUSH" : commands[random.index(below: 9) / 4]
             try cold.reload()
-            #expect(warm.run(command) == cold.run(command))
+            expectEqual(warm.run(command), cold.run(command))
             try #require(warm.machine.digest() == cold.machine.digest())
         }
         warm.run("SCRIPT FLUSH")
-        #expect(warm.machine.execution.system.count == 0)
+        expectEqual(warm.machine.execution.system.count, 0)
     }
 }

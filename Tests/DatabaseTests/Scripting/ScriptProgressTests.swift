@@ -43,7 +43,7 @@ import Testing
             body()
             machine.dropSuspended()
         }
-        same([machine.isSuspended, machine.open != nil], [false, false])
+        expectEqual([machine.isSuspended, machine.open != nil], [false, false])
     }
 
     @Test func theNextQuotaIsWantedHalfwayThroughTheLast() {
@@ -53,22 +53,22 @@ import Testing
             ]
             for (used, limit, wanted) in rows {
                 runner.instructions = (used, limit)
-                same(machine.quotasWanted, wanted, "\(used) of \(limit)")
+                expectEqual(machine.quotasWanted, wanted, "\(used) of \(limit)")
             }
-            same([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [true, false])
+            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [true, false])
             execution.scripting.quota.awaitsDecision = true
-            same(machine.awaitsScriptDecision, true)
+            expectEqual(machine.awaitsScriptDecision, true)
             machine.stopRequiringScriptDecisions()
-            same([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
+            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
             execution.scripting.quota.awaitsDecision = true
             execution.scripting.quota.scriptBegins(.newest)
-            same([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
+            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
             execution.scripting.quota.awaitsDecision = true
         }
         machine.dropSuspended()
-        same(runner.takeCalls(), "drop")
+        expectEqual(runner.takeCalls(), "drop")
         execution.suspend()
-        same([machine.awaitsScriptDecision, machine.loggedScript != nil], [false, false], "a read needs no decision")
+        expectEqual([machine.awaitsScriptDecision, machine.loggedScript != nil], [false, false], "a read needs no decision")
     }
 
     @Test func onlyAWellFormedDecisionAboutThisEntryCounts() {
@@ -84,15 +84,15 @@ import Testing
             [[81], one + [0], one], [[81], one, one + [0]],
         ]
         whileSuspended {
-            for words in ignored { same(outcome(words), .waits, "\(words)") }
-            same(outcome([[81], one, one], kind: .command), .waits)
-            same([outcome([[80], one, one, two]), outcome([[81], one, one])], [.continues, .ends])
+            for words in ignored { expectEqual(outcome(words), .waits, "\(words)") }
+            expectEqual(outcome([[81], one, one], kind: .command), .waits)
+            expectEqual([outcome([[80], one, one, two]), outcome([[81], one, one])], [.continues, .ends])
         }
     }
 
     @Test func continuationsRunOnceAndInOrderAcrossSlices() {
         machine.meterScripts(willWork: { [runner] in runner.calls.append("work") }, isLongRunning: { true })
-        same(execution.scripting.meter.isLongRunning?(), true)
+        expectEqual(execution.scripting.meter.isLongRunning?(), true)
         (runner.isRunning, machine.scriptSlice) = (false, 1)
         func step(_ name: String) {
             runner.calls.append(name)
@@ -100,58 +100,60 @@ import Testing
         }
         execution.inSlices(["a", "b", "c"], step) { step("rest") }
         execution.afterScriptEnds { step("outer") }
-        same(runner.takeCalls(), "a")
+        expectEqual(runner.takeCalls(), "a")
         for (slice, calls) in [(2, "work reply b c"), (5, "work reply rest outer")] {
-            same([machine.isSuspended, machine.isScriptSuspended], [true, false])
+            expectEqual([machine.isSuspended, machine.isScriptSuspended], [true, false])
             machine.scriptSlice = slice
             execution.resumeScript { runner.calls.append("reply") }
-            same(runner.takeCalls(), calls)
+            expectEqual(runner.takeCalls(), calls)
         }
         execution.inOneSlice { execution.inSlices(["a", "b", "c"], step) { step("rest") } }
-        same(machine.scriptSlice, -1)
+        expectEqual(machine.scriptSlice, -1)
         execution.withinSlice { step("last") }
         execution.endSuspended {}
         machine.scriptSlice = 1
         execution.withinSlice { _ = execution.preparedRunner() }
-        same(runner.takeCalls(), "a b c rest kill last work")
-        same(machine.isSuspended, false)
+        expectEqual(runner.takeCalls(), "a b c rest kill last work")
+        expectEqual(machine.isSuspended, false)
     }
 
     @Test(arguments: [false, true]) func anAbandonedReadLeavesNoReports(isAbandoned: Bool) {
         runner.isAbandoned = isAbandoned
         execution.events.append("keymiss", ByteView("k"), 0)
         execution.deliveries.changedAll()
-        same(Set([machine.takeAbandonedScript(), execution.events.isEmpty, execution.deliveries.isEmpty]), [isAbandoned])
+        expectEqual(Set([machine.takeAbandonedScript(), execution.events.isEmpty, execution.deliveries.isEmpty]), [isAbandoned])
         execution.events.append("keymiss", ByteView("k"), 0)
-        same(execution.events.list.last?.key, isAbandoned ? 0..<1 : 1..<2)
+        expectEqual(execution.events.list.last?.key, isAbandoned ? 0..<1 : 1..<2)
     }
 
     @Test func onlyAStateWithLibrariesNeedsARunner() {
         execution.scripting.setRunner(nil)
         machine.loadLibraries()
-        same([machine.scriptStatistics.engineBytes, machine.scriptStatistics.functions, Int(machine.scriptsStarted)], [0, 0, 0])
-        same([machine.scriptHasWritten, execution.scripting.runner != nil, execution.isInScript], [false, false, false])
+        expectEqual(
+            [machine.scriptStatistics.engineBytes, machine.scriptStatistics.functions, Int(machine.scriptsStarted)], [0, 0, 0])
+        expectEqual([machine.scriptHasWritten, execution.scripting.runner != nil, execution.isInScript], [false, false, false])
         execution.scripting.cache.libraryAdded(bytes: 0)
         machine.loadLibraries()
-        same(execution.scripting.runner != nil, true)
+        expectEqual(execution.scripting.runner != nil, true)
     }
 
     @Test func aUseIsStoredOnlyIfItChangesTheEvictionOrder() {
         func store(_ hash: UInt8, isLoaded: Bool = false) -> [UInt64] {
-            same(execution.storeScript([hash], ByteView("x"), isLoaded: isLoaded), nil)
+            expectEqual(execution.storeScript([hash], ByteView("x"), isLoaded: isLoaded), nil)
             let (script, use) = (
                 [0x73, hash].withView { execution.systemValue(.script, $0) },
                 [0x75, hash].withView { execution.systemValue(.script, $0) }
             )
             return [execution.changes, script?.integer(at: 1, as: UInt64.self) ?? 0, use?.integer(at: 0, as: UInt64.self) ?? 0]
         }
-        same([1, 1, 2, 2, 1, 1].map { store($0) }, [[1, 1, 0], [1, 1, 0], [2, 2, 0], [2, 2, 0], [3, 1, 3], [3, 1, 3]])
+        expectEqual(
+            [1, 1, 2, 2, 1, 1].map { store($0) }, [[1, 1, 0], [1, 1, 0], [2, 2, 0], [2, 2, 0], [3, 1, 3], [3, 1, 3]])
         execution.indexScripts()
-        same([execution.scripting.cache.leastRecentlyUsed, [UInt8(execution.scripting.cache.count)]], [[2], [2]])
-        same([true, true, false].map { store(1, isLoaded: $0) }, [[6, 6, 0], [6, 6, 0], [6, 6, 0]])
-        same([1, 2, 3].map { execution.isScriptLoaded([$0]) }, [true, false, false])
+        expectEqual([execution.scripting.cache.leastRecentlyUsed, [UInt8(execution.scripting.cache.count)]], [[2], [2]])
+        expectEqual([true, true, false].map { store(1, isLoaded: $0) }, [[6, 6, 0], [6, 6, 0], [6, 6, 0]])
+        expectEqual([1, 2, 3].map { execution.isScriptLoaded([$0]) }, [true, false, false])
         execution.removeAllScripts()
-        same(runner.takeCalls(), "forget [1] forget [1] forget [2]")
+        expectEqual(runner.takeCalls(), "forget [1] forget [1] forget [2]")
     }
 
     @Test func theCacheHoldsExactly64Mebibytes() {
@@ -159,8 +161,8 @@ import Testing
         for (hash, isLoaded, calls) in [
             (UInt8(1), false, ""), (2, true, ""), (3, true, "forget [1]"), (4, true, ""), (5, false, "forget [5]"),
         ] {
-            same(execution.storeScript([hash], ByteView("x"), isLoaded: isLoaded) != nil, hash == 4)
-            same(runner.takeCalls(), calls)
+            expectEqual(execution.storeScript([hash], ByteView("x"), isLoaded: isLoaded) != nil, hash == 4)
+            expectEqual(runner.takeCalls(), calls)
         }
     }
 
@@ -179,13 +181,13 @@ import Testing
         source.log[1].withView { payload in
             machine.begin(payload: payload, index: LogIndex(2), term: Term(1))
             machine.scriptSlice = slice
-            same(machine.nextItem(), true)
+            expectEqual(machine.nextItem(), true)
             machine.execute(reply: ReplyWriter(execution.scratch, discards: true), host: host)
-            same(machine.isSuspended, slice == 50)
+            expectEqual(machine.isSuspended, slice == 50)
             machine.scriptSlice = .max
             if machine.isSuspended { machine.resumeScript(payload: payload) }
         }
-        same(host.calls.joined(separator: " "), "- - - eval select select select ping")
-        same([machine.host == nil, machine.databaseSelectedByTransaction == 15], [true, true])
+        expectEqual(host.calls.joined(separator: " "), "- - - eval select select select ping")
+        expectEqual([machine.host == nil, machine.databaseSelectedByTransaction == 15], [true, true])
     }
 }

@@ -80,7 +80,7 @@ import Testing
             #expect(outcome.replies == "$4\r\ndone\r\n" && (1...5).contains(outcome.heard), "\(outcome)")
             // A directive that is stale, or is for another script, has no effect.
             #expect(play([script], slice: slice, [order(1), payload(.goOn(9), script: 2)]).digest == nil)
-            #expect(play([script], slice: slice, [order(1), order(9)]).heard == 2)
+            expectEqual(play([script], slice: slice, [order(1), order(9)]).heard, 2)
         }
     }
 
@@ -107,7 +107,7 @@ import Testing
             #expect(whole.replies.hasSuffix(":2\r\n") && (isEnded || whole.replies == ":1\r\n:2\r\n"), "\(whole)")
             if isEnded { ended += 1 }
             for slice in [1, 333, 25_000] {
-                #expect(play([script, "return 2"], slice: slice, orders) == whole, "\(count), \(slice)")
+                expectEqual(play([script, "return 2"], slice: slice, orders), whole, "\(count), \(slice)")
             }
         }
         #expect(ended > 3 && ended < 18)

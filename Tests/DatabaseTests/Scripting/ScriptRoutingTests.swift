@@ -20,9 +20,9 @@ import Testing
             String(repeating: "a", count: 200): "e61cfffe0d9195a525fc6cf06ca2d77119c24a40",
         ]
         for (text, hash) in rows {
-            #expect(digits(text) == hash)
+            expectEqual(digits(text), hash)
             for form in [hash, hash.uppercased()] {
-                #expect(Array(form.utf8).withView { SHA1.hash(digits: $0) }.map(SHA1.digits)?.text == hash)
+                expectEqual(Array(form.utf8).withView { SHA1.hash(digits: $0) }.map(SHA1.digits)?.text, hash)
             }
         }
         for last in ["", "00", "/", ":", "@", "G", "`", "g"] {
@@ -51,7 +51,7 @@ import Testing
             "#!lua flags=x\n": "ERR Unexpected flag in script shebang: x",
             "#!lua flags=no-writes,\n": "ERR Unexpected flag in script shebang: ",
         ]
-        for (source, expected) in scripts { #expect(parse(source) == expected, "\(source)") }
+        for (source, expected) in scripts { expectEqual(parse(source), expected, "\(source)") }
         #expect(
             parse("#!lua flags=\n", at: .fourth) == "12" && parse("#!lua flags=\n", at: .third).hasPrefix("ERR Unexpected flag"))
         let libraries: KeyValuePairs<String, String> = [
@@ -62,7 +62,7 @@ import Testing
             "#!lua name=a name=b\n": "ERR Invalid metadata value, name argument was given multiple times",
             "#!js name=a\n": "ERR Engine 'js' not found",
         ]
-        for (source, expected) in libraries { #expect(parse(source, library: true) == expected, "\(source)") }
+        for (source, expected) in libraries { expectEqual(parse(source, library: true), expected, "\(source)") }
         for name in ["", "/", ":", "@", "[", "^", "`", "{"] {
             #expect(parse("#!lua name=\(name)\n", library: true).hasPrefix("ERR Library names can only contain"), "\(name)")
         }
@@ -85,7 +85,7 @@ import Testing
             let flags: ScriptFlags = Array(source.utf8).withView {
                 ScriptCallFinder.routingFlags(of: $0, ScriptHeader(), .standard)
             }
-            #expect(flags == (inspecting.contains(source) ? .inspectsNode : []), "\(source)")
+            expectEqual(flags, inspecting.contains(source) ? .inspectsNode : [], "\(source)")
         }
     }
 
@@ -117,17 +117,17 @@ import Testing
                 return route + (driver.machine.changesNoData(command, arguments) ? " pause" : "")
                     + (driver.machine.scriptMayGrow(command, arguments) ? "" : " disk")
             }
-            #expect(found == expected, "\(words)")
+            expectEqual(found, expected, "\(words)")
         }
         let statistics = driver.machine.scriptStatistics
-        #expect([statistics.scripts, statistics.libraries, statistics.functions] == [2, 1, 2])
-        #expect(statistics.sourceBytes == reader.count + writer.count + library.count)
+        expectEqual([statistics.scripts, statistics.libraries, statistics.functions], [2, 1, 2])
+        expectEqual(statistics.sourceBytes, reader.count + writer.count + library.count)
         let older: [(ClusterVersion, String, StateMachine.ScriptRoute)] = [
             (.second, unknown, .log), (.third, unknown, .readAfterCaching), (.fourth, "return redis.call('info')", .log),
         ]
         for (version, source, route) in older {
             let driver: LogDriver = LogDriver(version: version)
-            #expect(driver.resolve(["eval", source, "0"].map { Array($0.utf8) }) { driver.machine.route($0, $1) } == route)
+            expectEqual(driver.resolve(["eval", source, "0"].map { Array($0.utf8) }) { driver.machine.route($0, $1) }, route)
         }
     }
 
@@ -138,16 +138,17 @@ import Testing
         for number in 1...250 { add(number) }
         #expect(aging().isEmpty)
         add(251)
-        #expect(aging() == [1])
+        expectEqual(aging(), [1])
         add(252)
         #expect(aging() == [1, 2] && cache.leastRecentlyUsed == [0x31])
-        #expect(
-            [cache.use([0x31], sequence: 300), cache.use([0x31], sequence: 301), cache.use([0], sequence: 302)] == [
+        expectEqual(
+            [cache.use([0x31], sequence: 300), cache.use([0x31], sequence: 301), cache.use([0], sequence: 302)],
+            [
                 true, false, false,
             ])
         #expect(aging() == [2] && cache.leastRecentlyUsed == [0x32])
         cache.removed([0x31], bytes: 1, wasLoaded: false)
-        #expect([cache.use(Array("252".utf8), sequence: 303), cache.use(Array("251".utf8), sequence: 303)] == [false, true])
+        expectEqual([cache.use(Array("252".utf8), sequence: 303), cache.use(Array("251".utf8), sequence: 303)], [false, true])
     }
 
     @Test func decisionsApplyInLogOrderToTheirOwnScript() {
@@ -157,7 +158,7 @@ import Testing
             for (script, decision) in decisions { quota.addDecision(decision, to: script) }
             quota.awaitsDecision = true
             let outcome: ScriptQuota.Outcome = quota.follow(used: used, hasWritten: hasWritten, entry: LogIndex(7))
-            #expect(quota.awaitsDecision == (outcome == .waits))
+            expectEqual(quota.awaitsDecision, outcome == .waits)
             return outcome
         }
         for _ in 0..<2 { quota.scriptBegins(.third) }
@@ -174,6 +175,6 @@ import Testing
         }
         #expect(quota.ended.map(\.number) == Array(2...17) && quota.scannedThrough == LogIndex(8))
         quota.scriptBegins(.second)
-        #expect(quota.allowed == .max)
+        expectEqual(quota.allowed, .max)
     }
 }

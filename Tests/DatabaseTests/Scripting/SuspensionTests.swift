@@ -37,14 +37,14 @@ import Testing
 
     @Test func slicingDoesNotChangeTheResult() {
         let whole = play(slice: .max)
-        #expect(whole.suspended == 0)
+        expectEqual(whole.suspended, 0)
         #expect(whole.replies[4].contains("after 100000 instructions, which is the limit"), "\(whole.replies[4])")
         #expect(whole.replies[8] == ":1\r\n" && whole.replies[9] == ":1\r\n")
         for slice in [1, 777, 20_000] {
             let sliced = play(slice: slice)
             #expect(sliced.suspended > 0)
-            #expect(sliced.replies == whole.replies)
-            #expect(sliced.digest == whole.digest)
+            expectEqual(sliced.replies, whole.replies)
+            expectEqual(sliced.digest, whole.digest)
         }
     }
 
@@ -60,13 +60,12 @@ import Testing
     @Test func scriptLimitsAreClusterParameters() {
         let machine = LogDriver()
         let digest = machine.machine.digest()
-        #expect(machine.machine.parameter("script-max-instructions") == "20000000")
-        expect(
-            machine,
-            [
-                ("KV.SET-PARAMETER script-max-instructions 9999", "-ERR value is not an integer or out of range"),
-                ("KV.SET-PARAMETER script-max-bytes 16777216", "+OK"),
-            ])
+        expectEqual(machine.machine.parameter("script-max-instructions"), "20000000")
+        machine.expect(
+            """
+            KV.SET-PARAMETER script-max-instructions 9999 => -ERR value is not an integer or out of range
+            KV.SET-PARAMETER script-max-bytes 16777216 => +OK
+            """)
         #expect(machine.machine.digest() != digest)
         let reply = machine.call(["EVAL", "local t = {} for i = 1, 1e6 do t[i] = {i} end", "0"])
         #expect(reply.contains("16777216 bytes, which is the limit"), "\(reply)")

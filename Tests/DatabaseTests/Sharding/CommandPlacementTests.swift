@@ -34,13 +34,13 @@ import Testing
         for command in Self.all {
             let name: String = command.fullName
             if let placement = listed.removeValue(forKey: name) {
-                #expect(command.placement == placement, "\(name)")
+                expectEqual(command.placement, placement, "\(name)")
             } else if command.body == nil || command.name == "help" {
-                #expect(command.placement == .anyShard, "\(name)")
+                expectEqual(command.placement, .anyShard, "\(name)")
             } else {
                 #expect(!command.definition.keys.isEmpty, "\(name) has no keys: decide on its placement, and list it here")
                 let hasOneKey: Bool = command.keyRange == (1, 1, 1) && !command.flags.contains(.movableKeys)
-                #expect(command.placement == (hasOneKey && command.definition.keys.count == 1 ? .firstKey : .keys), "\(name)")
+                expectEqual(command.placement, hasOneKey && command.definition.keys.count == 1 ? .firstKey : .keys, "\(name)")
             }
         }
         #expect(listed.isEmpty, "these commands don't exist")
@@ -48,7 +48,7 @@ import Testing
 
     /// It would change only the shard of the client's node.
     @Test func noWriteRunsInAnyShard() {
-        #expect(Self.all.filter { $0.scope == .write && $0.placement == .anyShard }.map(\.fullName) == [])
+        expectEqual(Self.all.filter { $0.scope == .write && $0.placement == .anyShard }.map(\.fullName), [])
     }
 
     @Test func routingKeysLieInsideAnyArguments() {
@@ -77,7 +77,7 @@ import Testing
     func routingKeysAreTheCommandsKeys(text: String) {
         let words: [[UInt8]] = LogDriver.words(text)
         let found: [Int]? = LogDriver().resolve(words) { $0.routingKeys(in: $1) }
-        #expect(found?.sorted() == words.indices.filter { words[$0].first == UInt8(ascii: "K") })
+        expectEqual(found?.sorted(), words.indices.filter { words[$0].first == UInt8(ascii: "K") })
     }
 
     @Test func scriptReachesOnlyKeysWithADeclaredHashTag() {
@@ -85,9 +85,9 @@ import Testing
         func call(_ arguments: String, declaring keys: String) -> String {
             shard.run("eval return(redis.call(\(arguments))) \(keys)")
         }
-        #expect(call("'incr','b'", declaring: "1 b") == ":1")
-        #expect(call("'exists','{b}x','b'", declaring: "2 {b}y {b}z") == ":1")
-        #expect(call("'exists','b','f'", declaring: "3 f b j") == ":1")
+        expectEqual(call("'incr','b'", declaring: "1 b"), ":1")
+        expectEqual(call("'exists','{b}x','b'", declaring: "2 {b}y {b}z"), ":1")
+        expectEqual(call("'exists','b','f'", declaring: "3 f b j"), ":1")
         // `f` is in this shard too, and `a` is not.
         for (arguments, keys) in [
             ("'incr','{b}x'", "2 b f"), ("'incr','f'", "1 b"), ("'del','b','f'", "1 b"), ("'incr','b'", "0"),
@@ -98,15 +98,15 @@ import Testing
         for arguments in ["'flushall'", "'keys','*'", "'dbsize'", "'swapdb',0,1"] {
             #expect(call(arguments, declaring: "1 b").contains("in a sharded cluster a script can't call"))
         }
-        #expect(shard.machine.keyCount(0) == 1)
+        expectEqual(shard.machine.keyCount(0), 1)
     }
 
     @Test func sortPatternNeedsTheKeysHashTag() {
         let shard: ShardDriver = ShardDriver(0)
         shard.run("rpush b 1 2")
         shard.run("mset {b}1 9 {b}2 8")
-        #expect(shard.run("sort b by {b}* get {b}* get #") == "*4|$1|8|$1|2|$1|9|$1|1")
-        #expect(shard.run("sort b by nosort") == "*2|$1|1|$1|2")
+        expectEqual(shard.run("sort b by {b}* get {b}* get #"), "*4|$1|8|$1|2|$1|9|$1|1")
+        expectEqual(shard.run("sort b by nosort"), "*2|$1|1|$1|2")
         for option in ["by *", "by b*", "get *{b}", "get {f}*", "by {b*}", "by {}{b}*"] {
             #expect(shard.run("sort b \(option)").contains("pattern of SORT"), "\(option)")
         }

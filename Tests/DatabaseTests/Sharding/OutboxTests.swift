@@ -18,25 +18,25 @@ import Testing
 
     @Test func messagesExecuteOnceAndInOrder() {
         first.run("subscribe news", from: subscriber)
-        for number in 1...5 { #expect(other.run("publish news \(number)") == ":0") }
+        for number in 1...5 { expectEqual(other.run("publish news \(number)"), ":0") }
         first.receive(1...2, from: other)
         first.receive(4...5, from: other)
-        #expect(received == ["1", "2"])
+        expectEqual(received, ["1", "2"])
         first.receive(2...4, from: other)
         first.receive(1...5, from: other)
-        #expect(received == ["1", "2", "3", "4", "5"])
-        #expect(first.state.outboxes.messageCount == 0)
+        expectEqual(received, ["1", "2", "3", "4", "5"])
+        expectEqual(first.state.outboxes.messageCount, 0)
     }
 
     @Test func onlyShardZeroGetsMessagesAndShardChannelsStay() {
         other.run("spublish c 1")
-        #expect(other.state.outboxes.messageCount == 0)
+        expectEqual(other.state.outboxes.messageCount, 0)
         other.changeSetting("kv.set-parameter notify-keyspace-events E$", from: ShardID.first.sender)
         first.run("subscribe __keyevent@0__:set", from: subscriber)
         other.run("set c 1")
         first.receiveAll(from: other)
-        #expect(received == ["c"])
-        #expect(other.state.outboxes[ShardID(2)].last == 0)
+        expectEqual(received, ["c"])
+        expectEqual(other.state.outboxes[ShardID(2)].last, 0)
     }
 
     @Test func acknowledgementRemovesMessagesAndNumbersContinueAfterAReload() throws {
@@ -47,10 +47,10 @@ import Testing
                 let (box, waiting): (Outboxes.Box, Int) = (other.state.outboxes[.first], Int(last - acknowledged))
                 var keys: Int = 0
                 other.execution.forEachSystemKey(.outbox) { _, _, _ in keys += 1 }
-                #expect([box.acknowledged, box.last] == [acknowledged, last], sourceLocation: sourceLocation)
-                #expect(
-                    [box.byteCount, other.state.outboxes.messageCount, keys]
-                        == [waiting * size, waiting, waiting + (acknowledged == 0 ? 0 : 1)], sourceLocation: sourceLocation)
+                expectEqual([box.acknowledged, box.last], [acknowledged, last], sourceLocation: sourceLocation)
+                expectEqual(
+                    [box.byteCount, other.state.outboxes.messageCount, keys],
+                    [waiting * size, waiting, waiting + (acknowledged == 0 ? 0 : 1)], sourceLocation: sourceLocation)
                 try other.reload()
             }
         }
@@ -80,15 +80,15 @@ import Testing
     @Test func fullOutboxRefusesMessagesUntilTheyAreAcknowledged() {
         other.changeSetting("kv.set-parameter notify-keyspace-events E$", from: ShardID.first.sender)
         let large: [[UInt8]] = LogDriver.words("publish n") + [[UInt8](repeating: 0x78, count: (Outboxes.bytesMax >> 3) - 1)]
-        for _ in 0..<7 { #expect(other.send(.command, large, from: nil, connection: 1) == ":0") }
+        for _ in 0..<7 { expectEqual(other.send(.command, large, from: nil, connection: 1), ":0") }
         let refusal: String = other.send(.command, large, from: nil, connection: 1)
         #expect(refusal.hasPrefix("-") && refusal.contains("for shard 0, and the limit is 134217728"))
         let rest: Int = Outboxes.bytesMax - other.state.outboxes[.first].byteCount
-        #expect(other.send(.command, large.dropLast() + [Array(large[2][..<(rest - 1)])], from: nil, connection: 1) == ":0")
+        expectEqual(other.send(.command, large.dropLast() + [Array(large[2][..<(rest - 1)])], from: nil, connection: 1), ":0")
         // The write succeeds without its event.
-        #expect(other.run("set c 1") == "+OK")
-        #expect(other.state.outboxes[.first].last == 8)
+        expectEqual(other.run("set c 1"), "+OK")
+        expectEqual(other.state.outboxes[.first].last, 8)
         other.tell(.messagesAcknowledged, 0, 1)
-        #expect(other.run("publish news 1") == ":0")
+        expectEqual(other.run("publish news 1"), ":0")
     }
 }

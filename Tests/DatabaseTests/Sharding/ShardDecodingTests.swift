@@ -87,7 +87,7 @@ import Testing
             invalid: bad + counters.map { record(0, of: 3, counters: $0) } + record(0, of: 3).truncations
         ) { loads(.shard, [([], $0.array)]) }
         let stored = record(2, of: 0, counters: [6, 7, 8]).bytes
-        #expect(stored.withView(ShardRecord.init)?.encoded == stored)
+        expectEqual(stored.withView(ShardRecord.init)?.encoded, stored)
         expect(valid: [wire.byte(1)], invalid: [wire.byte(0), wire.byte(1, 0)]) {
             loads(.shard, [([], stored), ($0.array, ShardDriver.members(1, 10_001).bytes)])
         }
@@ -116,7 +116,7 @@ import Testing
                 move(1, source: 1, [1: 1 << 48]), move(1, source: 1, [6: 3_600_001]), move(1, source: 1, [9: limit]),
                 move(1, source: 1, slots: 5_461..<5_463), move(5, source: 0, slots: 5_461..<5_463),
             ])
-        for stored in valid { #expect(stored.bytes.withView(SlotMove.init)?.encoded == stored.bytes) }
+        for stored in valid { expectEqual(stored.bytes.withView(SlotMove.init)?.encoded, stored.bytes) }
         let arrivals = (0..<16).reduce(wire) { all, _ in all.u64(1, 1).byte(0) }
         expectKeys(
             .slotMove, names: [wire.raw("arrivals")], badNames: [], values: [arrivals],
@@ -176,13 +176,13 @@ import Testing
             #expect(!loads(.transaction, keys))
         }
         let open = try #require(try stored.1.withView { try OpenTransaction(id: 9, request: $0, .standard) })
-        #expect(open.progress == wire.u64(0).byte(0, 0, 0).bytes)
+        expectEqual(open.progress, wire.u64(0).byte(0, 0, 0).bytes)
         for bit in 0..<4 {
             let bytes = wire.u64(7).byte(1 << bit, 4, 2).bytes
             _ = bytes.withView(open.restore)
             let flags: [Bool] = [open.isCommitted, open.isAnswered, open.hasLostReplies, open.mayWaitAgain]
-            #expect(flags.indices.filter { flags[$0] } == [bit])
-            #expect(open.progress == bytes)
+            expectEqual(flags.indices.filter { flags[$0] }, [bit])
+            expectEqual(open.progress, bytes)
         }
     }
 

@@ -16,31 +16,31 @@ import Testing
     @Test func shardsEndWithTheSameSettings() throws {
         // The shards' counts of changes differ, so user ids can't come from those.
         for _ in 0..<5 { other.run("incr c") }
-        #expect(first.changeSetting("acl setuser one on nopass") == ":1|+OK")
-        #expect(first.changeSetting("acl setuser two") == ":2|+OK")
-        #expect(first.changeSetting("acl deluser two") == ":3|:1")
+        expectEqual(first.changeSetting("acl setuser one on nopass"), ":1|+OK")
+        expectEqual(first.changeSetting("acl setuser two"), ":2|+OK")
+        expectEqual(first.changeSetting("acl deluser two"), ":3|:1")
         try first.reload()
-        #expect(first.changeSetting("acl setuser three") == ":4|+OK")
+        expectEqual(first.changeSetting("acl setuser three"), ":4|+OK")
         #expect(first.changeSetting("acl setuser four bad-rule").hasPrefix(":5|-ERR"))
-        #expect(first.changeSetting("kv.set-parameter maxmemory-policy allkeys-lru") == ":6|+OK")
-        #expect(first.send(.internalCommand, library, from: nil, connection: 1) == ":7|$3|lib")
+        expectEqual(first.changeSetting("kv.set-parameter maxmemory-policy allkeys-lru"), ":6|+OK")
+        expectEqual(first.send(.internalCommand, library, from: nil, connection: 1), ":7|$3|lib")
         other.receiveAll(from: first)
         for shard in [first, other] {
-            #expect(shard.machine.users.all.map { "\($0.name.text) \($0.id)" } == ["default 0", "one 1", "three 3"])
-            #expect(shard.state.record.settingsVersion == 7)
-            #expect(shard.execution.memory.policy == .allKeysLRU)
-            #expect(shard.run("fcall f 0") == ":7")
+            expectEqual(shard.machine.users.all.map { "\($0.name.text) \($0.id)" }, ["default 0", "one 1", "three 3"])
+            expectEqual(shard.state.record.settingsVersion, 7)
+            expectEqual(shard.execution.memory.policy, .allKeysLRU)
+            expectEqual(shard.run("fcall f 0"), ":7")
         }
-        #expect(first.state.record.slots.shards.map { first.state.outboxes[$0].last } == [0, 7, 7])
-        #expect(other.state.outboxes.messageCount == 0)
+        expectEqual(first.state.record.slots.shards.map { first.state.outboxes[$0].last }, [0, 7, 7])
+        expectEqual(other.state.outboxes.messageCount, 0)
     }
 
     @Test func replacedUsersGetNewIDsInEveryShard() {
         first.changeSetting("acl setuser one")
         let words: [[UInt8]] = [[InternalCommand.changeSetting.rawValue], [InternalCommand.usersLoaded.rawValue]]
-        #expect(first.send(.internalCommand, words + [Array("user one on\n".utf8)], from: nil, connection: 1) == ":2|+OK")
+        expectEqual(first.send(.internalCommand, words + [Array("user one on\n".utf8)], from: nil, connection: 1), ":2|+OK")
         other.receiveAll(from: first)
-        for shard in [first, other] { #expect(shard.machine.users.all.map(\.id) == [0, 2]) }
+        for shard in [first, other] { expectEqual(shard.machine.users.all.map(\.id), [0, 2]) }
     }
 
     @Test func onlyShardZeroChecksPermissions() {
@@ -48,37 +48,37 @@ import Testing
         first.changeSetting("acl setuser default -@all")
         #expect(first.changeSetting("acl setuser intruder").hasPrefix(":0|-NOPERM"))
         first.user = 1
-        #expect(first.changeSetting("acl setuser one") == ":3|+OK")
+        expectEqual(first.changeSetting("acl setuser one"), ":3|+OK")
         // Messages run as `default`, which may no longer run anything.
         other.receiveAll(from: first)
-        #expect(other.machine.users.all.map(\.name.text) == ["admin", "default", "one"])
+        expectEqual(other.machine.users.all.map(\.name.text), ["admin", "default", "one"])
     }
 
     @Test func onlyShardZeroChecksMemory() {
         other.execution.budget.maxmemoryCeiling = -1
         #expect(other.run("set c 1").hasPrefix("-OOM"))
-        #expect(first.send(.internalCommand, library, from: nil, connection: 1) == ":1|$3|lib")
+        expectEqual(first.send(.internalCommand, library, from: nil, connection: 1), ":1|$3|lib")
         first.changeSetting("script load return(1)")
         other.receiveAll(from: first)
         #expect(other.run("function list").contains("lib"))
         #expect(other.execution.isScriptLoaded(SHA1.hash(ByteView("return(1)"))))
         first.execution.budget.maxmemoryCeiling = -1
         #expect(first.send(.internalCommand, library, from: nil, connection: 1).hasPrefix(":0|-OOM"))
-        #expect(first.state.outboxes[other.id].last == 2)
+        expectEqual(first.state.outboxes[other.id].last, 2)
     }
 
     @Test func scriptThatIsLoadedAgainIsNotPassedOn() {
         let reply: String = first.changeSetting("script load return(1)")
-        #expect(first.changeSetting("script load return(1)") == reply)
+        expectEqual(first.changeSetting("script load return(1)"), reply)
         // EVAL caches a script only in this shard.
         first.run("eval return(2) 0")
         #expect(first.changeSetting("script load return(2)").hasPrefix(":2|$40"))
-        #expect(first.state.outboxes[other.id].last == 2)
+        expectEqual(first.state.outboxes[other.id].last, 2)
     }
 
     @Test func otherCommandsAndOtherSendersChangeNothing() {
         for command in ["set b 1", "flushall", "acl", "script load", "nonsense"] {
-            #expect(first.changeSetting(command) == ":0|-ERR this command is not a setting of the cluster")
+            expectEqual(first.changeSetting(command), ":0|-ERR this command is not a setting of the cluster")
         }
         for node in [NodeID(1), NodeID(10_001), ShardID(2).sender] { other.changeSetting("acl setuser one", from: node) }
         for shard in [first, other] {

@@ -70,10 +70,10 @@ import Testing
                 }
                 if random.chance(1, in: 40) { try replicas[1].reload() }
             }
-            #expect(replicas[0].machine.digest() == replicas[1].machine.digest())
+            expectEqual(replicas[0].machine.digest(), replicas[1].machine.digest())
             guard let feeds = replicas[0].machine.feeds else { continue }
             #expect(!Self.nodes.contains { replicas[0].records(of: $0).contains("malformed") })
-            #expect(feeds.byteCount == Self.nodes.reduce(0) { $0 + (feeds[$1]?.records(after: .zero).count ?? 0) })
+            expectEqual(feeds.byteCount, Self.nodes.reduce(0) { $0 + (feeds[$1]?.records(after: .zero).count ?? 0) })
         }
     }
 
@@ -99,7 +99,7 @@ import Testing
             for target in shard.state.record.slots.shards.prefix(4) {
                 if target != shard.state.record.shard { ShardDriver(target.rawValue).receiveAll(from: shard) }
                 shard.tell(.messagesAcknowledged, UInt64(target.rawValue), shard.state.outboxes[target].last)
-                #expect(shard.state.outboxes[target].byteCount == 0)
+                expectEqual(shard.state.outboxes[target].byteCount, 0)
             }
             try shard.reload()
         }

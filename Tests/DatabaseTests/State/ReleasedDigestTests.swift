@@ -87,7 +87,7 @@ import Testing
             if number % 25 == 0 { digests.append(driver.machine.digest()) }
             if number % 250 == 0 { try driver.reload() }
         }
-        #expect(digests.low == expected)
+        expectEqual(digests.low, expected)
     }
 
     /// Values of more than 64 KiB are hashed in chunks.
@@ -98,9 +98,9 @@ import Testing
                 driver.send(LogDriver.words(command) + [Wire().filled(count).bytes])
             }
         }
-        #expect(driver.machine.digest().low == 17_462_692_102_556_430_857)
+        expectEqual(driver.machine.digest().low, 17_462_692_102_556_430_857)
         let bytes: [UInt8] = try EncodedState.bytes(of: driver.machine)
-        #expect(try EncodedState.verify(bytes) == driver.machine.digest())
+        try expectEqual(EncodedState.verify(bytes), driver.machine.digest())
         #expect(try EncodedState.load(bytes).get().usedMemory <= driver.machine.usedMemory)
     }
 }

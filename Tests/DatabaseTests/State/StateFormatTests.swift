@@ -55,7 +55,7 @@ import Testing
                 // `!` marks a duplicate that verification leaves to the digest, because it keeps no keys or members.
                 for builds in expected.hasPrefix("!") ? [true] : [true, false] {
                     let wanted: String = String(expected.drop { $0 == "!" })
-                    #expect(reason(state, builds: builds) == wanted, "case \(index), \(builds)", sourceLocation: sourceLocation)
+                    expectEqual(reason(state, builds: builds), wanted, "case \(index), \(builds)", sourceLocation: sourceLocation)
                 }
             }
         }
@@ -148,13 +148,13 @@ import Testing
                 Header(keys: 2).state(key().raw(key())), one.state(key().raw(key("l"))), one.state(w.byte(2, 1).raw(key())),
             ],
         ])
-        #expect(reason(one.state(key().raw(key("l"))), builds: false) == "a database has more keys than declared")
+        expectEqual(reason(one.state(key().raw(key("l"))), builds: false), "a database has more keys than declared")
         for system in [
             w.byte(0x80, 0).text("").text(""), w.byte(0x80, 0).text("x").text(""), w.byte(0xA0, 0, 1, 12, 0),
             w.byte(0x81, 0, 1, 12, 1, 3, 2, 0x61),
         ] {
             let state: Wire = Header().item.dropLast().byte(1, 2, 16).raw(system).byte(3, 1).u64(0, 0)
-            #expect(reason(state) == "a system key is incomplete or inconsistent with the others", "\(system.bytes)")
+            expectEqual(reason(state), "a system key is incomplete or inconsistent with the others", "\(system.bytes)")
         }
     }
 
@@ -171,7 +171,7 @@ import Testing
         for (index, (bytes, reason)) in rows.enumerated() {
             let error: StateFormatError? = #expect(throws: StateFormatError.self) { try load(bytes) }
             #expect(error?.reason == reason && error?.keys == 1, "\(index)")
-            if reason != .truncated { #expect(error?.offset == offset, "\(index)") }
+            if reason != .truncated { expectEqual(error?.offset, offset, "\(index)") }
         }
         let loader: StateLoader = StateLoader()
         let error: StateFormatError = StateFormatError(reason: .digestDiffers, offset: 12, keys: 0)
@@ -212,7 +212,7 @@ import Testing
                 }
                 let machine: LogDriver = LogDriver(try load(file(blocks)), like: LogDriver())
                 let lines: [Substring] = (machine.call("object encoding k") + machine.call(command)).split(separator: "\r\n")
-                #expect(lines.filter { $0.first != "*" && $0.first != "$" }.joined(separator: " ") == expected)
+                expectEqual(lines.filter { $0.first != "*" && $0.first != "$" }.joined(separator: " "), expected)
                 machine.checkInvariants()
             }
         }

@@ -27,8 +27,8 @@ struct StateLoaderTests {
         let (bytes, machine) = try StateLoaderTests.recorded()
         for piece in [1, 2, 3, 7, 64, 1000] {
             let loaded = try EncodedState.load(bytes, piece: piece).get()
-            #expect(loaded.digest() == machine.machine.digest())
-            #expect(try EncodedState.bytes(of: loaded) == bytes, "a loaded state encodes to the same bytes")
+            expectEqual(loaded.digest(), machine.machine.digest())
+            try expectEqual(EncodedState.bytes(of: loaded), bytes, "a loaded state encodes to the same bytes")
         }
     }
 
@@ -37,9 +37,9 @@ struct StateLoaderTests {
         for key in ["a", "b"] { machine.call(["rpush", key, String(repeating: "x", count: 3 << 20)]) }
         var bytes = try EncodedState.bytes(of: machine.machine)
         let small = MemoryAccount(limitBytes: 4 << 20)
-        #expect(try EncodedState.load(bytes, piece: 100_000).get().digest() == machine.machine.digest())
+        try expectEqual(EncodedState.load(bytes, piece: 100_000).get().digest(), machine.machine.digest())
         for account in [MemoryAccount(), small] {
-            #expect(try EncodedState.verify(bytes, piece: 100_000, account: account) == machine.machine.digest())
+            try expectEqual(EncodedState.verify(bytes, piece: 100_000, account: account), machine.machine.digest())
         }
         bytes[bytes.count / 2] ^= 1
         #expect(throws: StateFormatError.self) { try EncodedState.verify(bytes, piece: 100_000, account: small) }
@@ -48,12 +48,12 @@ struct StateLoaderTests {
     @Test func stateCanBeVerifiedWithoutLoading() throws {
         let (bytes, machine) = try StateLoaderTests.recorded()
         for piece in [1, 7, 100, 5000] {
-            #expect(try EncodedState.verify(bytes, piece: piece) == machine.machine.digest())
+            try expectEqual(EncodedState.verify(bytes, piece: piece), machine.machine.digest())
         }
         let large = StateViewTests.large()
         let recorded = try EncodedState.bytes(of: large.machine)
-        #expect(try EncodedState.verify(recorded, piece: 10_000) == large.machine.digest())
-        #expect(try EncodedState.load(recorded).get().digest() == large.machine.digest())
+        try expectEqual(EncodedState.verify(recorded, piece: 10_000), large.machine.digest())
+        try expectEqual(EncodedState.load(recorded).get().digest(), large.machine.digest())
     }
 
     @Test("A state that verifies against its digest also loads", arguments: 1...2)
@@ -63,7 +63,7 @@ struct StateLoaderTests {
         for _ in 0..<1500 {
             let mutated = StateMutation.mutated(bytes, &random)
             guard let digest = try? EncodedState.verify(mutated, piece: 1 + random.index(below: 400)) else { continue }
-            #expect(digest == machine.machine.digest())
+            expectEqual(digest, machine.machine.digest())
             #expect(throws: Never.self) { try EncodedState.load(mutated).get() }
         }
     }
@@ -71,8 +71,8 @@ struct StateLoaderTests {
     @Test func emptyStateRoundTrips() throws {
         let machine = StateMachine(seed: 77)
         let loaded = try EncodedState.load(try EncodedState.bytes(of: machine)).get()
-        #expect(loaded.digest() == machine.digest())
-        #expect(loaded.seed == 77)
+        expectEqual(loaded.digest(), machine.digest())
+        expectEqual(loaded.seed, 77)
     }
 
     @Test func everyBitFlipIsDetected() throws {
@@ -98,13 +98,13 @@ struct StateLoaderTests {
                 Issue.record("the state loaded from \(count) of \(bytes.count) bytes")
                 continue
             }
-            #expect(error.reason == .truncated)
+            expectEqual(error.reason, .truncated)
         }
         guard case .failure(let error) = EncodedState.load(bytes + [0]) else {
             Issue.record("the state loaded despite a trailing byte")
             return
         }
-        #expect(error.reason == .trailing)
+        expectEqual(error.reason, .trailing)
     }
 
     @Test func unknownVersionsAndForeignFilesAreRejected() throws {
@@ -114,15 +114,14 @@ struct StateLoaderTests {
             Issue.record("version 4 must be rejected")
             return
         }
-        #expect(newer.reason == .unknownVersion(4))
-        #expect(
-            newer.text == "state: it has format version 4, but this release reads only versions up to 3 (at byte 0, after 0 keys)"
-        )
+        expectEqual(newer.reason, .unknownVersion(4))
+        expectEqual(
+            newer.text, "state: it has format version 4, but this release reads only versions up to 3 (at byte 0, after 0 keys)")
         guard case .failure(let foreign) = EncodedState.load(Array("REDIS0010".utf8)) else {
             Issue.record("loaded")
             return
         }
-        #expect(foreign.reason == .foreign)
+        expectEqual(foreign.reason, .foreign)
     }
 
     @Test("Mutated bytes in blocks with valid hashes give an error or the original state", arguments: 1...4)
@@ -135,7 +134,7 @@ struct StateLoaderTests {
             guard case .success(let loaded) = EncodedState.load(mutated, piece: 1 + random.index(below: 400)) else {
                 continue
             }
-            #expect(loaded.digest() == digest)
+            expectEqual(loaded.digest(), digest)
         }
     }
 

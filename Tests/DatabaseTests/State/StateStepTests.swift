@@ -25,19 +25,20 @@ import Testing
     }
 
     @Test func aReaderAsksForExactlyTheMissingBytes() {
-        same([outcome(Wire()) { try $0.byte() }, outcome(Wire().byte(5, 1)) { try $0.bytes() }], ["needs 1", "needs 6"])
-        same([9, 10].map { outcome(Wire(bytes: Array(repeating: 0x80, count: $0))) { try $0.number() } }, ["needs 10", "bad"])
+        expectEqual([outcome(Wire()) { try $0.byte() }, outcome(Wire().byte(5, 1)) { try $0.bytes() }], ["needs 1", "needs 6"])
+        expectEqual(
+            [9, 10].map { outcome(Wire(bytes: Array(repeating: 0x80, count: $0))) { try $0.number() } }, ["needs 10", "bad"])
         let numbers: [[UInt8]] = [[0], [0x80, 1], [0xFF, 0], [0x80, 0x80, 1], [0xFF, 0xFF, 0]]
-        same(numbers.map { outcome(Wire(bytes: $0)) { try $0.shortestNumber() } }, ["0", "128", "bad", "16384", "bad"])
+        expectEqual(numbers.map { outcome(Wire(bytes: $0)) { try $0.shortestNumber() } }, ["0", "128", "bad", "16384", "bad"])
         let heads: [UInt64] = [1, 0x1_FFFF_FFFE, 0x2_0000_0000]
-        same(heads.map { outcome(Wire().number($0)) { try $0.element() } }, ["needs 9", "needs 4294967300", "bad"])
+        expectEqual(heads.map { outcome(Wire().number($0)) { try $0.element() } }, ["needs 9", "needs 4294967300", "bad"])
     }
 
     @Test func theHeadersListsAreBounded() {
         var (sessions, fragments) = (SessionTable(), FragmentTable())
-        same([65_536, 65_537].map { outcome(Wire().number($0)) { try sessions.restore(&$0) } }, ["needs 4", "bad"])
-        same([1024, 1025].map { outcome(Wire().number($0)) { try machine.restoreParameters(&$0) } }, ["needs 3", "bad"])
-        same(
+        expectEqual([65_536, 65_537].map { outcome(Wire().number($0)) { try sessions.restore(&$0) } }, ["needs 4", "bad"])
+        expectEqual([1024, 1025].map { outcome(Wire().number($0)) { try machine.restoreParameters(&$0) } }, ["needs 3", "bad"])
+        expectEqual(
             [671_088_640, 671_088_641].map { outcome(Wire().number(1, 1, $0)) { try fragments.restore(&$0) } },
             ["needs 8", "bad"])
     }
@@ -49,12 +50,12 @@ import Testing
         let start: Wire = Wire(bytes: head.view.array).byte(0x80, 0).text("k").number(UInt64(count)).filled(count / 32 - 1)
         for buildsState in [true, false] {
             let loader: StateLoader = StateLoader(table: .standard, buildsState: buildsState)
-            same([loader.keysDone, loader.keysTotal], [0, 0])
+            expectEqual([loader.keysDone, loader.keysTotal], [0, 0])
             for (number, block) in [start, Wire().filled(1)].enumerated() {
                 let hash: UInt64 = block.bytes.withView { StateFormat.hash($0, number: UInt64(number)) }
                 let prefix: Wire = number == 0 ? Wire().raw("CORACLE\n").u32(3) : Wire()
                 try prefix.u32(UInt32(block.bytes.count)).raw(block).u64(hash).bytes.withView { try loader.load($0) }
-                same(loader.open != nil, count > 65_536 && (number == 1 || !buildsState))
+                expectEqual(loader.open != nil, count > 65_536 && (number == 1 || !buildsState))
             }
         }
     }
@@ -75,18 +76,18 @@ import Testing
             var encoder: ValueEncoder = ValueEncoder(seed: 1, form: StateForm.of(value))
             let output: ByteBuffer = ByteBuffer()
             _ = encoder.run(value, into: output, limit: limit)
-            same(output.count, boundaries.first { $0 >= limit }, "\(limit)")
+            expectEqual(output.count, boundaries.first { $0 >= limit }, "\(limit)")
         }
     }
 
     @Test func aLongStringStopsAtAChunkAndALargeIntegerTakesEightBytes() {
         for (limit, count) in [(65_539, 65_539), (65_540, 65_543)] {
             var (encoder, output) = (ValueEncoder(seed: 1, form: 0), ByteBuffer())
-            same(viewing(filler(65_540)) { encoder.run($0, into: output, limit: limit) }, limit == 65_540)
-            same(output.count, count)
+            expectEqual(viewing(filler(65_540)) { encoder.run($0, into: output, limit: limit) }, limit == 65_540)
+            expectEqual(output.count, count)
             output = ByteBuffer()
             for integer: Int64 in [-1 << 61, 1 << 61] { _ = encoder.element(PackedElement(integer: integer), output) }
-            same(output.view.array, Wire().number(0x8000_0000_0000_0001).byte(1).u64(1 << 61).bytes)
+            expectEqual(output.view.array, Wire().number(0x8000_0000_0000_0001).byte(1).u64(1 << 61).bytes)
         }
     }
 
@@ -95,29 +96,29 @@ import Testing
         let view: StateView = try #require(machine.openView())
         let head: Int = view.pendingBytes
         driver.run("setrange k 0 y")
-        same([view.pendingBytes - head, view.queue.count], count == 16_384 ? [16_424, 1] : [count + 8, 0])
-        same(view.encode(into: ByteBuffer(), budgetBytes: 1000), false)
-        same([view.pendingBytes, view.keysDone], [count == 16_384 ? 0 : count + 8 + head - 1000, 1])
+        expectEqual([view.pendingBytes - head, view.queue.count], count == 16_384 ? [16_424, 1] : [count + 8, 0])
+        expectEqual(view.encode(into: ByteBuffer(), budgetBytes: 1000), false)
+        expectEqual([view.pendingBytes, view.keysDone], [count == 16_384 ? 0 : count + 8 + head - 1000, 1])
     }
 
     @Test(arguments: ["set k", "rpush k"]) func aValueThatIsBeingEncodedCountsOnlyWhileItIsPinned(command: String) throws {
         driver.run("\(command) \(filler(70_000))")
         let view: StateView = try #require(machine.openView())
         _ = view.encode(into: ByteBuffer(), budgetBytes: 1000)
-        same([view.pendingBytes, view.queue.count], [0, 1])
+        expectEqual([view.pendingBytes, view.queue.count], [0, 1])
         driver.run("del k")
-        same(view.pendingBytes, command == "set k" ? 70_040 : 0)
+        expectEqual(view.pendingBytes, command == "set k" ? 70_040 : 0)
         _ = view.encode(into: ByteBuffer(), budgetBytes: 1000)
-        same([view.pendingBytes, view.queue.count], [0, 0])
+        expectEqual([view.pendingBytes, view.queue.count], [0, 0])
     }
 
     @Test(arguments: [false, true]) func aViewFreesALargeCollectionLazily(isCancelled: Bool) throws {
         driver.run(["rpush", "k"] + (0..<300).map { _ in filler(20) })
         let view: StateView = try #require(machine.openView())
         driver.run("del k")
-        same(machine.hasPendingFrees, false)
+        expectEqual(machine.hasPendingFrees, false)
         if isCancelled { view.cancel() } else { _ = view.encode(into: ByteBuffer(), budgetBytes: 1 << 20) }
-        same([machine.hasPendingFrees, view.sources.isEmpty, view.queue.isEmpty], [true, true, true])
+        expectEqual([machine.hasPendingFrees, view.sources.isEmpty, view.queue.isEmpty], [true, true, true])
     }
 
     @Test func aFlushedTableCountsOnceUntilTheLastViewHasPassedIt() throws {
@@ -128,9 +129,9 @@ import Testing
         driver.run("flushdb")
         for (view, held, version) in [(newer, 4744, 3), (older, 0, 0)] {
             _ = view.encode(into: ByteBuffer(), budgetBytes: 1000)
-            same(driver.execution.services.openViews.droppedBytes, held)
+            expectEqual(driver.execution.services.openViews.droppedBytes, held)
             view.cancel()
-            same(Int(keyspace.viewVersion), version)
+            expectEqual(Int(keyspace.viewVersion), version)
         }
     }
 
@@ -140,31 +141,31 @@ import Testing
         _ = small.encode(into: ByteBuffer(), budgetBytes: small.pendingBytes)
         for (budget, keys) in [(319, 9), (320, 19)] {
             _ = small.encode(into: ByteBuffer(), budgetBytes: budget)
-            same(small.keysDone, keys)
+            expectEqual(small.keysDone, keys)
         }
         driver.run(["mset"] + (0..<70).flatMap { ["\($0)", filler(1000)] })
         let (large, output) = (try #require(machine.openView()), ByteBuffer())
         driver.run(["del"] + (0..<70).map(String.init))
-        same(large.encode(into: output, budgetBytes: 1 << 20), true)
-        same(output.view.integer(at: 12, as: UInt32.self), 65_536)
+        expectEqual(large.encode(into: output, budgetBytes: 1 << 20), true)
+        expectEqual(output.view.integer(at: 12, as: UInt32.self), 65_536)
     }
 
     @Test func aStateIsCorruptedOnlyWhileNothingUsesIt() throws {
         func corrupts() -> Bool { machine.corrupt(key: ByteView("x"), database: 0) }
-        same(corrupts(), false)
+        expectEqual(corrupts(), false)
         driver.run("set k v")
         let view: StateView = try #require(machine.openView())
-        same(corrupts(), false)
+        expectEqual(corrupts(), false)
         view.cancel()
         driver.execution.suspend()
-        same(corrupts(), false)
+        expectEqual(corrupts(), false)
         machine.dropSuspended()
         driver.payload([]).withView {
             machine.begin(payload: $0, index: LogIndex(2), term: Term(1))
-            same(corrupts(), false)
+            expectEqual(corrupts(), false)
             machine.end()
         }
-        same(corrupts(), true)
+        expectEqual(corrupts(), true)
     }
 
     @Test func partialCommandsCountInFullUntilTheSessionsAreReset() throws {
@@ -174,9 +175,9 @@ import Testing
             }
         }
         try driver.reload()
-        same(machine.fragments.partials.map { min($0.total, $0.bytes.capacity) }, [1001, 1101, 1201])
-        same(machine.usedMemory - machine.dataBytes, 3303)
+        expectEqual(machine.fragments.partials.map { min($0.total, $0.bytes.capacity) }, [1001, 1101, 1201])
+        expectEqual(machine.usedMemory - machine.dataBytes, 3303)
         machine.resetSessions()
-        same(machine.usedMemory, machine.dataBytes)
+        expectEqual(machine.usedMemory, machine.dataBytes)
     }
 }

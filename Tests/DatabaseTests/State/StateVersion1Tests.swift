@@ -99,11 +99,11 @@ struct StateVersion1Tests {
             let blockBytes = [100, 5_000, 65_536][Int(seed) % 3]
             let old = try StateVersion1Tests.version1(bytes, of: machine, lists, blockBytes: blockBytes)
             let loaded = try EncodedState.load(old, piece: [.max, 977][Int(seed) % 2]).get()
-            #expect(loaded.digest() == machine.machine.digest())
+            expectEqual(loaded.digest(), machine.machine.digest())
             for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
             // A version 1 file without missing nodes loads as usual.
             let whole = try StateVersion1Tests.version1(bytes, of: machine, [], blockBytes: blockBytes)
-            #expect(try EncodedState.load(whole).get().digest() == machine.machine.digest())
+            try expectEqual(EncodedState.load(whole).get().digest(), machine.machine.digest())
         }
     }
 
@@ -116,7 +116,7 @@ struct StateVersion1Tests {
             guard case .success(let loaded) = EncodedState.load(StateMutation.mutated(old, &random), piece: 4000) else {
                 continue
             }
-            #expect(loaded.digest() == machine.machine.digest())
+            expectEqual(loaded.digest(), machine.machine.digest())
         }
     }
 }

@@ -9,7 +9,7 @@ import Testing
 /// A point-in-time view works in bounded steps, and accounts for the memory that it holds.
 @Suite struct StateViewBudgetTests {
     private func loop(_ driver: LogDriver, _ count: Int, _ call: String) {
-        #expect(driver.run(["eval", "for i = 1, \(count) do redis.call(\(call)) end return 1", "0"]) == ":1")
+        expectEqual(driver.run(["eval", "for i = 1, \(count) do redis.call(\(call)) end return 1", "0"]), ":1")
     }
 
     /// The size of each step's output.
@@ -131,7 +131,7 @@ import Testing
             for command in ["set a 1", "set b 2"] { driver.run(command) }
             #expect(ChangeAudit.unreported(driver.machine, in: [2, 0]) == nil)
             change(driver)
-            #expect(ChangeAudit.unreported(driver.machine, in: [2, 0]) == expected)
+            expectEqual(ChangeAudit.unreported(driver.machine, in: [2, 0]), expected)
         }
     }
 }

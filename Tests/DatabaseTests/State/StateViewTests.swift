@@ -24,7 +24,7 @@ struct StateViewTests {
         try run.finish()
         #expect(run.loaded > 1)
         run.subject.checkInvariants()
-        #expect(run.subject.machine.openViews == 0)
+        expectEqual(run.subject.machine.openViews, 0)
     }
 
     /// A machine with one large value of each type: multi-level trees, and elements that are encoded in chunks.
@@ -100,7 +100,7 @@ struct StateViewTests {
         let machine = StateViewTests.large()
         var records: [StateView] = []
         while let record = machine.machine.openView() { records.append(record) }
-        #expect(records.count == StateMachine.viewsMax)
+        expectEqual(records.count, StateMachine.viewsMax)
         let used = machine.machine.usedMemory
         machine.call("FLUSHALL")
         machine.call("SET s new")
@@ -109,9 +109,9 @@ struct StateViewTests {
         _ = records[0].encode(into: ByteBuffer(), budgetBytes: 50_000)
         records[0].cancel()
         records[1].cancel()
-        #expect(machine.machine.openViews == 6)
+        expectEqual(machine.machine.openViews, 6)
         records = []
-        #expect(machine.machine.openViews == 0)
+        expectEqual(machine.machine.openViews, 0)
         while machine.machine.hasPendingFrees { machine.machine.freePending() }
         #expect(machine.machine.usedMemory < used / 10, "nothing is retained once all views have ended")
         machine.checkInvariants()
@@ -125,7 +125,7 @@ struct StateViewTests {
         machine = nil
         let output = ByteBuffer()
         while !record.encode(into: output, budgetBytes: 10_000) {}
-        #expect(record.digest == digest)
+        expectEqual(record.digest, digest)
     }
 
     @Test("If a write bypasses copy-on-write, the view's key count check stops the process")

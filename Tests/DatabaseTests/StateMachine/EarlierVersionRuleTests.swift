@@ -7,8 +7,8 @@ import Testing
 /// Rules that a later cluster version has changed. Entries of the earlier versions must keep their effect.
 @Suite struct EarlierVersionRuleTests {
     @Test func aHugeTimeoutIsNoFloatInVersion1() {
-        LogDriver(version: .first).expect(["blpop l 1e400": "-ERR timeout is not a float or out of range"])
-        LogDriver(version: .second).expect(["blpop l 1e400": "-ERR timeout is out of range"])
+        LogDriver(version: .first).expect("blpop l 1e400 => -ERR timeout is not a float or out of range", throughLog: true)
+        LogDriver(version: .second).expect("blpop l 1e400 => -ERR timeout is out of range", throughLog: true)
     }
 
     /// An element is popped in each of the databases 0 and 3, and never delivered. The lists count the keys of databases 0 to 3.
@@ -23,7 +23,7 @@ import Testing
                 driver.database = database
                 for command in ["rpush l a", "blpop l 0"] { driver.run(command, client: 2) }
             }
-            driver.expect([change: "+OK"])
+            driver.expect("\(change) => +OK", throughLog: true)
             let isDropped: Bool = version == .first && change == "flushdb"
             expectEqual(values(.pendingDelivery, driver).count, isDropped ? 1 : 2)
             driver.tell(.clientDisconnected, 2)
@@ -60,7 +60,7 @@ import Testing
                 ["kv.once id incr n", "kv.once id incr m"].map { driver.run($0) }, ":1", "-ERR this id was given to another…")
         }
         driver.advance(milliseconds: 86_400_000)
-        driver.expect(["kv.once id incr n": ":2"])
+        driver.expect("kv.once id incr n => :2", throughLog: true)
         expectEqual([values(.onceReply, driver).count, values(.userOnceReply, driver).count], [0, 1])
     }
 

@@ -54,11 +54,11 @@ import Testing
     @Test(arguments: ["xreadgroup group g worker block 0 streams s >", "xread block 0 streams s $"])
     func blockingStreamReadIsStillRejectedInOldEntries(_ command: String) {
         let subject = Subject(format: 2, ["xgroup create s g 0 mkstream"])
-        #expect(subject.write(command) == "-ERR BLOCK is not supported yet\r\n")
-        #expect(subject.machine.machine.execution.system.count == 0)
+        expectEqual(subject.write(command), "-ERR BLOCK is not supported yet\r\n")
+        expectEqual(subject.machine.machine.execution.system.count, 0)
         subject.write("xadd s 1-1 job first")
         #expect(subject.machine.call("xpending s g").hasPrefix("*4\r\n:0\r\n"))
-        #expect(subject.machine.call("xinfo consumers s g").contains("worker") == command.contains("worker"))
+        expectEqual(subject.machine.call("xinfo consumers s g").contains("worker"), command.contains("worker"))
     }
 
     @Test(
@@ -74,42 +74,42 @@ import Testing
             (["xgroup create s g $ entriesread 5", "xtrim s maxlen 1", "xsetid s 5-1 entriesadded 2"], 5, 2),
         ] as [([String], Int64, Int64)])
     func entriesReadFollowsTheEntrysRelease(_ commands: [String], _ old: Int64, _ new: Int64) {
-        #expect(Subject(format: 2, Self.stream + commands).entriesRead() == old)
-        #expect(Subject(format: 3, Self.stream + commands).entriesRead() == new)
+        expectEqual(Subject(format: 2, Self.stream + commands).entriesRead(), old)
+        expectEqual(Subject(format: 3, Self.stream + commands).entriesRead(), new)
     }
 
     @Test(arguments: [2, 3] as [UInt8]) func aChangedThrottleKeepsItsDebtInOldEntries(format: UInt8) {
         let subject = Subject(format: format, ["cl.throttle limit 1 1 3600 2", "cl.throttle limit 5 5 1"])
         subject.machine.pass(milliseconds: 10_000)
         subject.machine.tick()
-        #expect((subject.stored("limit") != nil) == (format == 2))
+        expectEqual(subject.stored("limit") != nil, format == 2)
     }
 
     @Test(arguments: [2, 3] as [UInt8]) func lmoveKeepsItsKeyVersionOrderInOldEntries(format: UInt8) throws {
         let subject = Subject(format: format, ["rpush from a b", "lmove from to left left"])
         let (from, to) = (try #require(subject.stored("from")), try #require(subject.stored("to")))
-        #expect((from.version < to.version) == (format == 2))
+        expectEqual(from.version < to.version, format == 2)
     }
 
     @Test(arguments: [2, 3] as [UInt8]) func restoreAcceptsOnlyOldPayloadsInOldEntries(format: UInt8) {
         let subject = Subject(format: format, ["set k v"])
-        #expect(subject.write("restore a 0", payload(subject.dumpBody("k"), version: 12)) == "+OK\r\n")
-        #expect((subject.write("restore b 0", payload(subject.dumpBody("k"), version: 13)) == "+OK\r\n") == (format == 3))
+        expectEqual(subject.write("restore a 0", payload(subject.dumpBody("k"), version: 12)), "+OK\r\n")
+        expectEqual(subject.write("restore b 0", payload(subject.dumpBody("k"), version: 13)) == "+OK\r\n", format == 3)
         // A hash with field TTLs as the release candidates of Redis 7.4 wrote it.
         let hash: [UInt8] = [22, 1, 0, 1, UInt8(ascii: "f"), 1, UInt8(ascii: "v")]
-        #expect((subject.write("restore c 0", payload(hash, version: 12)) == "+OK\r\n") == (format == 3))
+        expectEqual(subject.write("restore c 0", payload(hash, version: 12)) == "+OK\r\n", format == 3)
     }
 
     @Test(arguments: [2, 3] as [UInt8]) func restoreCapsEntriesReadOnlyInNewEntries(format: UInt8) {
         let body = Subject(format: 2, Self.stream + ["xgroup create s g 0 entriesread 9"]).dumpBody("s")
         let subject = Subject(format: format)
-        #expect(subject.write("restore s 0", payload(body, version: 10)) == "+OK\r\n")
-        #expect(subject.entriesRead() == (format == 2 ? 9 : 5))
+        expectEqual(subject.write("restore s 0", payload(body, version: 10)), "+OK\r\n")
+        expectEqual(subject.entriesRead(), format == 2 ? 9 : 5)
     }
 
     @Test func laterParametersStayUnknown() {
         let subject = Subject(format: 2)
         #expect(subject.write("kv.set-parameter notify-keyspace-events KEA").contains("is not a parameter of the cluster"))
-        #expect(subject.write("kv.set-parameter set-max-intset-entries 7") == "+OK\r\n")
+        expectEqual(subject.write("kv.set-parameter set-max-intset-entries 7"), "+OK\r\n")
     }
 }

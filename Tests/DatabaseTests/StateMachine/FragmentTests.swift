@@ -47,18 +47,18 @@ import Testing
         for (index, segment) in segments.enumerated() {
             #expect(output.isEmpty)
             let executed = machine.apply(machine.payload([segment]), reply: ReplyWriter(output))
-            #expect(executed == (index == segments.count - 1 ? [UInt64(segments.count)] : []))
+            expectEqual(executed, index == segments.count - 1 ? [UInt64(segments.count)] : [])
         }
-        #expect(output.view.text == "+OK\r\n")
+        expectEqual(output.view.text, "+OK\r\n")
         #expect(machine.machine.current.connection == 9 && machine.machine.current.database == 3)
-        #expect(machine.machine.fragments.memoryBytes == 0)
+        expectEqual(machine.machine.fragments.memoryBytes, 0)
     }
 
     @Test func duplicateFragmentsInOneEntryAreAppliedOnce() {
         let segments = pieces(words, of: 50, first: 1)
-        #expect(machine.apply(machine.payload(segments + segments + [segments[2]])) == [UInt64(segments.count)])
+        expectEqual(machine.apply(machine.payload(segments + segments + [segments[2]])), [UInt64(segments.count)])
         // A later entry doesn't apply them again.
-        #expect(machine.apply(machine.payload(segments)) == [])
+        expectEqual(machine.apply(machine.payload(segments)), [])
     }
 
     @Test func fragmentsOfDifferentNodesDoNotMix() {
@@ -92,9 +92,9 @@ import Testing
         driver.execution.budget.workBytes = 700
         driver.apply(driver.payload([pieces(large, of: 50, first: 1, owner: 2)[0]]))
         driver.apply(driver.payload(pieces(words, of: 50, first: 1, owner: 3)))
-        #expect(driver.machine.keyCount(3) == 1)
+        expectEqual(driver.machine.keyCount(3), 1)
         driver.tell(.nodeRemoved, 2)
-        #expect(driver.machine.fragments.memoryBytes == 0)
+        expectEqual(driver.machine.fragments.memoryBytes, 0)
     }
 
     @Test func version5RefusesNoCommandForOthers() {
@@ -102,7 +102,7 @@ import Testing
         driver.execution.budget.workBytes = 400
         let (first, second) = (pieces(words, of: 50, first: 1), pieces(words, of: 50, first: 1, owner: 2, database: 4))
         driver.apply(driver.payload([first[0]] + second))
-        #expect(driver.machine.keyCount(4) == 1)
+        expectEqual(driver.machine.keyCount(4), 1)
     }
 
     @Test func partialCommandIsStateUntilItsIncarnationEnds() {
@@ -117,8 +117,8 @@ import Testing
         #expect(machine.machine.fragments.memoryBytes > 300)
         // The node restarted, so the remaining fragments never arrive.
         machine.apply(machine.payload([machine.segment([(0, [Array("PING".utf8)])], first: 1, incarnation: 2)]))
-        #expect(machine.machine.fragments.memoryBytes == 0)
-        #expect(machine.apply(machine.payload(Array(segments.dropFirst(3)))) == [])
+        expectEqual(machine.machine.fragments.memoryBytes, 0)
+        expectEqual(machine.apply(machine.payload(Array(segments.dropFirst(3)))), [])
     }
 
     @Test(arguments: [1, 100, 1 << 20])
@@ -163,8 +163,8 @@ import Testing
                 segment.withUnsafeMutableBytes { $0.storeBytes(of: UInt64(index + 1), toByteOffset: 12, as: UInt64.self) }
                 return segment
             }
-            #expect(machine.apply(machine.payload(renumbered)) == [])
-            #expect(machine.machine.lastApplied(of: NodeID(1))?.number == UInt64(broken.count))
+            expectEqual(machine.apply(machine.payload(renumbered)), [])
+            expectEqual(machine.machine.lastApplied(of: NodeID(1))?.number, UInt64(broken.count))
         }
     }
 

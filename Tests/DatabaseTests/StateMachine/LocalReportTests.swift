@@ -27,10 +27,10 @@ import Testing
     }
 
     @Test func reportsAreQueuedOnlyForARunningNode() {
-        same([report(by: 1), deliveries.nodesToNotify.count], [0, 0])
+        expectEqual([report(by: 1), deliveries.nodesToNotify.count], [0, 0])
         deliveries.localIncarnation = (NodeID(1), Incarnation(1))
-        same([report(by: 1), report(by: 101), deliveries.nodesToNotify.count], [1031, 1026, 1])
-        same([deliveries.bytes.count, deliveries.connections.count, deliveries.denials.count], [0, 0, 0])
+        expectEqual([report(by: 1), report(by: 101), deliveries.nodesToNotify.count], [1031, 1026, 1])
+        expectEqual([deliveries.bytes.count, deliveries.connections.count, deliveries.denials.count], [0, 0, 0])
     }
 
     @Test func theLimitsAreTheSameBeforeAndAfterADrain() {
@@ -44,7 +44,7 @@ import Testing
             code.append(zeros: 16_777_216 - 2 * MemoryLayout<Deliveries.Delivery>.stride + excess)
             deliveries.caught(errorCode: code.view, by: nil)
             deliveries.counted(command, .failed, by: nil)
-            same(deliveries.list.count, 2004 - excess)
+            expectEqual(deliveries.list.count, 2004 - excess)
             deliveries.removeAll()
         }
         for _ in 0..<3 {
@@ -53,47 +53,48 @@ import Testing
                 return 0
             }
         }
-        same(deliveries.bytes.view.text.hasPrefix("+OK\r\n+OK\r\n-OOM"), true)
+        expectEqual(deliveries.bytes.view.text.hasPrefix("+OK\r\n+OK\r\n-OOM"), true)
     }
 
     @Test func theReadClockSurvivesTheReplacementOfTheState() {
         var (old, new) = (CommandClock(), CommandClock())
-        same([old.hasUnannouncedRead, old.raise(to: 1 << 62)], [false, false])
-        same([0, 7, 7].map { old.time(from: $0, isRead: true, isInScript: false) }, [0, 7, 8])
+        expectEqual([old.hasUnannouncedRead, old.raise(to: 1 << 62)], [false, false])
+        expectEqual([0, 7, 7].map { old.time(from: $0, isRead: true, isInScript: false) }, [0, 7, 8])
         new.continueReads(of: old)
-        same([new.hasUnannouncedRead, new.announceReads() == 9, new.hasUnannouncedRead], [true, true, false])
-        same([new.raise(to: 9), new.raise(to: 3)], [true, true])
-        same([8, 9].map { new.serializedValue(at: WallTime(microseconds: $0)) }, [9, nil])
+        expectEqual([new.hasUnannouncedRead, new.announceReads() == 9, new.hasUnannouncedRead], [true, true, false])
+        expectEqual([new.raise(to: 9), new.raise(to: 3)], [true, true])
+        expectEqual([8, 9].map { new.serializedValue(at: WallTime(microseconds: $0)) }, [9, nil])
     }
 
     @Test func theDigestCacheHoldsAKeyUntilItOrItsGroupsChange() throws {
         let driver: LogDriver = LogDriver("xadd k 1-0 f v")
         let (cache, entry) = (DigestCache(driver.machine), try #require(driver.machine.entry(of: ByteView("k"), 0)))
         for (command, isKept) in [("xlen k", true), ("xgroup create k g 0", false), ("xadd k 2-0 f v", false)] {
-            same(cache.digest(), driver.machine.digest())
+            expectEqual(cache.digest(), driver.machine.digest())
             driver.run(command)
-            same(cache[entry] != nil, isKept, command)
+            expectEqual(cache[entry] != nil, isKept, "\(command)")
         }
     }
 
     @Test func aNewStateHasItsDocumentedDefaults() {
         let (driver, state) = (LogDriver(), ImportState())
-        same([state.generation, state.importer, state.batch, driver.machine.time.microseconds], [0, 0, 0, 0])
-        same(MemoryBudget().grant, [1 << 60, 1 << 60, 1 << 60, 0, 0, 0])
-        same(driver.machine.serializedParameters.count, 12, "the collection limits and the cluster version")
+        expectEqual([state.generation, state.importer, state.batch, driver.machine.time.microseconds], [0, 0, 0, 0])
+        expectEqual(MemoryBudget().grant, [1 << 60, 1 << 60, 1 << 60, 0, 0, 0])
+        expectEqual(driver.machine.serializedParameters.count, 12, "the collection limits and the cluster version")
         for (name, initial, low, high) in [("read-lease-ms", "100", 0, 200), ("read-max-staleness-ms", "1000", 1, 3_600_000)] {
-            same(driver.machine.parameter(name), initial)
+            expectEqual(driver.machine.parameter(name), initial)
             let values: [Int] = [low - 1, low, high, high + 1]
-            same(values.filter { driver.run("kv.set-parameter \(name) \($0)") == "+OK" }, [low, high])
+            expectEqual(values.filter { driver.run("kv.set-parameter \(name) \($0)") == "+OK" }, [low, high])
         }
         for parameter in ClusterParameter.all where !parameter.words.isEmpty {
-            same(parameter.range, 0...Int64(parameter.words.count - 1), "\(parameter.name)")
+            expectEqual(parameter.range, 0...Int64(parameter.words.count - 1), "\(parameter.name)")
         }
         for (name, initial) in [("volatile-channels", ""), ("sentinel-master-names", "mymaster")] {
             for value in ["other", initial] { driver.run(["kv.set-parameter", name, value]) }
-            same(driver.execution.system.count, 0, name)
+            expectEqual(driver.execution.system.count, 0, "\(name)")
         }
         // The bits of `notify-keyspace-events` in a state file.
-        same("KEg$lshzxetmdn".map { viewing(String($0)) { KeyspaceEventKinds($0)?.rawValue ?? 0 } }, (0..<14).map { 1 << $0 })
+        expectEqual(
+            "KEg$lshzxetmdn".map { viewing(String($0)) { KeyspaceEventKinds($0)?.rawValue ?? 0 } }, (0..<14).map { 1 << $0 })
     }
 }

@@ -13,7 +13,7 @@ import Testing
 
     @Test func parametersHaveTheirDefaultsAndRanges() throws {
         let driver: LogDriver = LogDriver(version: .first)
-        #expect(driver.machine.parameter("script-max-instructions") == "20000000")
+        expectEqual(driver.machine.parameter("script-max-instructions"), "20000000")
         driver.tell(.clusterVersion, UInt64(ClusterVersion.newest.rawValue))
         let int32: Int = Int(Int32.max)
         let rows: [(name: String, initial: Int, range: ClosedRange<Int>)] = [
@@ -24,9 +24,9 @@ import Testing
             ("lfu-decay-time", 1, 0...int32),
         ]
         for (name, initial, range) in rows {
-            #expect(driver.machine.parameter(name) == "\(initial)")
+            expectEqual(driver.machine.parameter(name), "\(initial)")
             for value in [range.lowerBound - 1, range.lowerBound, range.upperBound, range.upperBound + 1] {
-                #expect((driver.run("kv.set-parameter \(name) \(value)") == "+OK") == range.contains(value), "\(name) \(value)")
+                expectEqual(driver.run("kv.set-parameter \(name) \(value)") == "+OK", range.contains(value), "\(name) \(value)")
             }
         }
         let words: KeyValuePairs<String, [String]> = [
@@ -37,7 +37,7 @@ import Testing
             "sentinel-master-names": ["mymaster", "a b", "mymaster"], "volatile-channels": ["", "a* b", "", "c"],
         ]
         for (name, values) in words {
-            #expect(driver.machine.parameter(name) == values[0])
+            expectEqual(driver.machine.parameter(name), values[0])
             for value in values.dropFirst() {
                 #expect(
                     driver.run(["kv.set-parameter", name, value]) == "+OK" && driver.machine.parameter(name) == value,
@@ -45,8 +45,8 @@ import Testing
             }
         }
         try driver.reload()
-        for (name, _, range) in rows { #expect(driver.machine.parameter(name) == "\(range.upperBound)") }
-        for (name, values) in words { #expect(driver.machine.parameter(name) == values.last) }
+        for (name, _, range) in rows { expectEqual(driver.machine.parameter(name), "\(range.upperBound)") }
+        for (name, values) in words { expectEqual(driver.machine.parameter(name), values.last) }
         #expect(driver.machine.parameter("other") == nil && driver.run("kv.set-parameter memory-charged 1").hasPrefix("-"))
         #expect(driver.run("kv.set-parameter volatile-channels \(text(4097))").hasPrefix("-ERR"))
     }
@@ -55,33 +55,44 @@ import Testing
     @Test func largeLimitsHaveTheirDocumentedValues() {
         let mebibyte: Int = 1_048_576
         let once: OnceLimits = driver.execution.indexes.onceReplies.limits
-        #expect([once.replies, once.bytes, once.seconds, UserOnceWindows.windowsMax] == [100_000, 64 * mebibyte, 24 * 3600, 4])
-        #expect([Execution.waitersMax, Execution.waiterBytesMax] == [65_536, 64 * mebibyte])
-        #expect([Execution.watchedKeysMax, Execution.watchedBytesMax] == [65_536, 64 * mebibyte])
-        #expect(
-            [Execution.subscriptionsOfClientMax, Execution.subscriptionsMax, Execution.subscriptionBytesMax] == [
+        expectEqual(
+            [once.replies, once.bytes, once.seconds, UserOnceWindows.windowsMax], [100_000, 64 * mebibyte, 24 * 3600, 4])
+        expectEqual([Execution.waitersMax, Execution.waiterBytesMax], [65_536, 64 * mebibyte])
+        expectEqual([Execution.watchedKeysMax, Execution.watchedBytesMax], [65_536, 64 * mebibyte])
+        expectEqual(
+            [Execution.subscriptionsOfClientMax, Execution.subscriptionsMax, Execution.subscriptionBytesMax],
+            [
                 100_000, 1_000_000, 256 * mebibyte,
             ])
-        #expect([HistoryLimits.allBytesMax, HistoryLimits.departuresMax] == [64 * mebibyte, 65_536])
-        #expect([ScriptCache.bytesMax, CommandBatch.argumentsMax] == [64 * mebibyte, mebibyte])
+        expectEqual([HistoryLimits.allBytesMax, HistoryLimits.departuresMax], [64 * mebibyte, 65_536])
+        expectEqual([ScriptCache.bytesMax, CommandBatch.argumentsMax], [64 * mebibyte, mebibyte])
     }
 
     @Test func argumentsAreAcceptedUpToTheirLimit() {
         func keys(_ count: Int) -> String { String(repeating: "k ", count: count) }
-        #expect(driver.run("blpop \(keys(4097)) 0") == "-ERR a command may wait for 4096 keys at most, not for 4097")
+        expectEqual(driver.run("blpop \(keys(4097)) 0"), "-ERR a command may wait for 4096 keys at most, not for 4097")
         #expect(driver.run("blpop \(keys(4096)) 0", client: 2).isEmpty && driver.machine.blockingKeyCount == 1)
         let badID: String = "-ERR the id of KV.ONCE has 1 to 128 bytes; nothing was executed"
-        driver.expect(["kv.once \(text(128)) incr n": ":1", "kv.once \(text(129)) incr n": badID, "kv.once \"\" incr n": badID])
+        driver.expect(
+            """
+            kv.once \(text(128)) incr n => :1
+            kv.once \(text(129)) incr n => \(badID)
+            kv.once "" incr n => \(badID)
+            """, throughLog: true)
         let range: String = "-ERR value is out of range, value must between -2147483648 and 2147483647"
-        driver.expect([
-            "move n 2147483647": "-ERR DB index is out of range", "move n -2147483648": "-ERR DB index is out of range",
-            "move n 2147483648": range,
-            "move n -2147483649": range, "move n x": "-ERR value is not an integer or out of range",
-            "swapdb x 0": "-ERR invalid first DB index",
-            "blpop q 1e400": "-ERR timeout is out of range", "blpop q -1e400": "-ERR timeout is negative",
-            "blpop q -0.001": "-ERR timeout is negative",
-            "blpop q 9223372036854775": "-ERR timeout is out of range",
-        ])
+        driver.expect(
+            """
+            move n 2147483647 => -ERR DB index is out of range
+            move n -2147483648 => -ERR DB index is out of range
+            move n 2147483648 => \(range)
+            move n -2147483649 => \(range)
+            move n x => -ERR value is not an integer or out of range
+            swapdb x 0 => -ERR invalid first DB index
+            blpop q 1e400 => -ERR timeout is out of range
+            blpop q -1e400 => -ERR timeout is negative
+            blpop q -0.001 => -ERR timeout is negative
+            blpop q 9223372036854775 => -ERR timeout is out of range
+            """, throughLog: true)
         // A reply of exactly 1 MiB is stored. `$1048564`, and two line ends, are 12 bytes.
         driver.run("setrange long 1048563 x")
         for (id, isStored) in [("a", true), ("b", false)] {
@@ -101,16 +112,19 @@ import Testing
             driver.execution.indexes.onceReplies.limits = OnceLimits(replies: 9, bytes: bytes, seconds: 10)
             driver.run("kv.once x incr other")
             driver.advance(milliseconds: 9999)
-            #expect(driver.run("kv.once x incr other") == ":1")
+            expectEqual(driver.run("kv.once x incr other"), ":1")
             driver.advance(milliseconds: 1)
             driver.run("kv.once a incr n")
             if isKept { try driver.reload() }
             driver.execution.indexes.onceReplies.limits = OnceLimits(replies: 9, bytes: bytes, seconds: 10)
-            driver.expect([
-                "kv.once b incr n": ":2", "kv.once c incr n": ":3", "kv.once b incr n": ":2",
-                "kv.once a incr n": isKept ? ":1" : ":4",
-            ])
-            driver.expect(["kv.once x incr other": ":2"])
+            driver.expect(
+                """
+                kv.once b incr n => :2
+                kv.once c incr n => :3
+                kv.once b incr n => :2
+                kv.once a incr n => \(isKept ? ":1" : ":4")
+                """, throughLog: true)
+            driver.expect("kv.once x incr other => :2", throughLog: true)
         }
     }
 
@@ -161,11 +175,11 @@ import Testing
             driver.execution.deliveries.removeAll()
             peaks = zip(peaks, counters(driver.machine)).map { max($0, $1) }
             if step % 20 == 19 {
-                #expect(counters(driver.machine) == counters(try driver.machine.readBack().machine), "step \(step)")
+                expectEqual(counters(driver.machine), counters(try driver.machine.readBack().machine), "step \(step)")
             }
         }
-        #expect(
-            peaks.count { $0 == 0 } == (version == .third ? 2 : 4), "all but absent nodes and older KV.ONCE replies were counted")
+        expectEqual(
+            peaks.count { $0 == 0 }, version == .third ? 2 : 4, "all but absent nodes and older KV.ONCE replies were counted")
     }
 
     @Test func blockedAndWatchedKeysAreCountedForInfo() {
@@ -177,16 +191,17 @@ import Testing
         ]
         for (client, command) in commands { driver.run(command, client: client) }
         let machine: StateMachine = driver.machine
-        #expect(
-            [machine.waitingCommands, machine.blockingKeyCount, machine.unblockOnDeleteKeyCount, machine.watchedKeyCount] == [
+        expectEqual(
+            [machine.waitingCommands, machine.blockingKeyCount, machine.unblockOnDeleteKeyCount, machine.watchedKeyCount],
+            [
                 5, 4, 1, 3,
             ])
-        #expect([1, 2, 3].map { machine.blockedWithTimeoutCount(at: NodeID($0)) } == [2, 1, 0])
+        expectEqual([1, 2, 3].map { machine.blockedWithTimeoutCount(at: NodeID($0)) }, [2, 1, 0])
         #expect(
             machine.line(for: ByteView("a"), .list, in: 0) == [2, 102].map(LogDriver.client)
                 && machine.line(for: ByteView("a"), .list, in: 1).isEmpty)
         driver.run("set c 1")
-        #expect([1, 5, 6].map { driver.execution.watchedKeys(of: LogDriver.client($0)) } == [2, nil, 0])
+        expectEqual([1, 5, 6].map { driver.execution.watchedKeys(of: LogDriver.client($0)) }, [2, nil, 0])
     }
 
     // MARK: message history
@@ -203,17 +218,17 @@ import Testing
     @Test func aChannelKeepsMessagesUpToItsBytesAndAge() {
         driver.run("kv.set-parameter pubsub-history-bytes 64 pubsub-history-seconds 2")
         for message in ["1", "2"] { driver.run("publish c \(message)") }
-        #expect(replay("c", from: 1) == ["c 1", "c 2"])
+        expectEqual(replay("c", from: 1), ["c 1", "c 2"])
         driver.run("publish c 33")
-        #expect(replay("c", from: 1) == ["__kv__:gap 3 c", "c 33"])
+        expectEqual(replay("c", from: 1), ["__kv__:gap 3 c", "c 33"])
         for count in [63, 64] { driver.run("publish \(count % 10) \(text(count))") }
         #expect(replay("3", from: 1) == ["3 \(text(14))"] && replay("4", from: 1) == ["__kv__:gap 2 4"])
         for (milliseconds, expected) in [(Int64(2000), "c 33"), (1, "__kv__:gap 4 c")] {
             driver.advance(milliseconds: milliseconds)
             driver.run("publish other m")
-            #expect(replay("c", from: 3) == [expected])
+            expectEqual(replay("c", from: 3), [expected])
         }
-        #expect(driver.run("kv.subscribe new from 2") == "-ERR the next message of this channel has the offset 1")
+        expectEqual(driver.run("kv.subscribe new from 2"), "-ERR the next message of this channel has the offset 1")
         for name in ["messages", "bytes", "seconds"] {
             #expect(!LogDriver("kv.set-parameter pubsub-history-\(name) 0").machine.isHistoryEnabled)
             #expect(LogDriver("kv.set-parameter pubsub-history-\(name) 1").machine.isHistoryEnabled)
@@ -227,9 +242,9 @@ import Testing
             driver.send(LogDriver.words("publish \(channel)") + [Wire().filled((8 << 20) - 2 * 97 - 1 + extra).bytes])
             driver.run("publish \(channel) m")
             driver.run("kv.subscribe \(channel) from 1", client: 2)
-            #expect(driver.execution.deliveries.list.count == 2)
+            expectEqual(driver.execution.deliveries.list.count, 2)
             if extra == 0 { #expect(driver.execution.deliveries.bytes.count > 8_000_000) }
-            if extra == 1 { #expect(driver.takeDeliveries() == ["to [2]: message __kv__:gap 2 b", "to [2]: message b m"]) }
+            if extra == 1 { expectEqual(driver.takeDeliveries(), ["to [2]: message __kv__:gap 2 b", "to [2]: message b m"]) }
             driver.execution.deliveries.removeAll()
         }
     }
@@ -241,13 +256,13 @@ import Testing
         driver.run("publish \(text(4097)) m")
         driver.advance(milliseconds: 300_001)
         for _ in 0..<129 { driver.run("publish c m") }
-        #expect(driver.execution.pubSub.history.emptyChannelCount == 4096)
+        expectEqual(driver.execution.pubSub.history.emptyChannelCount, 4096)
         let offsets: [Substring?] = (0..<4).map { driver.run("kv.subscribe \(name($0))", client: 2).split(separator: ":").last }
         #expect(
             offsets == ["3", "3", "2", "2"] && replay(name(0), from: 1) == ["__kv__:gap 3 100"]
                 && replay(name(0), from: 0).isEmpty)
-        #expect(driver.execution.systemValue(.history, driver.execution.sequenceKey(0))?.array == Wire().u64(2).bytes)
-        #expect(driver.execution.system.count == 1 + 4096 + 129 + 4)
+        expectEqual(driver.execution.systemValue(.history, driver.execution.sequenceKey(0))?.array, Wire().u64(2).bytes)
+        expectEqual(driver.execution.system.count, 1 + 4096 + 129 + 4)
     }
 
     @Test(arguments: [(256, 3_599_999, true), (257, 0, false), (0, 0, false), (1, 3_600_000, false)] as [(Int, Int64, Bool)])
@@ -261,7 +276,7 @@ import Testing
         driver.advance(milliseconds: absence)
         driver.run("spublish c m")
         subscribe(3)
-        #expect(driver.takeDeliveries() == (resumes ? ["to [3]: smessage c m"] : []))
+        expectEqual(driver.takeDeliveries(), resumes ? ["to [3]: smessage c m"] : [])
     }
 
     @Test func turningOffResumeByNameForgetsPositions() {

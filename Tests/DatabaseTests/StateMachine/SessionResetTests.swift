@@ -18,13 +18,13 @@ import Testing
         driver.machine.resetSessions()
         driver.run("publish c m")
         subscribe(3)
-        #expect(driver.takeDeliveries() == ["to [3]: message c m"])
+        expectEqual(driver.takeDeliveries(), ["to [3]: message c m"])
     }
 
     @Test func aStateThatWasLastReadCanBeRestored() {
         let driver = LogDriver("set k v", "subscribe c")
-        #expect(driver.read("get k") == "$1|v")
+        expectEqual(driver.read("get k"), "$1|v")
         driver.machine.resetSessions()
-        #expect(driver.run("publish c m") == ":0")
+        expectEqual(driver.run("publish c m"), ":0")
     }
 }

@@ -15,13 +15,13 @@ import Testing
         func apply(first: UInt64, count: Int) -> [UInt64] {
             machine.apply(machine.payload([machine.segment(increments(count), first: first, owner: 2)]))
         }
-        #expect(apply(first: 1, count: 3) == [1, 2, 3])
-        #expect(apply(first: 1, count: 3) == [], "repeated")
-        #expect(apply(first: 2, count: 4) == [4, 5], "only the new items after the duplicates are executed")
-        #expect(apply(first: 7, count: 2) == [], "out of order: 6 is missing")
-        #expect(apply(first: 6, count: 2) == [6, 7])
-        #expect(machine.call("GET n") == "$1\r\n7\r\n")
-        #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 7)
+        expectEqual(apply(first: 1, count: 3), [1, 2, 3])
+        expectEqual(apply(first: 1, count: 3), [], "repeated")
+        expectEqual(apply(first: 2, count: 4), [4, 5], "only the new items after the duplicates are executed")
+        expectEqual(apply(first: 7, count: 2), [], "out of order: 6 is missing")
+        expectEqual(apply(first: 6, count: 2), [6, 7])
+        expectEqual(machine.call("GET n"), "$1\r\n7\r\n")
+        expectEqual(machine.machine.lastApplied(of: NodeID(2))?.number, 7)
         #expect(machine.machine.lastApplied(of: NodeID(3)) == nil)
     }
 
@@ -31,13 +31,13 @@ import Testing
             machine.apply(
                 machine.payload([machine.segment(increments(count), first: first, owner: 2, incarnation: incarnation)]))
         }
-        #expect(apply(1, first: 1, count: 2) == [1, 2])
-        #expect(apply(3, first: 2, count: 1) == [], "an incarnation must start at number 1")
-        #expect(machine.machine.lastApplied(of: NodeID(2))?.incarnation == Incarnation(3))
-        #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 0)
-        #expect(apply(1, first: 3, count: 5) == [], "the older incarnation has ended")
-        #expect(apply(3, first: 1, count: 2) == [1, 2])
-        #expect(machine.call("GET n") == "$1\r\n4\r\n")
+        expectEqual(apply(1, first: 1, count: 2), [1, 2])
+        expectEqual(apply(3, first: 2, count: 1), [], "an incarnation must start at number 1")
+        expectEqual(machine.machine.lastApplied(of: NodeID(2))?.incarnation, Incarnation(3))
+        expectEqual(machine.machine.lastApplied(of: NodeID(2))?.number, 0)
+        expectEqual(apply(1, first: 3, count: 5), [], "the older incarnation has ended")
+        expectEqual(apply(3, first: 1, count: 2), [1, 2])
+        expectEqual(machine.call("GET n"), "$1\r\n4\r\n")
     }
 
     @Test func batchesOfSeveralNodesShareAnEntry() {
@@ -46,8 +46,8 @@ import Testing
             machine.segment(increments(2), first: 1, owner: 3), machine.segment([], first: 1, owner: 4),
             machine.segment(increments(1), first: 1, owner: 2), machine.segment(increments(2), first: 2, owner: 2),
         ])
-        #expect(machine.apply(payload) == [1, 2, 1, 2, 3])
-        #expect(machine.machine.lastApplied(of: NodeID(4))?.number == 0)
+        expectEqual(machine.apply(payload), [1, 2, 1, 2, 3])
+        expectEqual(machine.machine.lastApplied(of: NodeID(4))?.number, 0)
     }
 
     @Test func timeDoesNotGoBack() {
@@ -55,14 +55,14 @@ import Testing
         machine.tick()
         let before = machine.machine.time
         machine.advance(milliseconds: -5000)
-        #expect(machine.machine.time == before)
+        expectEqual(machine.machine.time, before)
     }
 
     @Test func emptyEntriesAdvanceTheAppliedIndex() {
         let machine = LogDriver()
         machine.machine.applyEmpty(index: LogIndex(1), term: Term(1))
         machine.tick()
-        #expect(machine.machine.appliedIndex == LogIndex(2))
+        expectEqual(machine.machine.appliedIndex, LogIndex(2))
     }
 
     @Test func unknownCommandInTheLogRepliesWithAnError() {
@@ -70,7 +70,7 @@ import Testing
         let output = ByteBuffer()
         let words: [[UInt8]] = [Array("NEWER".utf8), Array("x".utf8)]
         machine.apply(machine.payload([machine.segment([(0, words)], first: 1)]), reply: ReplyWriter(output))
-        #expect(output.view.text == "-ERR unknown command 'NEWER', with args beginning with: 'x' \r\n")
+        expectEqual(output.view.text, "-ERR unknown command 'NEWER', with args beginning with: 'x' \r\n")
     }
 }
 
@@ -110,6 +110,6 @@ import Testing
         let expected: [UInt8] =
             [3] + [1, 0, 0, 0, 0, 0, 0, 0] + [2, 0, 0, 0, 0, 0, 0, 0] + [3, 0, 0, 0] + [4, 0, 0, 0, 0, 0, 0, 0]
             + [5, 0, 0, 0, 0, 0, 0, 0] + [1, 0, 0, 0] + [9, 0, 0, 0] + [6, 7, 2, 3, 1] + Array("GETk".utf8)
-        #expect(buffer.view.array == expected)
+        expectEqual(buffer.view.array, expected)
     }
 }

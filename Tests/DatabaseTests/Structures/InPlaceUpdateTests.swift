@@ -32,7 +32,7 @@ import Testing
     /// If the root, an inner node or a leaf has a second owner, that owner's content doesn't change.
     @Test(.long, arguments: [0, 1, 2]) func sharedPageOnThePathIsCopied(level: Int) throws {
         var tree = tree(of: 6_000)
-        #expect(tree.root.level == 2, "a root, inner nodes and leaves")
+        expectEqual(tree.root.level, 2, "a root, inner nodes and leaves")
         for number in stride(from: 0, to: 6_000, by: 97) {
             let (key, bytes) = text(number).withView { (hash($0, seed: seed), $0.array) }
             var page = tree.root
@@ -47,14 +47,14 @@ import Testing
             case 0: #expect(bytes.withView { tree.remove(key, $0) })
             case 1:
                 let put = bytes.withView { tree.put(key, KeyedElement($0), value: .empty) }
-                #expect(put == .replaced(valueBytes: bytes.count))
+                expectEqual(put, .replaced(valueBytes: bytes.count))
             default:
                 // The next key, which is stored beside it.
                 let put = [UInt8(1)].withView { tree.put(key + 1, KeyedElement($0), value: $0) }
-                #expect(put == .inserted)
+                expectEqual(put, .inserted)
             }
             tree._checkInvariants()
-            #expect(members(KeyedTree(root: page)) == before)
+            expectEqual(members(KeyedTree(root: page)), before)
             page.release()
         }
         tree._checkInvariants()
@@ -65,7 +65,7 @@ import Testing
     @Test(arguments: [0, 1, 2]) func treesCanBeEmptiedInAnyOrder(order: Int) {
         var tree = tree(of: 4_500)
         let highest = tree.root.level
-        #expect(highest == 2)
+        expectEqual(highest, 2)
         var random = RandomGenerator(seed: 3)
         while tree.count > 0 {
             let rank = order == 0 ? 0 : order == 1 ? tree.count - 1 : random.index(below: tree.count)
@@ -88,14 +88,14 @@ import Testing
             for number in 0..<400 {
                 text(number).withView { member in
                     let key = hash(member, seed: seed)
-                    #expect(tree.put(key, KeyedElement(member), value: .empty) == .inserted)
-                    #expect(value.withView { tree.put(key, KeyedElement(member), value: $0) } == .replaced(valueBytes: 0))
-                    #expect(tree.put(key, KeyedElement(member), value: .empty, replacing: false) == .unchanged)
+                    expectEqual(tree.put(key, KeyedElement(member), value: .empty), .inserted)
+                    expectEqual(value.withView { tree.put(key, KeyedElement(member), value: $0) }, .replaced(valueBytes: 0))
+                    expectEqual(tree.put(key, KeyedElement(member), value: .empty, replacing: false), .unchanged)
                 }
                 if number % 20 == 0 { tree._checkInvariants() }
             }
             tree._checkInvariants()
-            #expect(tree.count == 400)
+            expectEqual(tree.count, 400)
             tree.root.release()
         }
     }
@@ -133,16 +133,16 @@ import Testing
                 list.shrink(limits: limits)
                 model.removeSubrange(index..<(index + count))
             }
-            #expect(list.count == model.count)
+            expectEqual(list.count, model.count)
             if step % 100 == 0 {
                 list._checkInvariants(limits: limits)
-                #expect(content(list) == model)
-                for copy in copies { #expect(content(copy.list) == copy.content) }
+                expectEqual(content(list), model)
+                for copy in copies { expectEqual(content(copy.list), copy.content) }
                 copies.removeAll()
             }
         }
         list._checkInvariants(limits: limits)
-        #expect(content(list) == model)
+        expectEqual(content(list), model)
     }
 
     private static let forms = [
@@ -155,12 +155,12 @@ import Testing
         machine.call(make)
         let isBare = machine.call("object encoding k") != "$9\r\nhashtable\r\n"
         let entry = Array("k".utf8).withView { machine.machine.execution.keyspaces[0].find($0) }
-        #expect((entry?.barePage != nil) == isBare)
+        expectEqual(entry?.barePage != nil, isBare)
         for word in ["1", "2", "3", "03", "a", "b", "m7", "m200", "4"] {
             let isMember = machine.call("smembers k").split(separator: "\r\n").contains(Substring(word))
             let reply = isMember ? ":1\r\n" : ":0\r\n"
-            #expect(machine.call("sismember k \(word)") == reply)
-            #expect(machine.call("smismember k \(word) nothing \(word)") == "*3\r\n\(reply):0\r\n\(reply)")
+            expectEqual(machine.call("sismember k \(word)"), reply)
+            expectEqual(machine.call("smismember k \(word) nothing \(word)"), "*3\r\n\(reply):0\r\n\(reply)")
         }
         machine.call("expire k 10")
         machine.pass(milliseconds: 10_001)
@@ -197,8 +197,8 @@ import Testing
                     machine.call(["sdiffstore", "d"] + keys).isEmpty ? "" : machine.call("smembers d"),
                 ] {
                     let lines = reply.split(separator: "\r\n")
-                    #expect(lines.first == "*\(expected.count)")
-                    #expect(Set(lines.dropFirst().filter { !$0.hasPrefix("$") }.map(String.init)) == expected)
+                    expectEqual(lines.first, "*\(expected.count)")
+                    expectEqual(Set(lines.dropFirst().filter { !$0.hasPrefix("$") }.map(String.init)), expected)
                 }
             }
         }
@@ -216,7 +216,7 @@ import Testing
             let twin = StateViewRun.twin(of: machine)
             let record = try #require(machine.machine.openView())
             machine.call(take)
-            #expect(machine.call("exists k") == ":0\r\n", "\(take)")
+            expectEqual(machine.call("exists k"), ":0\r\n", "\(take)")
             for number in 0..<40 {
                 machine.call(take.replacing(" k ", with: " big ").replacing(" a", with: " x\(number * 2)"))
                 machine.call("\(large.replacing(" k", with: " big")) y\(number) z\(number)")

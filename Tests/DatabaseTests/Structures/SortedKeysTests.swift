@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct SortedKeysTests {
     /// With hash-like, score-like and worst-case key distributions, the count equals that of a linear scan.
@@ -33,7 +34,7 @@ import Testing
                     let found = bytes.withUnsafeBytes { bytes in
                         bytes.baseAddress.map { countBelow(probe, from: $0, count: count, stride: stride) }
                     }
-                    #expect(found == keys.count { $0 < probe })
+                    expectEqual(found, keys.count { $0 < probe })
                 }
             }
         }

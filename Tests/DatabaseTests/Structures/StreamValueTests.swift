@@ -66,26 +66,26 @@ private struct StreamModel {
             model.entries.append((model.last, fields))
         case 9..<12:
             let isThere = model.entries.contains { $0.id == near }
-            #expect(machine.call("xdel s \(near)") == ":\(isThere ? 1 : 0)\r\n")
+            expectEqual(machine.call("xdel s \(near)"), ":\(isThere ? 1 : 0)\r\n")
             model.entries.removeAll { $0.id == near }
         case 12:
             let kept = max(0, model.entries.count - random.index(below: 20))
-            #expect(machine.call("xtrim s maxlen \(kept)") == ":\(model.entries.count - kept)\r\n")
+            expectEqual(machine.call("xtrim s maxlen \(kept)"), ":\(model.entries.count - kept)\r\n")
             model.entries.removeFirst(model.entries.count - kept)
         case 13:
             let least = (model.entries.first?.id ?? 0) + UInt64(random.index(below: 20))
             let gone = model.entries.prefix { $0.id < least }.count
-            #expect(machine.call("xtrim s minid \(least)") == ":\(gone)\r\n")
+            expectEqual(machine.call("xtrim s minid \(least)"), ":\(gone)\r\n")
             model.entries.removeFirst(gone)
         case 14..<16:
             let count = 1 + random.index(below: 8)
             let reply = machine.call("xreadgroup group \(group) \(consumer) count \(count) streams s >")
-            #expect(ids(reply) == model.deliver(group, consumer, count))
+            expectEqual(ids(reply), model.deliver(group, consumer, count))
         case 16..<18:
             let pending = model.groups[group]?.pending.keys.sorted() ?? []
             let id = pending.isEmpty ? near : pending[random.index(below: pending.count)]
             let isPending = model.groups[group]?.pending.removeValue(forKey: id) != nil
-            #expect(machine.call("xack s \(group) \(id)") == ":\(isPending ? 1 : 0)\r\n")
+            expectEqual(machine.call("xack s \(group) \(id)"), ":\(isPending ? 1 : 0)\r\n")
         default:
             claim(machine, &model, group, consumer, random.index(below: 5) == 0, near)
         }
@@ -101,7 +101,7 @@ private struct StreamModel {
         if !isThere { changed.pending[id] = nil }
         let isClaimed = isThere && (old != nil || forces)
         if isClaimed { changed.pending[id] = (consumer, old?.count ?? 1) }
-        #expect(ids(reply) == (isClaimed ? [id] : []))
+        expectEqual(ids(reply), isClaimed ? [id] : [])
         model.groups[group] = changed
     }
 
@@ -119,23 +119,23 @@ private struct StreamModel {
             seen.append((entry.id.milliseconds, fields))
             return true
         }
-        #expect(seen.map(\.0) == model.entries.map(\.id))
-        #expect(seen.map(\.1) == model.entries.map(\.fields))
+        expectEqual(seen.map(\.0), model.entries.map(\.id))
+        expectEqual(seen.map(\.1), model.entries.map(\.fields))
         let (a, b) = (UInt64(random.index(below: Int(model.last) + 2)), UInt64(random.index(below: Int(model.last) + 2)))
         let between = model.entries.map(\.id).filter { $0 >= a && $0 <= b }
-        #expect(ids(machine.call("xrange s \(a) \(b)")) == between)
-        #expect(ids(machine.call("xrevrange s \(b) \(a)")) == between.reversed())
+        expectEqual(ids(machine.call("xrange s \(a) \(b)")), between)
+        expectEqual(ids(machine.call("xrevrange s \(b) \(a)")), between.reversed())
         for (name, group) in model.groups {
             var pending: [UInt64] = []
             value.group(Array(name.utf8))?.forEachPending { id, pendingEntry in
                 pending.append(id.milliseconds)
-                #expect(Int(pendingEntry.deliveryCount) == group.pending[id.milliseconds]?.count)
+                expectEqual(Int(pendingEntry.deliveryCount), group.pending[id.milliseconds]?.count)
                 return true
             }
-            #expect(pending == group.pending.keys.sorted())
+            expectEqual(pending, group.pending.keys.sorted())
             for consumer in ["c0", "c1", "c2"] {
                 let own = group.pending.filter { $0.value.consumer == consumer }.keys.sorted()
-                #expect(ids(machine.call("xpending s \(name) - + 10000 \(consumer)")) == own)
+                expectEqual(ids(machine.call("xpending s \(name) - + 10000 \(consumer)")), own)
             }
         }
     }
@@ -170,7 +170,7 @@ private struct StreamModel {
             let now = value.digest(seed: 1)
             #expect(!machine.call(change).hasPrefix("-"), "\(change)")
             #expect(value.digest(seed: 1) != now, "\(change)")
-            #expect(copy.digest(seed: 1) == before, "\(change)")
+            expectEqual(copy.digest(seed: 1), before, "\(change)")
             value._checkInvariants()
             copy._checkInvariants()
         }
@@ -189,7 +189,7 @@ private struct StreamModel {
             "xadd t 2000 a 1", "xdel t 5", "xtrim t maxlen 300", "xack t group:0 200", "xgroup destroy t group:1", "del t",
         ] {
             machine.call(change)
-            #expect(value.digest(seed: 1) == before, "\(change)")
+            expectEqual(value.digest(seed: 1), before, "\(change)")
         }
         value._checkInvariants()
         machine.checkInvariants()
@@ -210,14 +210,14 @@ private struct StreamModel {
                 other.end()
             }
         }
-        #expect(other.digest() == machine.machine.digest())
+        expectEqual(other.digest(), machine.machine.digest())
     }
 
     @Test func differentStreamsHaveDifferentDigests() {
         let base = filled(10, groups: 1)
         for change in ["xdel s 3", "xsetid s 50", "xack s group:0 2", "xgroup setid s group:0 0", "xclaim s group:0 bob 0 1"] {
             let other = filled(10, groups: 1)
-            #expect(other.machine.contentDigest() == base.machine.contentDigest())
+            expectEqual(other.machine.contentDigest(), base.machine.contentDigest())
             other.call(change)
             #expect(other.machine.contentDigest() != base.machine.contentDigest(), "\(change)")
         }
@@ -242,7 +242,7 @@ private struct StreamModel {
     @Test func aDestroyedGroupIsFreedInSteps() {
         let machine = filled(5000, groups: 1)
         machine.call("xgroup destroy s group:0")
-        #expect(machine.call("xinfo groups s") == "*0\r\n")
+        expectEqual(machine.call("xinfo groups s"), "*0\r\n")
         for _ in 0..<10 { machine.tick() }
         #expect(machine.machine.execution.lazyFreeQueue.isEmpty)
         machine.checkInvariants()
@@ -281,7 +281,7 @@ private struct StreamModel {
             let words = [
                 Array("xgroup".utf8), Array("create".utf8), Array("s".utf8), name, Array("0".utf8), Array("mkstream".utf8),
             ]
-            #expect(machine.call(bytes: words) == Array("+OK\r\n".utf8))
+            expectEqual(machine.call(bytes: words), Array("+OK\r\n".utf8))
             let consumer = [Array("xgroup".utf8), Array("createconsumer".utf8), Array("s".utf8), sorted[0], name]
             if name != sorted[0] { _ = machine.call(bytes: consumer) }
         }
@@ -291,12 +291,12 @@ private struct StreamModel {
         }
         var seen: [[UInt8]] = []
         value.forEachGroup { seen.append($0.name.array) }
-        #expect(seen == sorted)
+        expectEqual(seen, sorted)
         value._checkInvariants()
         for name in names {
             #expect(name.withView { value.group($0) != nil })
             let words = [Array("xgroup".utf8), Array("destroy".utf8), Array("s".utf8), name]
-            #expect(machine.call(bytes: words) == Array(":1\r\n".utf8))
+            expectEqual(machine.call(bytes: words), Array(":1\r\n".utf8))
         }
         value._checkInvariants()
         machine.checkInvariants()
@@ -327,20 +327,20 @@ private struct StreamModel {
             other.finish(edit)
         }
         other._checkInvariants()
-        #expect(other.digest(seed: 3) == value.digest(seed: 3))
+        expectEqual(other.digest(seed: 3), value.digest(seed: 3))
     }
 
     @Test func idsAreParsedAsInRedis() {
         func parse(_ text: String) -> StreamID? { Array(text.utf8).withView { StreamID.parse($0)?.id } }
         let id = { (a: UInt64, b: UInt64) in StreamID(milliseconds: a, sequence: b) }
         #expect(parse("5") == id(5, 0) && parse("5-6") == id(5, 6) && parse("0-0") == .zero)
-        #expect(parse("18446744073709551615-18446744073709551615") == .last)
+        expectEqual(parse("18446744073709551615-18446744073709551615"), .last)
         #expect(parse("007-+8") == id(7, 8) && parse(" 1-\t2") == id(1, 2))
         #expect(parse("1--2") == nil && parse("1--02") == id(1, .max - 1))
         for text in ["", "-", "+", "-1", "1-", "1-2-3", "a", "1-a", "18446744073709551616", "1-18446744073709551616", "1 "] {
             #expect(parse(text) == nil, "\(text)")
         }
-        #expect(parse(String(repeating: "0", count: 126) + "7") == id(7, 0))
+        expectEqual(parse(String(repeating: "0", count: 126) + "7"), id(7, 0))
         #expect(parse(String(repeating: "0", count: 127) + "7") == nil)
         #expect(id(1, .max).next == id(2, 0) && StreamID.last.next == nil)
         #expect(id(1, 0).previous == id(0, .max) && StreamID.zero.previous == nil)

@@ -25,7 +25,7 @@ import Testing
             var list = PackedList()
             defer { list.page.release() }
             list.append(element)
-            #expect(list.element(at: list.first).array == Array(text.utf8))
+            expectEqual(list.element(at: list.first).array, Array(text.utf8))
             list._checkInvariants()
         }
     }
@@ -70,12 +70,12 @@ import Testing
                 model.removeSubrange(index..<(index + count))
             }
             list._checkInvariants()
-            #expect(list.count == model.count)
-            if step % 10 == 0 { #expect(content(list) == model) }
+            expectEqual(list.count, model.count)
+            if step % 10 == 0 { expectEqual(content(list), model) }
             if let probe = model.last {
                 let found = probe.withView { list.find(PackedElement($0), from: list.first) }
                 let expected = model.firstIndex(of: probe)
-                #expect(found == expected.map { list.position(ofIndex: $0) })
+                expectEqual(found, expected.map { list.position(ofIndex: $0) })
             }
         }
     }
@@ -117,7 +117,7 @@ import Testing
                 let start = random.index(below: max(1, model.count))
                 let from = list.position(ofIndex: min(start, model.count))
                 let found = probe.withView { list.find(PackedElement($0), from: from) }
-                #expect(found == model[min(start, model.count)...].firstIndex(of: probe).map { list.position(ofIndex: $0) })
+                expectEqual(found, model[min(start, model.count)...].firstIndex(of: probe).map { list.position(ofIndex: $0) })
             }
         }
     }
@@ -145,15 +145,15 @@ import Testing
             let bits = [8, 15, 16, 31, 33, 63][random.index(below: step < 500 ? 2 : step < 1000 ? 4 : 6)]
             let value = Int64(bitPattern: random.next()) >> Int64(63 - bits)
             if random.chance(step % 600 < 400 ? 2 : 1, in: 3) {
-                #expect(set.insert(value) == model.insert(value).inserted)
+                expectEqual(set.insert(value), model.insert(value).inserted)
             } else {
                 let victim = model.min { abs($0 &- value) < abs($1 &- value) } ?? value
-                #expect(set.remove(victim) == (model.remove(victim) != nil))
+                expectEqual(set.remove(victim), model.remove(victim) != nil)
             }
-            #expect(set.contains(value) == model.contains(value))
+            expectEqual(set.contains(value), model.contains(value))
             if step % 100 == 0 {
                 set._checkInvariants()
-                #expect((0..<set.count).map { set[$0] } == model.sorted())
+                expectEqual((0..<set.count).map { set[$0] }, model.sorted())
             }
         }
     }

@@ -39,7 +39,7 @@ import Testing
                 }
                 let old = model.updateValue(hasValues ? value : [], forKey: pair)
                 let expected = old.map { hasValues ? KeyedTree.Put.replaced(valueBytes: $0.count) : .unchanged }
-                #expect(put == expected ?? .inserted)
+                expectEqual(put, expected ?? .inserted)
             } else if tree.count > 0 && random.chance(1, in: 100) {
                 let rank = random.index(below: tree.count)
                 let count = min(tree.count - rank, random.index(below: 300))
@@ -53,7 +53,7 @@ import Testing
                 #expect(model.removeValue(forKey: victim) != nil)
                 #expect(!victim.member.withView { tree.remove(victim.key, $0) })
             }
-            #expect(tree.count == model.count)
+            expectEqual(tree.count, model.count)
             if step % 1000 == 999 {
                 // Takes new views and releases old ones. Their content must not have changed.
                 for record in records {
@@ -82,7 +82,7 @@ import Testing
                 return true
             }
         }
-        #expect(backward == sorted.reversed().map(\.key))
+        expectEqual(backward, sorted.reversed().map(\.key))
         for _ in 0..<20 where !sorted.isEmpty {
             let rank = random.index(below: sorted.count)
             let (pair, value) = sorted[rank]
@@ -90,7 +90,7 @@ import Testing
             #expect(found.rank == rank && found.isEqual)
             let entry = pair.member.withView { tree.find(pair.key, $0) }
             #expect(entry?.leaf.value(entry?.index ?? 0).array == value)
-            #expect(tree.countBelow(pair.key) == sorted.firstIndex { $0.key.key >= pair.key })
+            expectEqual(tree.countBelow(pair.key), sorted.firstIndex { $0.key.key >= pair.key })
         }
     }
 
@@ -147,12 +147,12 @@ import Testing
                 list.remove(from: index, count: count)
                 model.removeSubrange(index..<(index + count))
             }
-            #expect(list.count == model.count)
+            expectEqual(list.count, model.count)
             if step % 200 == 0 {
                 list._checkInvariants()
-                #expect(content(list) == model)
+                expectEqual(content(list), model)
                 if let record {
-                    #expect(content(ChunkedList(root: record.page, limit: list.limit)) == record.content)
+                    expectEqual(content(ChunkedList(root: record.page, limit: list.limit)), record.content)
                     record.page.release()
                 }
                 list.root.retain()

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct CollectionValueTests {
     private let seed: UInt64 = 99
@@ -26,7 +27,7 @@ import Testing
             }
             steps += 1
         } while cursor != 0
-        for number in stride(from: 0, to: 4000, by: 2) { #expect(seen[text(number)] == 1) }
+        for number in stride(from: 0, to: 4000, by: 2) { expectEqual(seen[text(number)], 1) }
         table.tree._checkInvariants()
     }
 
@@ -72,27 +73,27 @@ import Testing
             return true
         }
         for low in stride(from: -22.5, through: 22, by: 1.5) {
-            #expect(value.count(below: low, orEqual: false) == all.count { $0.score < low })
-            #expect(value.count(below: low, orEqual: true) == all.count { $0.score <= low })
+            expectEqual(value.count(below: low, orEqual: false), all.count { $0.score < low })
+            expectEqual(value.count(below: low, orEqual: true), all.count { $0.score <= low })
             for high in [low, low + 1, low + 7.5, 30] {
                 var found: [[UInt8]] = []
                 value.forEach(fromScore: low, below: high) { member, _ in
                     found.append(member.array)
                     return true
                 }
-                #expect(found == all.filter { $0.score >= low && $0.score < high }.map(\.member))
+                expectEqual(found, all.filter { $0.score >= low && $0.score < high }.map(\.member))
                 var first: [[UInt8]] = []
                 value.forEach(fromScore: low, below: high) { member, _ in
                     first.append(member.array)
                     return false
                 }
-                #expect(first == Array(found.prefix(1)))
+                expectEqual(first, Array(found.prefix(1)))
             }
         }
         for number in stride(from: 0, to: count + 2, by: 1 + count / 50) {
             let (rank, isEqual) = text(number).withView { equal.rank(amongEqual: $0) }
-            #expect(isEqual == (number < count))
-            if isEqual { #expect(equal.entry(at: rank).member.array == text(number)) }
+            expectEqual(isEqual, number < count)
+            if isEqual { expectEqual(equal.entry(at: rank).member.array, text(number)) }
         }
     }
 
@@ -140,7 +141,7 @@ import Testing
                 #expect(copy.digest(seed: 1) == before && copy.count == 300)
                 #expect(value.digest(seed: 1) != before)
                 change(copy)
-                #expect(copy.digest(seed: 1) == value.digest(seed: 1))
+                expectEqual(copy.digest(seed: 1), value.digest(seed: 1))
             }
         }
     }
@@ -191,7 +192,7 @@ import Testing
             steps += 1
         } while !other.discard(budget: &budget)
         #expect(steps > 50 && steps <= 101)
-        #expect(copy.count == 50000)
+        expectEqual(copy.count, 50000)
     }
 
     // MARK: injected corruption

@@ -31,17 +31,17 @@ import Testing
             "hset h f 1 g 2": ["changed h"],
             "hpexpire h 5 fields 1 f": ["changed h"],
         ]
-        for (command, expected) in rows { #expect(deliveries(command) == expected, "\(command)") }
+        for (command, expected) in rows { expectEqual(deliveries(command), expected, "\(command)") }
         driver.advance(milliseconds: 5)
-        #expect(driver.takeDeliveries() == ["changed h by 0", "changed c by 0"])
+        expectEqual(driver.takeDeliveries(), ["changed h by 0", "changed c by 0"])
         for client in [UInt64(2), 102] { driver.run("blpop q 0", client: client) }
-        #expect(deliveries("rpush q x y") == ["changed q", "changed q by 2", "reply to 2: *2|$1|q|$1|x", "changed q by 0"])
-        #expect(deliveries("set a 1") == ["changed a"])
+        expectEqual(deliveries("rpush q x y"), ["changed q", "changed q by 2", "reply to 2: *2|$1|q|$1|x", "changed q by 0"])
+        expectEqual(deliveries("set a 1"), ["changed a"])
         driver.run("xadd x 1-0 f v")
         driver.takeDeliveries()
         #expect(deliveries("xgroup create x g 0").isEmpty)
         driver.settings.reportsGroupChanges = true
-        #expect(deliveries("xgroup create x h 0") == ["changed x"])
+        expectEqual(deliveries("xgroup create x h 0"), ["changed x"])
     }
 
     @Test func aReadInvalidatesAnExpiredKeyThatActiveExpiryLeavesBehind() {
@@ -57,33 +57,35 @@ import Testing
         let source: String =
             "redis.call('select', 2) redis.call('mget', 'a', 'b') redis.pcall('lpop', 'a', 'x') redis.pcall('get') redis.log(2, 'hi')"
         let (selected, rest) = ("succeeded select", ["rejected get", "caught ERR", "log 2: hi", "caught ERR"])
-        #expect(script(source) == [selected, "called mget in 2", "failed lpop in 2"] + rest)
+        expectEqual(script(source), [selected, "called mget in 2", "failed lpop in 2"] + rest)
         driver.settings.reportsChanges = true
-        #expect(script(source) == [selected, "read a", "read b", "called mget in 2", "failed lpop in 2"] + rest)
+        expectEqual(script(source), [selected, "read a", "read b", "called mget in 2", "failed lpop in 2"] + rest)
         driver.settings.reportsChanges = false
         driver.settings.isMonitored = true
-        #expect(script(source) == [selected, #"called mget in 2 "mget" "a" "b""#, #"failed lpop in 2 "lpop" "a" "x""#] + rest)
+        expectEqual(script(source), [selected, #"called mget in 2 "mget" "a" "b""#, #"failed lpop in 2 "lpop" "a" "x""#] + rest)
         #expect(script(source, client: 101).isEmpty)
         let shown: String = String(repeating: "x", count: 4096)
-        #expect(
-            script("redis.call('mget', string.rep('x', 4096), string.rep('x', 4099))")
-                == ["called mget in 0 \"mget\" \"\(shown)\" \"\(shown)\"... (3 more bytes)"])
+        expectEqual(
+            script("redis.call('mget', string.rep('x', 4096), string.rep('x', 4099))"),
+            ["called mget in 0 \"mget\" \"\(shown)\" \"\(shown)\"... (3 more bytes)"])
     }
 
     @Test func logLinesAreBounded() {
-        #expect(script("redis.log(0, string.rep('x', 1025))") == ["log 0: \(String(repeating: "x", count: 1024))"])
-        #expect(
-            script("for i = 1, 1003 do redis.log(0, i) end").suffix(2) == [
+        expectEqual(script("redis.log(0, string.rep('x', 1025))"), ["log 0: \(String(repeating: "x", count: 1024))"])
+        expectEqual(
+            script("for i = 1, 1003 do redis.log(0, i) end").suffix(2),
+            [
                 "log 0: 1000", "log 0: (more than 1000 lines; the rest is dropped)",
             ])
         let line: String = "FLUSHDB of database 0 by user \"default\" at 2:0"
         let lines: [String] = script("for i = 1, 1003 do redis.call('flushdb') end", client: 101)
-        #expect(
-            lines == [String](repeating: line, count: 1000) + [
+        expectEqual(
+            lines,
+            [String](repeating: line, count: 1000) + [
                 "more than 1000 flushes or ACL changes (the rest is not logged) at 2:0"
             ])
-        #expect(deliveries("flushdb", client: 101) == [line])
-        #expect(deliveries("acl setuser u").first == "ACL SETUSER \"u\" by user \"default\" at 1:1")
+        expectEqual(deliveries("flushdb", client: 101), [line])
+        expectEqual(deliveries("acl setuser u").first, "ACL SETUSER \"u\" by user \"default\" at 1:1")
     }
 
     @Test func reportsOfReadKeysAreBounded() {
@@ -102,7 +104,7 @@ import Testing
         for client in [UInt64(2), 3, 101, 102] { driver.run("subscribe c", client: client) }
         driver.run("blpop q 0", client: 201)
         #expect(driver.execution.deliveries.nodesToNotify.isEmpty)
-        for _ in 0..<2 { #expect(deliveries("publish c m") == ["to [2, 3]: message c m"]) }
+        for _ in 0..<2 { expectEqual(deliveries("publish c m"), ["to [2, 3]: message c m"]) }
         #expect(deliveries("rpush q a").isEmpty && driver.execution.deliveries.nodesToNotify == [NodeID(2), NodeID(3)])
         driver.execution.deliveries.entriesApplied()
         #expect(driver.execution.deliveries.nodesToNotify.isEmpty)
@@ -113,7 +115,7 @@ import Testing
         driver.run("kv.once i xread block 0 streams x $", client: 5)
         driver.tell(.memoryBudget, 1, 0, 0, 1 << 60, 1 << 60, 4096, 1, 1, 1)
         let replies: [String] = deliveries("xadd x 1-0 f \(String(repeating: "x", count: 1500))")
-        #expect(replies.map { $0.count > 1500 } == [true, true, false, true])
+        expectEqual(replies.map { $0.count > 1500 }, [true, true, false, true])
         #expect(
             replies[2].hasSuffix(
                 "-OOM the reply is larger than the 2 KiB of memory available for it; read the data in smaller parts"))
@@ -129,19 +131,20 @@ import Testing
         #expect(
             driver.machine.hasVolatileChannels && driver.machine.isVolatile(ByteView("v1"))
                 && !driver.machine.isVolatile(ByteView("x")))
-        #expect(driver.machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: false) == 4)
-        #expect(driver.machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: true) == 1)
-        #expect(
-            driver.takeDeliveries() == [
+        expectEqual(driver.machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: false), 4)
+        expectEqual(driver.machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: true), 1)
+        expectEqual(
+            driver.takeDeliveries(),
+            [
                 "to [2]: message v m", "to [3]: pmessage ? v m", "to [2]: pmessage v* v m", "to [4]: smessage v m",
             ])
         for client in [UInt64(2), 4] { driver.machine.sendToSubscriber(LogDriver.client(client), "v", ByteView("m")) }
-        #expect(driver.takeDeliveries() == ["to [2]: message v m", "to [2]: pmessage v* v m"])
+        expectEqual(driver.takeDeliveries(), ["to [2]: message v m", "to [2]: pmessage v* v m"])
         driver.run("publish v m")
         driver.run("kv.set-parameter volatile-channels \"\"")
         #expect(
             !driver.machine.hasVolatileChannels && driver.run("kv.subscribe v", client: 5).hasSuffix("|:1"), "no history was kept"
         )
-        #expect(LogDriver().machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: false) == 0)
+        expectEqual(LogDriver().machine.publishVolatile(ByteView("v"), ByteView("m"), isShard: false), 0)
     }
 }

@@ -52,7 +52,7 @@ import Testing
             let (code, index): ([[UInt8]], Int) = ([[command.rawValue]], Int(since.rawValue) - 1)
             #expect(outcome(code + words, since) != ignored[index], "\(command)")
             if index > 0 {
-                #expect(outcome(code + words, versions[index - 1]) == ignored[index - 1], "\(command) before its version")
+                expectEqual(outcome(code + words, versions[index - 1]), ignored[index - 1], "\(command) before its version")
             }
             var malformed: [[[UInt8]]] = [[[command.rawValue, 0]] + words, code]
             for variant in [Array(words.dropLast()), words + [number(1)]] where !otherCounts.contains(variant.count) {
@@ -68,14 +68,14 @@ import Testing
             if command == .contactLost || command == .nodeAbsent {
                 malformed.append(code + [words[0], number(2)] + words.dropFirst(2))
             }
-            for variant in malformed { #expect(outcome(variant, since) == ignored[index], "\(variant)") }
+            for variant in malformed { expectEqual(outcome(variant, since), ignored[index], "\(variant)") }
         }
     }
 
     @Test func missedKeysArePublishedInTheirDatabase() {
         let driver: LogDriver = prepared(.newest)
         driver.tell(.keysMissed, words: [[3], [0x61], [0x62]])
-        #expect(driver.takeDeliveries() == ["a", "b"].map { "to [2]: pmessage _* __keyevent@3__:keymiss \($0)" })
+        expectEqual(driver.takeDeliveries(), ["a", "b"].map { "to [2]: pmessage _* __keyevent@3__:keymiss \($0)" })
     }
 
     @Test func onlyANewClusterStartsInProtectedMode() {
@@ -88,7 +88,7 @@ import Testing
         ]
         for (from, numbers, to, isProtected) in rows {
             let driver: LogDriver = LogDriver(version: from)
-            #expect(driver.machine.isBlank == (from == .first))
+            expectEqual(driver.machine.isBlank, from == .first)
             driver.tell(.clusterVersion, words: numbers.map(number))
             #expect(
                 driver.machine.clusterVersion == to && driver.machine.accessParameters.isProtected == isProtected, "\(numbers)")
@@ -102,7 +102,7 @@ import Testing
         driver.tell(.hasTrackingClients, node: 3, 0)
         driver.incarnations[4] = 2
         driver.run("get a", client: 301)
-        #expect(driver.execution.deliveries.trackingNodes == [NodeID(2)])
+        expectEqual(driver.execution.deliveries.trackingNodes, [NodeID(2)])
     }
 
     @Test(arguments: ["watch k", "subscribe c", "blpop q 0", "blpop full 0"])
@@ -114,9 +114,9 @@ import Testing
             let driver: LogDriver = LogDriver("rpush full a b c")
             func nodes() -> [UInt32] { [1, 2, 3].filter { driver.machine.hasClients(of: NodeID($0), before: Incarnation(2)) } }
             for client in [UInt64(1), 101, 201] { driver.run(command, client: client) }
-            #expect(nodes() == [1, 2, 3])
+            expectEqual(nodes(), [1, 2, 3])
             end(driver)
-            #expect(nodes() == [1, 3])
+            expectEqual(nodes(), [1, 3])
             driver.machine.resetSessions()
             #expect(nodes().isEmpty && driver.machine.sessionCount == 0 && driver.execution.system.count == 0)
         }
@@ -130,8 +130,8 @@ import Testing
         for (client, node) in [(UInt64(2), UInt64(1)), (3, 1), (2, 2)] {
             driver.tell(.claimDelivery, node: node, delivery, client)
         }
-        #expect(driver.takeDeliveries() == ["claim of 2: true", "claim of 3: false"])
-        #expect([1, 2, 3].map { driver.machine.hasPendingDelivery(to: LogDriver.client($0)) } == [false, true, false])
+        expectEqual(driver.takeDeliveries(), ["claim of 2: true", "claim of 3: false"])
+        expectEqual([1, 2, 3].map { driver.machine.hasPendingDelivery(to: LogDriver.client($0)) }, [false, true, false])
         driver.tell(.deliveriesConfirmed, 999, delivery)
         #expect(!driver.machine.hasPendingDeliveries(NodeID(1)))
     }

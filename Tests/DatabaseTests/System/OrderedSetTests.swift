@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct OrderedSetTests {
     /// The set grows to many pages and shrinks to empty again.
@@ -11,17 +12,17 @@ import Testing
         for step in 0..<3000 {
             let element = random.index(below: 1000)
             if random.chance(step < 1500 ? 4 : 1, in: 5) {
-                #expect(set.insert(element) == model.insert(element).inserted)
+                expectEqual(set.insert(element), model.insert(element).inserted)
             } else {
-                #expect(set.remove(element) == (model.remove(element) != nil))
+                expectEqual(set.remove(element), model.remove(element) != nil)
             }
             if step % 100 != 0 { continue }
             let sorted = model.sorted()
             #expect(Array(set) == sorted && set.count == sorted.count && set.first == sorted.first && set.last == sorted.last)
-            #expect(Array(set.elements(skipping: { $0 < element })) == sorted.filter { $0 >= element })
-            #expect(set.contains(element) == model.contains(element))
+            expectEqual(Array(set.elements(skipping: { $0 < element })), sorted.filter { $0 >= element })
+            expectEqual(set.contains(element), model.contains(element))
         }
-        for element in seed == 1 ? model.sorted().reversed() : model.sorted() { #expect(set.remove(element) == true) }
+        for element in seed == 1 ? model.sorted().reversed() : model.sorted() { expectEqual(set.remove(element), true) }
         #expect(set.isEmpty && set.first == nil && Array(set).isEmpty)
     }
 }

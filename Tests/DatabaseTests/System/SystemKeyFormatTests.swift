@@ -40,7 +40,7 @@ import Testing
             let variant = Key(
                 kind: key.kind, name: name ?? key.name, value: value ?? key.value, expires: key.expires != flipsExpiry)
             let comment: Comment = "\(variant.name.bytes.prefix(40)) = \(variant.value.bytes.prefix(70)), \(variant.expires)"
-            #expect((loaded([variant]) != nil) == isValid, comment, sourceLocation: sourceLocation)
+            expectEqual(loaded([variant]) != nil, isValid, comment, sourceLocation: sourceLocation)
         }
         expect(true)
         expect(mayExpire, flipsExpiry: true)
@@ -134,7 +134,7 @@ import Testing
         ]
         for (messages, isValid) in rows {
             let keys: [Key] = messages.enumerated().map { Key(kind: .history, name: number(UInt64($0 + 3)), value: $1) }
-            #expect((loaded(keys) != nil) == isValid, "\(messages)")
+            expectEqual(loaded(keys) != nil, isValid, "\(messages)")
         }
     }
 
@@ -175,7 +175,7 @@ import Testing
             standard, badNames: [empty.raw("other")],
             badValues: [empty.u64(1).words("on"), empty.u64(0).words("on x"), empty.u64(0).number(0)] + standard.value.truncations
         )
-        #expect(loaded([standard, user("a", changes), user("b", 1)])?.users.count == 3)
+        expectEqual(loaded([standard, user("a", changes), user("b", 1)])?.users.count, 3)
         for others in [[user("a", changes + 1)], [user("a", 1), user("b", 1)], [user("a b", 1)], [user("", 1)]] {
             #expect(loaded([standard] + others) == nil)
         }
@@ -199,6 +199,6 @@ import Testing
         let state: ImportState? = loaded([Key(kind: .importState, name: empty, value: importing.raw("at"))])?.execution
             .importState
         #expect(state?.phase == .failed && state?.note.text == "at")
-        #expect([state?.generation, state?.importer, state?.batch] == [0x0102, 0x0304, 0x0506])
+        expectEqual([state?.generation, state?.importer, state?.batch], [0x0102, 0x0304, 0x0506])
     }
 }

@@ -91,17 +91,17 @@ import Testing
                 #expect(!clients.machine.execution.message(number + 1, to: other).isEmpty)
             }
             clients.tell(.messagesAcknowledged, UInt64(other.rawValue), box.last)
-            #expect(shard.outboxes[other].byteCount == 0)
+            expectEqual(shard.outboxes[other].byteCount, 0)
         }
-        #expect(shard.outboxes.messageCount == 0)
+        expectEqual(shard.outboxes.messageCount, 0)
         // A changed byte can give a valid record of a shard that is no member.
-        #expect(shard.knowsAllShards == (shard.record.status != .candidate && shard.record.status != .left))
+        expectEqual(shard.knowsAllShards, shard.record.status != .candidate && shard.record.status != .left)
         let ids: [UInt64] = clients.machine.users.all.map(\.id)
-        #expect(Set(ids).count == ids.count)
+        expectEqual(Set(ids).count, ids.count)
     }
 
     @Test func everyKindHasItsTable() {
-        for kind in SystemKeyKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
+        for kind in SystemKeyKind.allCases { expectEqual(SystemTables.all.count { $0.kind == kind }, 1, "\(kind)") }
     }
 
     @Test(.long, arguments: [nil, 0, 1] as [UInt64?]) func corruptSystemKeysAreDetectedOrHarmless(shard: UInt64?) throws {
@@ -121,7 +121,7 @@ import Testing
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }
-            #expect((count == 0) == absent.contains(kind), "the state has \(count) system keys of kind \(kind)")
+            expectEqual(count == 0, absent.contains(kind), "the state has \(count) system keys of kind \(kind)")
         }
         let bytes = try EncodedState.bytes(of: clients.machine)
         var random = RandomGenerator(seed: 1)

@@ -43,7 +43,7 @@ import Testing
         }
         #expect(answer("old", at: 1) == "" && answer("new", at: 2) == "" && answer("both two", at: 2) == "")
         #expect(answer("new", at: 1).hasPrefix("-ERR this command can be used when all nodes run a release that has it"))
-        #expect(answer("both one", at: 1) == "")
+        expectEqual(answer("both one", at: 1), "")
         #expect(answer("both two", at: 1).hasPrefix("-ERR unknown subcommand"))
         #expect(answer("none", at: 1).hasPrefix("-ERR unknown command"))
         // The cluster upgrades to the next version.
@@ -66,7 +66,7 @@ import Testing
         #expect(machine.clusterVersion.rawValue == 9 && machine.digest() != before)
         machine.raiseVersion(to: 4)
         machine.raiseVersion(to: 1000)
-        #expect(machine.clusterVersion.rawValue == 9, "the version never decreases")
+        expectEqual(machine.clusterVersion.rawValue, 9, "the version never decreases")
         let loaded = try EncodedState.load(try EncodedState.bytes(of: machine)).get()
         #expect(loaded.clusterVersion.rawValue == 9 && loaded.digest() == machine.digest())
     }
@@ -74,10 +74,10 @@ import Testing
     /// Releases that disagree on a version's semantics refuse to connect, so new behaviour needs a new version
     /// (docs/contributing.md).
     @Test func semanticsOfReleasedVersionsNeverChange() {
-        #expect(CommandTable.standard.semantics(at: .first) == 8_169_089_066_842_342_856)
-        #expect(CommandTable.standard.semantics(at: .second) == 13_187_619_697_572_718_487)
-        #expect(CommandTable.standard.semantics(at: .third) == 5_007_589_814_547_709_262)
-        #expect(CommandTable.standard.semantics(at: .fourth) == 12_219_590_053_894_540_003)
-        #expect(CommandTable.standard.semantics(at: .fifth) == 12_551_024_584_473_129_372)
+        expectEqual(CommandTable.standard.semantics(at: .first), 8_169_089_066_842_342_856)
+        expectEqual(CommandTable.standard.semantics(at: .second), 13_187_619_697_572_718_487)
+        expectEqual(CommandTable.standard.semantics(at: .third), 5_007_589_814_547_709_262)
+        expectEqual(CommandTable.standard.semantics(at: .fourth), 12_219_590_053_894_540_003)
+        expectEqual(CommandTable.standard.semantics(at: .fifth), 12_551_024_584_473_129_372)
     }
 }

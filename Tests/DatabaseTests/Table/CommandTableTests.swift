@@ -28,7 +28,7 @@ import Testing
 
     @Test func indexesAreDense() {
         let all = CommandTable.standard.indexed
-        #expect(all.map(\.index) == Array(0..<CommandTable.standard.indexCount))
+        expectEqual(all.map(\.index), Array(0..<CommandTable.standard.indexCount))
     }
 
     /// Upper and lower case differ in one bit, and so do some pairs of non-letters. Those must stay distinct.
@@ -45,8 +45,8 @@ import Testing
             if command.flags.contains(.readonly) && !readInTheLog.contains(command.fullName) {
                 #expect(command.scope == .read || command.scope == .local, "\(command.fullName)")
             }
-            if command.flags.contains(.write) { #expect(command.scope == .write, "\(command.fullName)") }
-            #expect((command.body == nil) == (command.scope == .local))
+            if command.flags.contains(.write) { expectEqual(command.scope, .write, "\(command.fullName)") }
+            expectEqual(command.body == nil, command.scope == .local)
             #expect(!command.definition.summary.isEmpty && command.definition.summary.hasSuffix("."))
         }
     }
@@ -57,63 +57,58 @@ import Testing
     ]) func definitionsSayWhichRepliesContainStoredData(text: String, expected: Bool) throws {
         let words = text.split(separator: " ")
         let command = try #require(find(String(words[0])))
-        withArguments(words.map { Array($0.utf8) }) { #expect(command.repliesWithStoredData($0) == expected) }
+        withArguments(words.map { Array($0.utf8) }) { expectEqual(command.repliesWithStoredData($0), expected) }
     }
 
     @Test func everyHelpSubcommandHasItsKind() {
         for command in CommandTable.standard.commands {
             for subcommand in command.subcommands {
-                #expect((subcommand.kind == .help) == (subcommand.name == "help"), "\(subcommand.fullName)")
-                #expect(subcommand.containerKind == command.kind)
+                expectEqual(subcommand.kind == .help, subcommand.name == "help", "\(subcommand.fullName)")
+                expectEqual(subcommand.containerKind, command.kind)
             }
         }
     }
 
     @Test func commandGetkeysFindsKeys() {
         let machine = LogDriver()
-        expect(
-            machine,
-            [
-                ("COMMAND GETKEYS MSET a 1 b 2", "*2|$1|a|$1|b"),
-                ("COMMAND GETKEYS DEL a b c", "*3|$1|a|$1|b|$1|c"),
-                ("COMMAND GETKEYS COPY a b", "*2|$1|a|$1|b"),
-                ("COMMAND GETKEYS KV.ONCE id COPY a b", "*2|$1|a|$1|b"),
-                ("COMMAND GETKEYS KV.ONCE id EXEC", "-ERR The command has no key arguments"),
-                ("COMMAND GETKEYS EVAL x 1 a b", "*1|$1|a"), ("COMMAND GETKEYS EVAL x 0", "*0"),
-                ("COMMAND GETKEYS EVAL x many", "*0"),
-                ("COMMAND GETKEYS SORT a BY store GET store LIMIT store 1", "*1|$1|a"),
-                ("COMMAND GETKEYS SORT a STORE b store c STORE", "*2|$1|a|$1|c"),
-                ("COMMAND GETKEYSANDFLAGS SORT a ASC store b", "*2|*2|$1|a|*2|+RO|+access|*2|$1|b|*2|+OW|+update"),
-                ("COMMAND GETKEYS MIGRATE h 1 a 0 5 COPY", "*1|$1|a"),
-                ("COMMAND GETKEYS MIGRATE h 1 \"\" 0 5 AUTH keys KEYS a keys", "*2|$1|a|$4|keys"),
-                ("COMMAND GETKEYSANDFLAGS MIGRATE h 1 a 0 5", "*1|*2|$1|a|*3|+RW|+access|+delete"),
-                ("COMMAND GETKEYS SORT_RO a BY b", "*1|$1|a"),
-                ("COMMAND GETKEYS ZDIFFSTORE a 0 b", "-ERR Invalid arguments specified for command"),
-                ("COMMAND GETKEYS OBJECT ENCODING k", "*1|$1|k"),
-                ("COMMAND GETKEYS GET a b", "-ERR Invalid number of arguments specified for command"),
-                ("COMMAND GETKEYS FOO a", "-ERR Invalid command specified"),
-                ("COMMAND GETKEYS PING x", "-ERR The command has no key arguments"),
-                ("COMMAND GETKEYSANDFLAGS SET a b", "*1|*2|$1|a|*2|+OW|+update"),
-                ("COMMAND GETKEYSANDFLAGS SET a b GET", "*1|*2|$1|a|*3|+RW|+access|+update"),
-                ("COMMAND INFO nosuch", "*1|*-1"),
-                (
-                    "COMMAND INFO append",
-                    """
-                    *1|*10|$6|append|:3|*3|+write|+denyoom|+fast|:1|:1|:1|*3|+@write|+@string|+@fast|*0|*1|*6|$5|flags|*2|+RW|+insert\
-                    |$12|begin_search|*4|$4|type|$5|index|$4|spec|*2|$5|index|:1|$9|find_keys|*4|$4|type|$5|range|$4|spec|*6|$7|lastkey\
-                    |:0|$7|keystep|:1|$5|limit|:0|*0
-                    """
-                ),
-            ])
+        machine.expect(
+            """
+            COMMAND GETKEYS MSET a 1 b 2 => *2|$1|a|$1|b
+            COMMAND GETKEYS DEL a b c => *3|$1|a|$1|b|$1|c
+            COMMAND GETKEYS COPY a b => *2|$1|a|$1|b
+            COMMAND GETKEYS KV.ONCE id COPY a b => *2|$1|a|$1|b
+            COMMAND GETKEYS KV.ONCE id EXEC => -ERR The command has no key arguments
+            COMMAND GETKEYS EVAL x 1 a b => *1|$1|a
+            COMMAND GETKEYS EVAL x 0 => *0
+            COMMAND GETKEYS EVAL x many => *0
+            COMMAND GETKEYS SORT a BY store GET store LIMIT store 1 => *1|$1|a
+            COMMAND GETKEYS SORT a STORE b store c STORE => *2|$1|a|$1|c
+            COMMAND GETKEYSANDFLAGS SORT a ASC store b => *2|*2|$1|a|*2|+RO|+access|*2|$1|b|*2|+OW|+update
+            COMMAND GETKEYS MIGRATE h 1 a 0 5 COPY => *1|$1|a
+            COMMAND GETKEYS MIGRATE h 1 "" 0 5 AUTH keys KEYS a keys => *2|$1|a|$4|keys
+            COMMAND GETKEYSANDFLAGS MIGRATE h 1 a 0 5 => *1|*2|$1|a|*3|+RW|+access|+delete
+            COMMAND GETKEYS SORT_RO a BY b => *1|$1|a
+            COMMAND GETKEYS ZDIFFSTORE a 0 b => -ERR Invalid arguments specified for command
+            COMMAND GETKEYS OBJECT ENCODING k => *1|$1|k
+            COMMAND GETKEYS GET a b => -ERR Invalid number of arguments specified for command
+            COMMAND GETKEYS FOO a => -ERR Invalid command specified
+            COMMAND GETKEYS PING x => -ERR The command has no key arguments
+            COMMAND GETKEYSANDFLAGS SET a b => *1|*2|$1|a|*2|+OW|+update
+            COMMAND GETKEYSANDFLAGS SET a b GET => *1|*2|$1|a|*3|+RW|+access|+update
+            COMMAND INFO nosuch => *1|*-1
+            COMMAND INFO append => *1|*10|$6|append|:3|*3|+write|+denyoom|+fast|:1|:1|:1|*3|+@write|+@string|+@fast|*0|*1|*6|$5|\
+            flags|*2|+RW|+insert|$12|begin_search|*4|$4|type|$5|index|$4|spec|*2|$5|index|:1|$9|find_keys|*4|$4|type|$5|range|$4|\
+            spec|*6|$7|lastkey|:0|$7|keystep|:1|$5|limit|:0|*0
+            """)
         for command in ["sort", "sort_ro", "migrate"] {
             #expect(machine.call("COMMAND INFO \(command)").contains("+movablekeys\r\n"))
         }
         #expect(machine.call("COMMAND INFO sort_ro").contains("$7\r\nunknown\r\n$4\r\nspec\r\n*0\r\n"))
         #expect(machine.call("COMMAND LIST").contains("$15\r\nobject|idletime\r\n"))
         machine.version = .three
-        #expect(machine.call("COMMAND LIST FILTERBY PATTERN getr*") == "~1\r\n$8\r\ngetrange\r\n")
+        expectEqual(machine.call("COMMAND LIST FILTERBY PATTERN getr*"), "~1\r\n$8\r\ngetrange\r\n")
         #expect(machine.call("COMMAND DOCS strlen").hasPrefix("%1\r\n$6\r\nstrlen\r\n%5\r\n$7\r\nsummary\r\n"))
-        #expect(machine.call("COMMAND COUNT") == ":\(CommandTable.standard.commands.count)\r\n")
+        expectEqual(machine.call("COMMAND COUNT"), ":\(CommandTable.standard.commands.count)\r\n")
     }
 
     @Test func commandListIncludesSubcommands() {
@@ -126,16 +121,15 @@ import Testing
         for command in all {
             #expect(reply.contains("|$\(command.fullName.utf8.count)|\(command.fullName)"), "\(command.fullName)")
         }
-        expect(
-            machine,
-            [
-                ("COMMAND LIST FILTERBY PATTERN config|r*", "*2|$16|config|resetstat|$14|config|rewrite"),
-                ("COMMAND LIST FILTERBY PATTERN getse*", "*1|$6|getset"),
-                ("COMMAND LIST FILTERBY ACLCAT nosuch", "*0"),
-                ("COMMAND LIST FILTERBY MODULE any", "*0"),
-                ("COMMAND LIST FILTERBY COLOUR red", "-ERR syntax error"),
-                ("COMMAND LIST PATTERN x", "-ERR syntax error"),
-            ])
+        machine.expect(
+            """
+            COMMAND LIST FILTERBY PATTERN config|r* => *2|$16|config|resetstat|$14|config|rewrite
+            COMMAND LIST FILTERBY PATTERN getse* => *1|$6|getset
+            COMMAND LIST FILTERBY ACLCAT nosuch => *0
+            COMMAND LIST FILTERBY MODULE any => *0
+            COMMAND LIST FILTERBY COLOUR red => -ERR syntax error
+            COMMAND LIST PATTERN x => -ERR syntax error
+            """)
     }
 
     @Test func docsNameTheReplacementOfDeprecatedCommands() {
@@ -165,8 +159,8 @@ import Testing
             withArguments(text.split(separator: " ").map { Array($0.utf8) }) { found = command.keys(in: $0)?.map(\.index) }
             return found
         }
-        #expect(keys("both 2 a b") == [2, 3])
-        #expect(keys("both 1 a streams x y 0 0") == [2, 4, 5])
+        expectEqual(keys("both 2 a b"), [2, 3])
+        expectEqual(keys("both 1 a streams x y 0 0"), [2, 4, 5])
         #expect(keys("both 9 a") == nil)
         #expect(keys("both x a") == nil)
         #expect(keys("both -1 a") == nil)
@@ -188,7 +182,7 @@ import Testing
         ("a**", "a", true),
         ("[]", "a", false), ("[^]", "a", true), ("a?c*", "abc", true),
     ]) func matchesAsRedisDoes(pattern: String, text: String, expected: Bool) {
-        #expect(matches(pattern, text) == expected, "\(pattern) \(text)")
+        expectEqual(matches(pattern, text), expected, "\(pattern) \(text)")
     }
 
     @Test func caseCanBeIgnored() {

@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 @Suite struct ScriptCallFilterTests {
     /// The filter has room for two prefixes, so a script command with a third one fails here.
@@ -11,7 +12,7 @@ import Testing
         for command in table.commands {
             for name in [command.name.lowercased(), command.name.uppercased()] {
                 let matches: Bool = Array(name.utf8).withView { table.scriptCalls.matches($0) }
-                #expect(matches == (command.runsScript && !command.isContainer), "\(name)")
+                expectEqual(matches, command.runsScript && !command.isContainer, "\(name)")
             }
         }
     }

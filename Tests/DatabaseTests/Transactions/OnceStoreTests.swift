@@ -34,30 +34,36 @@ import Testing
             let entry: StoredKey = try #require(stored(kind, "a"))
             return [0..<263, 263..<264].map { OnceReplyStore.travels(entry, with: SlotSet([$0])) }
         }
-        same(
+        expectEqual(
             [adopt(kind, "a", "1", ttl: nil), adopt(kind, "a", "1\r\n?", ttl: 9), adopt(.script, "a", "1", ttl: 9)],
             [nil, nil, nil])
-        same([adopt(kind, "a", "1", ttl: 9), adopt(kind, "a", "2", ttl: 8), adopt(kind, "a", "3", ttl: 9)], ["1", "1", "3"])
-        same(try travels(), [false, true])
-        same([9, 10].map { adopt(kind, "a", "4", ttl: $0, hasSlot: false) }, ["3", "4"])
-        same(try travels(), [true, true])
-        same(stored(kind, "a")?.bytes.integer(at: 16, as: UInt64.self), execution.changes)
-        same(execution.indexes.onceReplies.sharedWindow.count, isShared ? 1 : 0)
-        same(driver.machine.entry(of: ByteView("k"), 0).map { OnceReplyStore.travels($0, with: SlotSet([0..<9])) }, false)
+        expectEqual(
+            [adopt(kind, "a", "1", ttl: 9), adopt(kind, "a", "2", ttl: 8), adopt(kind, "a", "3", ttl: 9)], ["1", "1", "3"])
+        expectEqual(try travels(), [false, true])
+        expectEqual([9, 10].map { adopt(kind, "a", "4", ttl: $0, hasSlot: false) }, ["3", "4"])
+        expectEqual(try travels(), [true, true])
+        expectEqual(stored(kind, "a")?.bytes.integer(at: 16, as: UInt64.self), execution.changes)
+        expectEqual(execution.indexes.onceReplies.sharedWindow.count, isShared ? 1 : 0)
+        expectEqual(driver.machine.entry(of: ByteView("k"), 0).map { OnceReplyStore.travels($0, with: SlotSet([0..<9])) }, false)
         try driver.reload()
     }
 
     @Test(arguments: [Int64(8), 9]) func anAdoptedReplyEvictsNoNewerOne(ttl: Int64) {
         execution.indexes.onceReplies.limits.replies = 1
         adopt(.userOnceReply, "a", "1", ttl: 9)
-        same(adopt(.userOnceReply, "b", "2", ttl: ttl), ttl == 9 ? "2" : nil)
-        same(execution.system.count, 1)
+        expectEqual(adopt(.userOnceReply, "b", "2", ttl: ttl), ttl == 9 ? "2" : nil)
+        expectEqual(execution.system.count, 1)
     }
 
     @Test func aLocalReplyEvictsTheOldestWhateverItsExpiryTime() {
         driver.run("kv.once a incr n")
         execution.indexes.onceReplies.limits = OnceLimits(replies: 1, bytes: 999, seconds: 1)
-        driver.expect(["kv.once b incr n": ":2", "kv.once b incr n": ":2", "kv.once a incr n": ":3"])
+        driver.expect(
+            """
+            kv.once b incr n => :2
+            kv.once b incr n => :2
+            kv.once a incr n => :3
+            """, throughLog: true)
     }
 
     @Test func theLargestUserPaysOnceFourWindowsAreFull() {
@@ -69,11 +75,12 @@ import Testing
                 return windows.excess(over: OnceLimits(replies: replies, bytes: 10), after: $0)
             }
         }
-        same([add(1, bytes: 10), add(3, bytes: 10), add(2, bytes: 10), add(4, bytes: 9), add(5, bytes: 1)].compactMap { $0 }, [])
-        same(add(6, bytes: 1), key(3))
+        expectEqual(
+            [add(1, bytes: 10), add(3, bytes: 10), add(2, bytes: 10), add(4, bytes: 9), add(5, bytes: 1)].compactMap { $0 }, [])
+        expectEqual(add(6, bytes: 1), key(3))
         key(3).withView { windows.remove($0, valueBytes: 9) }
-        same(add(0, bytes: 9, replies: 1), key(6))
-        same(add(7, bytes: 1), key(2))
+        expectEqual(add(0, bytes: 9, replies: 1), key(6))
+        expectEqual(add(7, bytes: 1), key(2))
     }
 
     @Test func onlyAMemoryErrorWithoutChangesLeavesTheIDUnused() {
@@ -86,19 +93,19 @@ import Testing
             capture.noteScriptCached(changes: 2)
             if isRefused { capture.noteMemoryRefusal() }
             if reply == "-" { writer.error("OOM") } else if reply == "+" { writer.ok() }
-            same([capture.end(), capture.wasRefusedWithoutEffect(changes: UInt64(changes))], [false, expected])
+            expectEqual([capture.end(), capture.wasRefusedWithoutEffect(changes: UInt64(changes))], [false, expected])
         }
     }
 
     @Test func anAbortedTransactionsIDIsFreeForNewWatchesOrCommands() {
-        for id in ["a", "b"] { same(driver.exec("incr n", watches: true, once: id), "*-1") }
-        same([driver.exec("incr n", once: "a"), driver.exec("incr m", once: "b")], ["*-1", "*1|:1"])
+        for id in ["a", "b"] { expectEqual(driver.exec("incr n", watches: true, once: id), "*-1") }
+        expectEqual([driver.exec("incr n", once: "a"), driver.exec("incr m", once: "b")], ["*-1", "*1|:1"])
         for _ in 0..<2 {
             driver.run("watch w")
-            same(driver.exec("incr n", watches: true, once: "a"), "*1|:1")
-            same(driver.machine.watchedKeyCount, 0)
+            expectEqual(driver.exec("incr n", watches: true, once: "a"), "*1|:1")
+            expectEqual(driver.machine.watchedKeyCount, 0)
         }
         driver.database = 1
-        same(driver.exec("incr n", once: "a").hasPrefix("-ERR this id was given to another command"), true)
+        expectEqual(driver.exec("incr n", once: "a").hasPrefix("-ERR this id was given to another command"), true)
     }
 }

@@ -8,13 +8,13 @@ import Testing
 @Suite struct OnceTests {
     @Test func aReplyIsRepeated() throws {
         let machine = LogDriver()
-        #expect(machine.run("KV.ONCE a INCR n") == ":1")
-        #expect(machine.run("KV.ONCE a INCR n", client: 102) == ":1")
-        #expect(machine.run("KV.ONCE a incr n") == ":1")
-        #expect(machine.run("KV.ONCE b INCR n") == ":2")
+        expectEqual(machine.run("KV.ONCE a INCR n"), ":1")
+        expectEqual(machine.run("KV.ONCE a INCR n", client: 102), ":1")
+        expectEqual(machine.run("KV.ONCE a incr n"), ":1")
+        expectEqual(machine.run("KV.ONCE b INCR n"), ":2")
         try machine.reload()
-        #expect(machine.run("KV.ONCE a INCR n") == ":1")
-        #expect(machine.run("GET n") == "$1|2")
+        expectEqual(machine.run("KV.ONCE a INCR n"), ":1")
+        expectEqual(machine.run("GET n"), "$1|2")
     }
 
     /// A retry gets the reply in its own protocol's format, whichever protocol the first attempt used.
@@ -38,26 +38,26 @@ import Testing
             }
         }
         let (two, three) = (replies(command, .two)[0], replies(command, .three)[0])
-        #expect(replies("KV.ONCE a " + command, .two, .three) == [two, three])
-        #expect(replies("KV.ONCE a " + command, .three, .two) == [three, two])
+        expectEqual(replies("KV.ONCE a " + command, .two, .three), [two, three])
+        expectEqual(replies("KV.ONCE a " + command, .three, .two), [three, two])
     }
 
     @Test func errorReplyIsRepeated() {
         let machine = LogDriver()
         machine.run("SET s x")
         let error = "-ERR value is not an integer or out of range"
-        #expect(machine.run("KV.ONCE a INCR s") == error)
+        expectEqual(machine.run("KV.ONCE a INCR s"), error)
         machine.run("SET s 1")
-        #expect(machine.run("KV.ONCE a INCR s") == error)
+        expectEqual(machine.run("KV.ONCE a INCR s"), error)
     }
 
     @Test(arguments: ["INCR m", "INCRBY n 1", "DECR n", "GET n"]) func idCannotBeReusedForAnotherCommand(_ other: String) {
         let machine = LogDriver()
         machine.run("KV.ONCE a INCR n")
         let error = "-ERR this id was given to another command, which was executed; this one was not"
-        #expect(machine.run("KV.ONCE a " + other) == error)
+        expectEqual(machine.run("KV.ONCE a " + other), error)
         machine.database = 1
-        #expect(machine.run("KV.ONCE a INCR n") == error)
+        expectEqual(machine.run("KV.ONCE a INCR n"), error)
     }
 
     @Test(arguments: [
@@ -77,8 +77,8 @@ import Testing
         ),
     ]) func unsupportedCommandsAreRejected(_ command: String, _ error: String) {
         let machine = LogDriver()
-        #expect(machine.run(command) == error)
-        #expect(machine.run("KV.ONCE a INCR n") == ":1")
+        expectEqual(machine.run(command), error)
+        expectEqual(machine.run("KV.ONCE a INCR n"), ":1")
     }
 
     /// A node-local reply can't be stored in replicated state.
@@ -94,25 +94,25 @@ import Testing
     @Test func transactionIsExecutedOnce() {
         let machine = LogDriver()
         let commands = ["INCR n", "SELECT 1", "RPUSH l a"]
-        #expect(machine.exec(commands, once: "t1") == "*3|:1|+OK|:1")
+        expectEqual(machine.exec(commands, once: "t1"), "*3|:1|+OK|:1")
         machine.run("WATCH n", client: 2)
-        #expect(machine.exec(commands, client: 102, once: "t1") == "*3|:1|+OK|:1")
+        expectEqual(machine.exec(commands, client: 102, once: "t1"), "*3|:1|+OK|:1")
         #expect(machine.exec(["INCR n"], once: "t1").hasPrefix("-ERR this id was given to another command"))
-        #expect(machine.run("GET n") == "$1|1")
+        expectEqual(machine.run("GET n"), "$1|1")
         // A transaction that WATCH aborted may be retried, with new watches or with different commands.
         machine.run("WATCH n")
         machine.run("INCR n", client: 2)
-        #expect(machine.exec(["SET n 9"], watches: true, once: "t2") == "*-1")
-        #expect(machine.exec(["SET n 10"], once: "t2") == "*1|+OK")
+        expectEqual(machine.exec(["SET n 9"], watches: true, once: "t2"), "*-1")
+        expectEqual(machine.exec(["SET n 10"], once: "t2"), "*1|+OK")
         machine.run("WATCH n")
         machine.run("INCR n", client: 2)
-        #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*-1")
-        #expect(
-            machine.exec(["SET n 9"], client: 102, once: "t3") == "*-1", "a client that missed the reply retries without WATCH")
+        expectEqual(machine.exec(["SET n 9"], watches: true, once: "t3"), "*-1")
+        expectEqual(
+            machine.exec(["SET n 9"], client: 102, once: "t3"), "*-1", "a client that missed the reply retries without WATCH")
         machine.run("WATCH n")
-        #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*1|+OK")
-        #expect(machine.exec(["SET n 9"], once: "t3") == "*1|+OK")
-        #expect(machine.run("GET n") == "$1|9")
+        expectEqual(machine.exec(["SET n 9"], watches: true, once: "t3"), "*1|+OK")
+        expectEqual(machine.exec(["SET n 9"], once: "t3"), "*1|+OK")
+        expectEqual(machine.run("GET n"), "$1|9")
     }
 
     /// The reply uses the protocol of the retrying client.
@@ -120,30 +120,39 @@ import Testing
         let machine = LogDriver()
         machine.run("HSET h a 1.5")
         machine.run("ZADD z 1.5 a")
-        machine.expect(["KV.ONCE b GET none": "$-1"])
+        machine.expect("KV.ONCE b GET none => $-1", throughLog: true)
         machine.version = .three
-        machine.expect(["KV.ONCE a HGETALL h": "%1|$1|a|$3|1.5", "KV.ONCE b GET none": "_", "KV.ONCE c ZSCORE z a": ",1.5"])
+        machine.expect(
+            """
+            KV.ONCE a HGETALL h => %1|$1|a|$3|1.5
+            KV.ONCE b GET none => _
+            KV.ONCE c ZSCORE z a => ,1.5
+            """, throughLog: true)
         machine.version = .two
-        machine.expect(["KV.ONCE a HGETALL h": "*2|$1|a|$3|1.5", "KV.ONCE c ZSCORE z a": "$3|1.5"])
+        machine.expect(
+            """
+            KV.ONCE a HGETALL h => *2|$1|a|$3|1.5
+            KV.ONCE c ZSCORE z a => $3|1.5
+            """, throughLog: true)
     }
 
     @Test(arguments: [ClusterVersion.third, .fourth]) func theWindowIsBounded(_ version: ClusterVersion) throws {
         let machine = LogDriver(version: version)
         machine.machine.execution.indexes.onceReplies.limits = OnceLimits(replies: 3, bytes: 1 << 20, seconds: 60)
         for id in 1...4 { machine.run("KV.ONCE \(id) INCR n") }
-        #expect(machine.run("KV.ONCE 2 INCR n") == ":2")
-        #expect(machine.run("KV.ONCE 1 INCR n") == ":5")
-        #expect(machine.machine.execution.system.count == 3)
+        expectEqual(machine.run("KV.ONCE 2 INCR n"), ":2")
+        expectEqual(machine.run("KV.ONCE 1 INCR n"), ":5")
+        expectEqual(machine.machine.execution.system.count, 3)
         machine.pass(milliseconds: 60_001)
-        #expect(machine.run("KV.ONCE 4 INCR n") == ":6")
+        expectEqual(machine.run("KV.ONCE 4 INCR n"), ":6")
         machine.run("GET n")
-        #expect(machine.machine.execution.system.count == 1)
-        #expect(machine.machine.execution.indexes.onceReplies.sharedWindow.count == (version == .third ? 1 : 0))
+        expectEqual(machine.machine.execution.system.count, 1)
+        expectEqual(machine.machine.execution.indexes.onceReplies.sharedWindow.count, version == .third ? 1 : 0)
         machine.machine.execution.indexes.onceReplies.limits.bytes = 100
         for id in 10...20 { machine.run("KV.ONCE \(id) INCR n") }
         #expect(machine.machine.execution.indexes.onceReplies.sharedWindow.byteCount <= 100)
-        #expect(machine.machine.execution.system.count == 3)
-        #expect(machine.run("KV.ONCE 20 INCR n") == ":17")
+        expectEqual(machine.machine.execution.system.count, 3)
+        expectEqual(machine.run("KV.ONCE 20 INCR n"), ":17")
     }
 
     @Test func oversizedReplyIsNotRepeated() {

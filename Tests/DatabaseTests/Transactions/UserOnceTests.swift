@@ -29,32 +29,32 @@ import Testing
     @Test func twoUsersMayUseTheSameID() throws {
         upgrade()
         for _ in 0..<2 {
-            #expect(try run(as: "a", "KV.ONCE id INCR n") == ":1")
-            #expect(try run(as: "b", "KV.ONCE id INCR n") == ":2")
-            #expect(clients.exec(["INCR n"], once: "t") == "*1|:3")
-            #expect(try run(as: "default", "KV.ONCE id INCR n") == ":4")
-            #expect(clients.exec(["INCR n"], once: "t") == "*1|:5")
-            #expect(try run(as: "a", "KV.ONCE id DECR n") == taken)
+            try expectEqual(run(as: "a", "KV.ONCE id INCR n"), ":1")
+            try expectEqual(run(as: "b", "KV.ONCE id INCR n"), ":2")
+            expectEqual(clients.exec(["INCR n"], once: "t"), "*1|:3")
+            try expectEqual(run(as: "default", "KV.ONCE id INCR n"), ":4")
+            expectEqual(clients.exec(["INCR n"], once: "t"), "*1|:5")
+            try expectEqual(run(as: "a", "KV.ONCE id DECR n"), taken)
             try clients.reload()
         }
         clients.pass(milliseconds: 86_400_001)
-        #expect(try run(as: "a", "KV.ONCE id INCR n") == ":6")
+        try expectEqual(run(as: "a", "KV.ONCE id INCR n"), ":6")
     }
 
     @Test func blockedCommandsOfTwoUsersGetTheirOwnReplies() throws {
         upgrade()
-        #expect(try run(as: "a", "KV.ONCE id BLPOP q 0", 1) == "")
-        #expect(try run(as: "b", "KV.ONCE id BLPOP q 0", 2) == "")
-        #expect(try run(as: "c", "KV.ONCE id BLPOP q 1", 3) == "")
+        try expectEqual(run(as: "a", "KV.ONCE id BLPOP q 0", 1), "")
+        try expectEqual(run(as: "b", "KV.ONCE id BLPOP q 0", 2), "")
+        try expectEqual(run(as: "c", "KV.ONCE id BLPOP q 1", 3), "")
         #expect(
             try run(as: "a", "KV.ONCE id BLPOP other 0", 4).hasPrefix("-ERR this id was given to another command, which waits"))
         try clients.reload()
         clients.pass(milliseconds: 2000)
         try run(as: "d", "PING", 5)
         try run(as: "d", "RPUSH q x y z", 5)
-        #expect(try run(as: "a", "KV.ONCE id BLPOP q 0") == "*2|$1|q|$1|x")
-        #expect(try run(as: "b", "KV.ONCE id BLPOP q 0") == "*2|$1|q|$1|y")
-        #expect(try run(as: "c", "KV.ONCE id BLPOP q 1") == "*-1")
+        try expectEqual(run(as: "a", "KV.ONCE id BLPOP q 0"), "*2|$1|q|$1|x")
+        try expectEqual(run(as: "b", "KV.ONCE id BLPOP q 0"), "*2|$1|q|$1|y")
+        try expectEqual(run(as: "c", "KV.ONCE id BLPOP q 1"), "*-1")
     }
 
     @Test(arguments: [OnceLimits(replies: 3), OnceLimits(bytes: 100)])
@@ -63,10 +63,10 @@ import Testing
         clients.machine.execution.indexes.onceReplies.limits = limits
         for id in 1...3 { try run(as: "a", "KV.ONCE \(id) INCR a") }
         for id in 1...40 { try run(as: "b", "KV.ONCE \(id) INCR b") }
-        #expect(replyCount == 6)
-        for id in 1...3 { #expect(try run(as: "a", "KV.ONCE \(id) INCR a") == ":\(id)") }
-        #expect(try run(as: "b", "KV.ONCE 40 INCR b") == ":40")
-        #expect(try run(as: "b", "KV.ONCE 1 INCR b") == ":41")
+        expectEqual(replyCount, 6)
+        for id in 1...3 { try expectEqual(run(as: "a", "KV.ONCE \(id) INCR a"), ":\(id)") }
+        try expectEqual(run(as: "b", "KV.ONCE 40 INCR b"), ":40")
+        try expectEqual(run(as: "b", "KV.ONCE 1 INCR b"), ":41")
     }
 
     @Test func theTotalIsBoundedAtTheCostOfTheLargestUsers() throws {
@@ -74,21 +74,21 @@ import Testing
         clients.machine.execution.indexes.onceReplies.limits.replies = 6
         for id in 1...3 { try run(as: "a", "KV.ONCE \(id) INCR a") }
         for name in ["b", "c", "d", "e", "f"] { for id in 1...10 { try run(as: name, "KV.ONCE \(id) INCR n") } }
-        #expect(replyCount == 6 * UserOnceWindows.windowsMax)
-        for id in 1...3 { #expect(try run(as: "a", "KV.ONCE \(id) INCR a") == ":\(id)") }
+        expectEqual(replyCount, 6 * UserOnceWindows.windowsMax)
+        for id in 1...3 { try expectEqual(run(as: "a", "KV.ONCE \(id) INCR a"), ":\(id)") }
     }
 
     @Test func idsFromBeforeTheUpgradeAreRecognisedAndBlockNoOtherUser() throws {
-        #expect(try run(as: "a", "KV.ONCE id INCR n") == ":1")
-        #expect(try run(as: "b", "KV.ONCE id INCR n") == taken)
-        #expect(try run(as: "a", "KV.ONCE waits BLPOP q 0", 2) == "")
+        try expectEqual(run(as: "a", "KV.ONCE id INCR n"), ":1")
+        try expectEqual(run(as: "b", "KV.ONCE id INCR n"), taken)
+        try expectEqual(run(as: "a", "KV.ONCE waits BLPOP q 0", 2), "")
         upgrade()
         try clients.reload()
         clients.machine.execution.indexes.onceReplies.limits.replies = 2
-        #expect(try run(as: "b", "KV.ONCE id INCR n") == ":2")
+        try expectEqual(run(as: "b", "KV.ONCE id INCR n"), ":2")
         for id in 1...20 { try run(as: "b", "KV.ONCE \(id) INCR b") }
         try run(as: "b", "RPUSH q x y")
-        #expect(try run(as: "a", "KV.ONCE id INCR n") == ":1")
-        #expect(try run(as: "a", "KV.ONCE waits BLPOP q 0") == "*2|$1|q|$1|x")
+        try expectEqual(run(as: "a", "KV.ONCE id INCR n"), ":1")
+        try expectEqual(run(as: "a", "KV.ONCE waits BLPOP q 0"), "*2|$1|q|$1|x")
     }
 }

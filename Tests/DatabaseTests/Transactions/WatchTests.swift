@@ -23,14 +23,14 @@ import Testing
         let machine = LogDriver()
         machine.run("MSET k 1 l 1", client: 2)
         machine.run("RPUSH m 1 2", client: 2)
-        #expect(machine.run("WATCH k") == "+OK")
+        expectEqual(machine.run("WATCH k"), "+OK")
         machine.run(command, client: 2)
-        #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
+        expectEqual(machine.exec(["GET none"], watches: true), isChange ? Self.broken : Self.intact, "\(command)")
         // EXEC ends the watch, whether or not it aborts.
         machine.run("SET k 3", client: 2)
-        #expect(machine.exec(["GET none"]) == Self.intact)
+        expectEqual(machine.exec(["GET none"]), Self.intact)
         #expect(!machine.machine.execution.isObserved)
-        #expect(machine.machine.execution.system.count == 0)
+        expectEqual(machine.machine.execution.system.count, 0)
     }
 
     @Test(arguments: [
@@ -48,7 +48,7 @@ import Testing
         machine.run("WATCH k")
         for command in commands { machine.run(command, client: 2) }
         machine.pass(milliseconds: 10)
-        #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(commands)")
+        expectEqual(machine.exec(["GET none"], watches: true), isChange ? Self.broken : Self.intact, "\(commands)")
     }
 
     /// A write that leaves the value unchanged aborts EXEC only if it does so in Redis.
@@ -61,7 +61,7 @@ import Testing
         machine.run("SET s 1", client: 2)
         machine.run("WATCH m s")
         machine.run(command, client: 2)
-        #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
+        expectEqual(machine.exec(["GET none"], watches: true), isChange ? Self.broken : Self.intact, "\(command)")
     }
 
     /// Only the key's visibility matters, not whether it has been removed yet.
@@ -71,14 +71,14 @@ import Testing
         machine.run("SET k 1 PX 10", client: 2)
         machine.run("WATCH k")
         machine.pass(milliseconds: 20)
-        #expect(machine.exec(["GET none"], watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], watches: true), Self.broken)
         // The key had already expired at WATCH, and is removed afterwards.
         machine.run("SET k 1 PX 10", client: 2)
         machine.pass(milliseconds: 20)
         machine.run("WATCH k")
         machine.run("DEL k", client: 2)
         machine.run("FLUSHALL", client: 2)
-        #expect(machine.exec(["GET none"], watches: true) == Self.intact)
+        expectEqual(machine.exec(["GET none"], watches: true), Self.intact)
     }
 
     @Test(arguments: [true, false]) func fieldExpiryAbortsExec(_ removes: Bool) {
@@ -90,12 +90,12 @@ import Testing
         machine.run("WATCH k")
         machine.pass(milliseconds: 20)
         machine.run("GET none", client: 2)
-        #expect(machine.exec(["GET none"], watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], watches: true), Self.broken)
         machine.run("WATCH k")
         // The field that is removed now had already expired at WATCH.
         machine.run("DEBUG SET-ACTIVE-EXPIRE 1", client: 2)
         machine.pass(milliseconds: 10)
-        #expect(machine.exec(["GET none"], watches: true) == Self.intact)
+        expectEqual(machine.exec(["GET none"], watches: true), Self.intact)
     }
 
     @Test func aWatchEndsWithItsClient() {
@@ -104,18 +104,18 @@ import Testing
         machine.run("WATCH a", client: 2)
         machine.run("WATCH a", client: 101)
         machine.run("SET a 1", client: 3)
-        #expect(machine.machine.execution.system.count == 3)
+        expectEqual(machine.machine.execution.system.count, 3)
         machine.tell(.clientDisconnected, 1)
         machine.tell(.unwatched, 2)
-        #expect(machine.exec(["GET none"], client: 2) == Self.intact)
-        #expect(machine.machine.execution.system.count == 1)
+        expectEqual(machine.exec(["GET none"], client: 2), Self.intact)
+        expectEqual(machine.machine.execution.system.count, 1)
         machine.restart(2)
         machine.run("PING", client: 199)
-        #expect(machine.machine.execution.system.count == 0)
+        expectEqual(machine.machine.execution.system.count, 0)
         machine.run("WATCH a", client: 1)
         machine.run("SET a 2", client: 3)
-        #expect(machine.run("UNWATCH", client: 1) == "+OK")
-        #expect(machine.exec(["GET none"], client: 1) == Self.intact)
+        expectEqual(machine.run("UNWATCH", client: 1), "+OK")
+        expectEqual(machine.exec(["GET none"], client: 1), Self.intact)
     }
 
     /// A node that loads a state file has the same watches as the nodes that applied the log.
@@ -127,33 +127,33 @@ import Testing
         machine.run("WATCH c", client: 4)
         machine.run("SET c 1", client: 9)
         try machine.reload()
-        #expect(machine.exec(["GET none"], client: 1, watches: true) == Self.intact)
-        #expect(machine.exec(["GET none"], client: 4, watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], client: 1, watches: true), Self.intact)
+        expectEqual(machine.exec(["GET none"], client: 4, watches: true), Self.broken)
         machine.run("SET b 1", client: 9)
-        #expect(machine.exec(["GET none"], client: 2, watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], client: 2, watches: true), Self.broken)
         try machine.reload()
-        #expect(machine.exec(["GET none"], client: 3, watches: true) == Self.broken)
-        #expect(machine.machine.execution.system.count == 0)
+        expectEqual(machine.exec(["GET none"], client: 3, watches: true), Self.broken)
+        expectEqual(machine.machine.execution.system.count, 0)
     }
 
     @Test func ownWritesBeforeMultiAbortExec() {
         let machine = LogDriver()
         machine.run("WATCH k")
         machine.run("SET k 1")
-        #expect(machine.exec(["SET k 2"], watches: true) == Self.broken)
+        expectEqual(machine.exec(["SET k 2"], watches: true), Self.broken)
         machine.run("WATCH k")
-        #expect(machine.exec(["SET k 2", "SET k 3"], watches: true) == "*2|+OK|+OK")
+        expectEqual(machine.exec(["SET k 2", "SET k 3"], watches: true), "*2|+OK|+OK")
     }
 
     @Test func watchesHaveLimits() {
         let machine = LogDriver()
         let keys = (0..<Execution.watchedKeysMax).map { "k\($0)" }.joined(separator: " ")
-        #expect(machine.run("WATCH " + keys) == "+OK")
-        #expect(machine.run("WATCH more") == "-ERR a connection can watch 65536 keys at most; none was added")
+        expectEqual(machine.run("WATCH " + keys), "+OK")
+        expectEqual(machine.run("WATCH more"), "-ERR a connection can watch 65536 keys at most; none was added")
         // A rejected WATCH makes EXEC abort.
-        #expect(machine.exec(["GET none"], watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], watches: true), Self.broken)
         machine.run("WATCH " + keys)
         #expect(machine.run("WATCH " + keys + " more", client: 2).hasPrefix("-ERR a connection can watch"))
-        #expect(machine.exec(["GET none"], client: 2, watches: true) == Self.broken)
+        expectEqual(machine.exec(["GET none"], client: 2, watches: true), Self.broken)
     }
 }

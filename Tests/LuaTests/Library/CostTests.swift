@@ -47,7 +47,7 @@ import Testing
             while true do write('.') \(statement) end
             """
         let lines = try LuaProgram.run(program, limits: CostTests.limits(2_000_000))
-        #expect(lines.last == "exceeded: instructions")
+        expectEqual(lines.last, "exceeded: instructions")
         let rounds = lines.first?.utf8.count ?? 0
         #expect(rounds > 2 && rounds < 700, "each of \(rounds) rounds must be charged for its work")
     }
@@ -78,7 +78,7 @@ import Testing
             while true do \(statement) end
             """
         let (lines, instructions) = try LuaProgram.measure(program, limits: CostTests.limits(2_000_000)) { 1 << 30 }
-        #expect(lines == [".", "exceeded: instructions"])
+        expectEqual(lines, [".", "exceeded: instructions"])
         #expect(instructions < 2_100_000)
     }
 

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 @Suite struct MathLibraryTests {
     /// Returns an argument in the range that is interesting for the function.
@@ -70,12 +71,12 @@ import Testing
             program += "p(m(" + arguments.map { $0.isNaN ? "0/0" : "n'\($0)'" }.joined(separator: ",") + "))\n"
         }
         let theirs = try LuaPeer.lines(program)
-        #expect(theirs.count == calls.count)
+        expectEqual(theirs.count, calls.count)
         var differences: [UInt64: Int] = [:]
         for (arguments, line) in zip(calls, theirs) {
             let mine = try engine.call(function, arguments.map { Value($0) }).map { $0.asNumber }
             let others = line.split(separator: " ").map { Double($0) ?? .nan }
-            #expect(mine.count == others.count)
+            expectEqual(mine.count, others.count)
             for (a, b) in zip(mine, others) {
                 let distance = MathLibraryTests.distance(a, b)
                 differences[distance, default: 0] += 1
@@ -104,7 +105,7 @@ import Testing
             }
             sum = sum &* 0x9E37_79B9_7F4A_7C15 &+ (try bits("pow", x, 1 / x))
         }
-        #expect(sum == 2_694_113_171_258_069_408)
+        expectEqual(sum, 2_694_113_171_258_069_408)
     }
 
     /// The numbers that the first script gets in a fresh Redis 7.0. Redis continues the sequence in the next script, but here the
@@ -117,7 +118,7 @@ import Testing
             engine.begin(seed: 0)
             engine.call(script.function, with: [])
             guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the script must finish"); return }
-            #expect(values.first?.string?.text == "0.39646477363839039 0.84048536971234034 36")
+            expectEqual(values.first?.string?.text, "0.39646477363839039 0.84048536971234034 36")
             engine.end()
         }
     }
@@ -130,13 +131,14 @@ import Testing
             try engine.call(engine.function("math", "random"), arguments.map { Value($0) })[0].asNumber
         }
         let first = try (0..<6).map { _ in try random() }
-        #expect(
-            first == [
+        expectEqual(
+            first,
+            [
                 0.74452500033403046, 0.34270147855519384, 0.11108528222473585, 0.42233895809498567, 0.081111170854936895,
                 0.85644070797434113,
             ])
-        #expect(try random(10) == 5)
-        #expect(try random(5, 9) == 7)
+        try expectEqual(random(10), 5)
+        try expectEqual(random(5, 9), 7)
     }
 }
 

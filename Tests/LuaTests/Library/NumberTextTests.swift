@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 @Suite struct NumberTextTests {
     static func text(_ value: Double) -> String { NumberText.withText(value) { $0.text } }
@@ -27,7 +28,7 @@ import Testing
             (99_999_999_999_999.95, "1e+14"), (9.99999999999995, "10"), (2.5000000000000004, "2.5"),
             (3.14159265358979, "3.1415926535898"),
         ] as [(Double, String)])
-    func numbersHaveFourteenDigits(_ value: Double, _ text: String) { #expect(NumberTextTests.text(value) == text) }
+    func numbersHaveFourteenDigits(_ value: Double, _ text: String) { expectEqual(NumberTextTests.text(value), text) }
 
     @Test(
         arguments: [
@@ -44,7 +45,7 @@ import Testing
             ("0e999999999999999999999", 0),
         ] as [(String, Double)])
     func numericStringsAreParsed(_ text: String, _ value: Double) {
-        #expect(NumberTextTests.parse(text)?.bitPattern == value.bitPattern)
+        expectEqual(NumberTextTests.parse(text)?.bitPattern, value.bitPattern)
     }
 
     @Test(arguments: ["", " ", "a", "1a", "1 2", "0x", "0xg", "--1", "- 1", "+", ".", "e5", "1e", "1e+", "\0", "١"])
@@ -57,7 +58,7 @@ import Testing
             ("99999999999999999999999", 11, 0x1p64),
         ] as [(String, Int, Double)])
     func numbersAreParsedInOtherBases(_ text: String, _ radix: Int, _ value: Double) {
-        #expect(Array(text.utf8).withView { NumberText.parse($0, radix: radix) } == value)
+        expectEqual(Array(text.utf8).withView { NumberText.parse($0, radix: radix) }, value)
     }
 
     @Test(arguments: [("8", 8), ("", 10), ("1.0", 10 + 1), ("0x", 16), ("1 1", 2)])
@@ -110,14 +111,14 @@ import Testing
             exact.conversion = UInt8(ascii: "g")
             exact.precision = 17
             let read = NumberTextTests.parse("\(value)") ?? .nan
-            #expect(NumberTextTests.parse(literal) == value)
+            expectEqual(NumberTextTests.parse(literal), value)
             ours.append(
                 [NumberTextTests.text(value), NumberTextTests.format(directive, value), NumberTextTests.format(exact, read)]
                     .joined(separator: "\t")
             )
         }
         let theirs = try LuaPeer.lines(program)
-        #expect(theirs.count == ours.count)
+        expectEqual(theirs.count, ours.count)
         for (mine, other) in zip(ours, theirs) where mine != other {
             // glibc omits the zeros of "%#g" when rounding produces a power of ten.
             if other.contains("1.e") || other.contains("1.E") { continue }

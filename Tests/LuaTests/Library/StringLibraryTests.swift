@@ -1,15 +1,16 @@
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 @Suite struct StringLibraryTests {
     /// Checks the result of each expression.
     static func expect(_ pairs: [(expression: String, result: String)], sourceLocation: SourceLocation = #_sourceLocation) throws
     {
         let results = try LuaProgram.results(of: pairs.map(\.expression))
-        #expect(results.count == pairs.count, sourceLocation: sourceLocation)
+        expectEqual(results.count, pairs.count, sourceLocation: sourceLocation)
         for (pair, result) in zip(pairs, results) {
-            #expect(result == pair.result, "\(pair.expression)", sourceLocation: sourceLocation)
+            expectEqual(result, pair.result, "\(pair.expression)", sourceLocation: sourceLocation)
         }
     }
 
@@ -59,8 +60,9 @@ import Testing
     func exponentialPatternsStopAtTheInstructionLimit(_ pattern: String) throws {
         var limits = Limits()
         limits.instructionsMax = 1_000_000
-        #expect(
-            try LuaProgram.run("return pcall(string.find, ('a'):rep(100), \(pattern))", limits: limits) == [
+        try expectEqual(
+            LuaProgram.run("return pcall(string.find, ('a'):rep(100), \(pattern))", limits: limits),
+            [
                 "exceeded: instructions"
             ])
     }

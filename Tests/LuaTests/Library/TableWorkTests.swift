@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Lua
+@testable import TestSupport
 
 /// Table functions whose work isn't bounded by the table's memory (`Limits.boundsTableWork`).
 @Suite struct TableWorkTests {
@@ -33,12 +34,12 @@ import Testing
         "table.insert({1}, -2147483648, 1)", sparse(bits: 30) + "table.insert(t, 1, 1)", sparse(bits: 30) + "table.remove(t, 1)",
     ])
     func aMoveBeyondTheLimitFailsBeforeItStarts(_ program: String) throws {
-        #expect(try LuaProgram.run(program, limits: limits()) == ["exceeded: instructions"])
+        try expectEqual(LuaProgram.run(program, limits: limits()), ["exceeded: instructions"])
     }
 
     @Test func sortDoesNotCopyMoreThanTheMemoryLimit() throws {
         let program = Self.sparse(bits: 30) + "table.sort(setmetatable(t, {}))"
-        #expect(try LuaProgram.run(program, limits: limits()) == ["exceeded: memory"])
+        try expectEqual(LuaProgram.run(program, limits: limits()), ["exceeded: memory"])
     }
 
     @Test(arguments: [
@@ -53,7 +54,7 @@ import Testing
             return 100_000
         }
         #expect(slices >= 3)
-        #expect(bounded.lines == (try LuaProgram.run(program, limits: limits(isBounded: false))))
+        expectEqual(bounded.lines, try LuaProgram.run(program, limits: limits(isBounded: false)))
     }
 
     @Test func aQuadraticSortIsCounted() throws {
@@ -74,7 +75,7 @@ import Testing
     @Test func longChunkNameIsTruncated() throws {
         let lines = try LuaProgram.run("for n = 43, 45 do print(select(2, pcall(loadstring('error(1)', ('a'):rep(n))))) end")
         let start = "[string \"" + String(repeating: "a", count: 43)
-        #expect(lines == [start + "\"]:1: 1", start + "...\"]:1: 1", start + "...\"]:1: 1"])
+        expectEqual(lines, [start + "\"]:1: 1", start + "...\"]:1: 1", start + "...\"]:1: 1"])
     }
 
     /// Walking a hash chain isn't counted, so ordinary keys must not share one.

@@ -35,11 +35,11 @@ import Testing
         let connection = bench.connect()
         receiveCommand(on: connection)
         #expect(authenticator.awaitConfirmation(connection) == .mustWait && !authenticator.isConfirmed(connection))
-        #expect(bench.components.readIndex.openBatch?.logins == [connection.id])
+        expectEqual(bench.components.readIndex.openBatch?.logins, [connection.id])
         connection.bytesIn += 10
         authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
         #expect(authenticator.isConfirmed(connection) && connection.login.isAccepted)
-        #expect(bench.clients.takeResumable() == [connection.id])
+        expectEqual(bench.clients.takeResumable(), [connection.id])
         authenticator.noteCommand(of: connection, rest: 10)
         #expect(!authenticator.isConfirmed(connection))
     }
@@ -75,7 +75,7 @@ import Testing
         #expect(!connection.login.isAccepted)
         if isRevoked { try bench.execute("ACL SETUSER alice resetpass >new") }
         confirm(connection)
-        #expect(connection.login.isAccepted == !isRevoked)
+        expectEqual(connection.login.isAccepted, !isRevoked)
     }
 
     @Test func wrongPasswordsDelayTheNextAttemptForThatUserOnly() throws {
@@ -87,7 +87,7 @@ import Testing
                 ($0 - bench.context.now.instant).rawValue / 1_000_000
             }
         }
-        #expect(delays == [10, 20, 40, 80, 160, 250, 250])
+        expectEqual(delays, [10, 20, 40, 80, 160, 250, 250])
         #expect(connection.output.view.text.hasPrefix("-CLUSTERDOWN the password") && !connection.login.isAccepted)
         #expect(authenticator.nextAttempt(with: try credentials("bob", "guess"), from: connection) == nil)
     }
@@ -140,7 +140,7 @@ import Testing
 
     @Test func aDataCommandIsRefusedWhenNoLeaderCanConfirmTheUsers() {
         bench.replica.trackLeader()
-        #expect(admit("GET k") == .mustWait)
+        expectEqual(admit("GET k"), .mustWait)
         bench.pass(milliseconds: 5_001)
         #expect(admit("GET k") == .taken && reply.hasPrefix("-CLUSTERDOWN"))
     }
@@ -177,7 +177,7 @@ import Testing
         bench.joinCluster()
         let (remote, (command, arguments)) = (bench.connect(), bench.command("GET k"))
         (remote.bytesIn, remote.login.confirmed) = (100, 100)
-        #expect(bench.components.admission.admit(command, arguments, from: remote, rest: 100) == .taken)
+        expectEqual(bench.components.admission.admit(command, arguments, from: remote, rest: 100), .taken)
         #expect(remote.output.view.text.hasPrefix("-DENIED") && remote.isClosing)
     }
 }

@@ -16,7 +16,7 @@ private struct Client {
         self.cluster = cluster
         machine = cluster.machines[index % cluster.machines.count]
         id = cluster.connect(machine, from: host)
-        if let user { #expect(self("AUTH \(user)") == "+OK") }
+        if let user { expectEqual(self("AUTH \(user)"), "+OK") }
     }
 
     /// Sends commands separated by `;`. Returns the reply lines, joined with spaces.
@@ -55,7 +55,7 @@ private struct Client {
         // 16287 is the slot of `x`.
         #expect(admin("CLUSTER GETKEYSINSLOT 16287 9").hasPrefix("*4"))
         let user = Client(cluster, leader + 1, as: "u p")
-        for count in [1, 9] { #expect(user("CLUSTER GETKEYSINSLOT 16287 \(count)") == "*1 $4 b{x}") }
+        for count in [1, 9] { expectEqual(user("CLUSTER GETKEYSINSLOT 16287 \(count)"), "*1 $4 b{x}") }
     }
 
     private func expectOneState(_ cluster: MiniCluster) {
@@ -66,34 +66,34 @@ private struct Client {
 
     @Test func loginsOfDisconnectedClientsDoNotDelayOthers() throws {
         let (cluster, leader) = try start()
-        #expect(Client(cluster, leader)("ACL SETUSER app on >new") == "+OK")
+        expectEqual(Client(cluster, leader)("ACL SETUSER app on >new"), "+OK")
         let gone = (0..<30).map { _ in Client(cluster, leader) }
         for client in gone {
             client.send("AUTH app old")
             client.machine.node?.handle(.clientInputEnded(client.id), now: cluster.now, into: &client.machine.effects)
         }
-        #expect(Client(cluster, leader)("AUTH app new", milliseconds: 300) == "+OK")
+        expectEqual(Client(cluster, leader)("AUTH app new", milliseconds: 300), "+OK")
         #expect(gone.allSatisfy { $0.isClosed })
     }
 
     @Test func usersSurviveFailoverAndRestartFromAStateFile() throws {
         let (cluster, leader) = try start()
         let admin = Client(cluster, leader + 1)
-        #expect(admin("ACL SETUSER app on >pw ~a* +@all (+get ~b);CONFIG SET requirepass root") == "+OK +OK")
+        expectEqual(admin("ACL SETUSER app on >pw ~a* +@all (+get ~b);CONFIG SET requirepass root"), "+OK +OK")
         let (app, waiter) = (Client(cluster, leader + 2, as: "app pw"), Client(cluster, leader + 2, as: "app pw"))
-        #expect(waiter("BLPOP aq 0") == "")
+        expectEqual(waiter("BLPOP aq 0"), "")
         cluster.crash(leader)
-        #expect(app("SET a 1;SET b 1;GET b", milliseconds: 700) == "+OK \(noKey) $-1")
+        expectEqual(app("SET a 1;SET b 1;GET b", milliseconds: 700), "+OK \(noKey) $-1")
         let list = admin("ACL LIST")
         #expect(admin("SAVE", milliseconds: 100) == "+OK" && !admin.machine.stateFiles.isEmpty)
         cluster.crash((leader + 1) % 3)
         for index in [leader, (leader + 1) % 3] { try cluster.start(cluster.machines[index]) }
         cluster.run(milliseconds: 1500)
         let again = Client(cluster, leader + 1)
-        #expect(again("GET a;AUTH root;ACL LIST") == "\(noAuth) +OK \(list)")
+        expectEqual(again("GET a;AUTH root;ACL LIST"), "\(noAuth) +OK \(list)")
         // The state file also stores the user of a blocked client.
-        #expect(again("ACL SETUSER app resetkeys;RPUSH aq x;LLEN aq;RESET;GET a") == "+OK :1 :1 +RESET \(noAuth)")
-        #expect(waiter() == noKey)
+        expectEqual(again("ACL SETUSER app resetkeys;RPUSH aq x;LLEN aq;RESET;GET a"), "+OK :1 :1 +RESET \(noAuth)")
+        expectEqual(waiter(), noKey)
         expectOneState(cluster)
     }
 
@@ -111,7 +111,7 @@ private struct Client {
         ] {
             admin("INCR n;\(command);INCR n;MULTI;\(command);EXEC")
         }
-        #expect(admin("GET n;SAVE", milliseconds: 100) == "$2 26 +OK")
+        expectEqual(admin("GET n;SAVE", milliseconds: 100), "$2 26 +OK")
         let stored = admin.machine.disk.files.values.map { String(decoding: $0.filter { $0 > 0 && $0 < 0x80 }, as: UTF8.self) }
             .joined()
         for text in [stored, monitor(), admin("SLOWLOG GET 128;ACL LOG;ACL LIST;CONFIG GET requirepass")] {
@@ -136,17 +136,17 @@ private struct Client {
             admin("ACL SETUSER app allkeys")
             // The client's node accepts the command before it has applied the ACL change.
             cluster.paused = [(leader + 1) % 3]
-            #expect(admin("ACL SETUSER app resetkeys", milliseconds: 30) == "+OK")
+            expectEqual(admin("ACL SETUSER app resetkeys", milliseconds: 30), "+OK")
             app.send(command)
             cluster.paused = []
             #expect(app().hasPrefix(reply), "\(command.prefix(30))")
         }
         #expect(admin("EXISTS k") == ":0" && app("INFO stats").contains("acl_access_denied_key:7"))
         cluster.paused = [(leader + 1) % 3]
-        #expect(admin("ACL SETUSER app allkeys", milliseconds: 30) == "+OK")
+        expectEqual(admin("ACL SETUSER app allkeys", milliseconds: 30), "+OK")
         app.send("SET k 1")
         cluster.paused = []
-        #expect(app() == "+OK")
+        expectEqual(app(), "+OK")
         expectOneState(cluster)
     }
 
@@ -189,7 +189,7 @@ private struct Client {
         let (cluster, leader) = try start { $0.access.protectsNewCluster = true }
         let behind = (leader + 1) % 3
         cluster.crash(behind)
-        #expect(Client(cluster, leader, from: "127.0.0.1")("CONFIG SET requirepass root", milliseconds: 30) == "+OK")
+        expectEqual(Client(cluster, leader, from: "127.0.0.1")("CONFIG SET requirepass root", milliseconds: 30), "+OK")
         if isEmptied { cluster.machines[behind].disk.files = [:] }
         cluster.silent = [behind]
         try cluster.start(cluster.machines[behind])
@@ -202,8 +202,8 @@ private struct Client {
         let early = Client(cluster, behind, from: "127.0.0.1")
         #expect(early("KV.STATUS", milliseconds: 120).contains("applied-index"))
         cluster.silent = []
-        #expect(early("GET k", milliseconds: 1500) == noAuth)
-        for client in clients { #expect(client() == noAuth) }
+        expectEqual(early("GET k", milliseconds: 1500), noAuth)
+        for client in clients { expectEqual(client(), noAuth) }
     }
 
     @Test func withoutALeaderLastKnownUsersCanGetStatusAndTakeSnapshots() throws {
@@ -211,14 +211,14 @@ private struct Client {
         let admin = Client(cluster, leader)
         admin("CONFIG SET requirepass old")
         cluster.silent = [(leader + 1) % 3]
-        #expect(admin("CONFIG SET requirepass new", milliseconds: 1700) == "+OK")
-        #expect(Client(cluster, leader + 1)("KV.STATUS;KV.SNAPSHOT TAKE") == "\(noAuth) \(noAuth)")
+        expectEqual(admin("CONFIG SET requirepass new", milliseconds: 1700), "+OK")
+        expectEqual(Client(cluster, leader + 1)("KV.STATUS;KV.SNAPSHOT TAKE"), "\(noAuth) \(noAuth)")
         let client = Client(cluster, leader + 1, as: "old")
         #expect(client("KV.STATUS").contains("applied-index") && client("KV.SNAPSHOT TAKE CAUSAL").hasPrefix("$"))
-        #expect(client("SET k 1") == "")
-        #expect(Client(cluster, leader + 1, as: "old")("KV.SNAPSHOT LOG 1") == "")
+        expectEqual(client("SET k 1"), "")
+        expectEqual(Client(cluster, leader + 1, as: "old")("KV.SNAPSHOT LOG 1"), "")
         cluster.silent = []
-        #expect(client(milliseconds: 1500) == noAuth)
+        expectEqual(client(milliseconds: 1500), noAuth)
     }
 
     @Test func aNewClusterStartsInProtectedMode() throws {
@@ -226,10 +226,10 @@ private struct Client {
         let stranger = Client(cluster, leader + 1)
         #expect(stranger("AUTH default x;SET k 1").hasPrefix("-DENIED") && stranger.isClosed)
         let admin = Client(cluster, leader, from: "[::1]")
-        #expect(admin("EXISTS k;CONFIG SET requirepass root") == ":0 +OK")
-        #expect(Client(cluster, leader + 1)("PING;AUTH root;PING") == "\(noAuth) +OK +PONG")
+        expectEqual(admin("EXISTS k;CONFIG SET requirepass root"), ":0 +OK")
+        expectEqual(Client(cluster, leader + 1)("PING;AUTH root;PING"), "\(noAuth) +OK +PONG")
         admin("CONFIG SET requirepass '' protected-mode no")
-        #expect(Client(cluster, leader + 2)("PING") == "+PONG")
+        expectEqual(Client(cluster, leader + 2)("PING"), "+PONG")
     }
 
     @Test func anUpgradedClusterStaysOpenAndLogsAWarning() throws {
@@ -255,7 +255,8 @@ private struct Client {
             $0.access.begin(withPassword: Array("first".utf8), commands: .standard)
         }
         cluster.confirmsLogins = true
-        #expect(Client(cluster, 0)("SET k 1;AUTH first;CONFIG SET requirepass second", milliseconds: 800) == "\(noAuth) +OK +OK")
+        expectEqual(
+            Client(cluster, 0)("SET k 1;AUTH first;CONFIG SET requirepass second", milliseconds: 800), "\(noAuth) +OK +OK")
         cluster.crash(0)
         try cluster.start(cluster.machines[0])
         #expect(Client(cluster, 0)("AUTH second;AUTH first", milliseconds: 800).hasPrefix("+OK -WRONGPASS"))
@@ -279,7 +280,7 @@ private struct Client {
         let error = #expect(throws: AccessError.self) {
             try Users(text: ByteView("# ours\nuser a on\nuser b on hush\n"), path: "f", table: .standard)
         }
-        #expect(error?.description == "f:3: rule 2: Syntax error")
+        expectEqual(error?.description, "f:3: rule 2: Syntax error")
     }
 
     @Test func aSelectorThatCannotRoundTripIsRejected() {
@@ -307,10 +308,10 @@ private struct Client {
             }
             var again = UserRules(context)
             #expect(throws: Never.self) { for rule in rules.words { try again.apply(rule, context) } }
-            #expect(again.words == rules.words)
+            expectEqual(again.words, rules.words)
             let line = Array("user u ".utf8) + words.joined(separator: [0x20])
             guard let users = line.withView({ try? Users(text: $0, path: "", table: .standard) }) else { continue }
-            #expect(users.text.withView { try? Users(text: $0, path: "", table: .standard) }?.text == users.text)
+            expectEqual(users.text.withView { try? Users(text: $0, path: "", table: .standard) }?.text, users.text)
             readAsFiles += 1
         }
         #expect(readAsFiles > 20)

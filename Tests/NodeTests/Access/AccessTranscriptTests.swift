@@ -41,7 +41,7 @@ import Testing
         #expect(passwords.joined().allSatisfy { $0.isHexDigit })
         var blocks: [Substring] = passwords[..<4].map { $0.prefix(64) }
         blocks.append(passwords[3].suffix(64))
-        #expect(Set(blocks).count == 5)
+        expectEqual(Set(blocks).count, 5)
     }
 
     @Test func denialsAreLoggedAndCountedByKind() throws {
@@ -77,7 +77,7 @@ import Testing
         expectEqual(["ACL LOG", "ACL LOG 20"].map(entries), [10, 11])
         console.ask("CONFIG SET acllog-max-len 3")
         console.ask("GET b", as: 2)
-        #expect(entries("ACL LOG") == 3)
+        expectEqual(entries("ACL LOG"), 3)
         console.expect("ACL LOG reset => +OK\nACL LOG => []")
     }
 
@@ -91,9 +91,9 @@ import Testing
             return rendered(encodedBytes { log.write(1, now: now + 1500, to: ReplyWriter($0)) })
         }
         _ = note("k", at: 1000)
-        #expect(
-            note("k", at: 61_000, client: "d")
-                == "[[count :2 reason key context toplevel object k username u age-seconds 1.5 client-info d entry-id :0 "
+        expectEqual(
+            note("k", at: 61_000, client: "d"),
+            "[[count :2 reason key context toplevel object k username u age-seconds 1.5 client-info d entry-id :0 "
                 + "timestamp-created :1000 timestamp-last-updated :61000]]")
         let now: Int64 = 121_001
         #expect(note("k", at: now).fits("[[count :1 … entry-id :1 …"))
@@ -146,18 +146,18 @@ import Testing
             try? $0.access.begin(withUsers: Array("user default on nopass ~* +@all\n".utf8), path: "/users", commands: .standard)
         }
         func load(_ outcome: UsersFileJob.Outcome) -> String {
-            #expect(console.ask("ACL LOAD", expectsReply: false) == "")
+            expectEqual(console.ask("ACL LOAD", expectsReply: false), "")
             console.report(.usersFile(ConnectionID(1), outcome))
             return console.ask("")
         }
         console.expect("CONFIG GET aclfile => [aclfile /users]\nACL SETUSER old => +OK")
-        #expect(load(.failed("can't read /users")) == "-ERR can't read /users")
+        expectEqual(load(.failed("can't read /users")), "-ERR can't read /users")
         #expect(load(.read(Array("user new on\nuser bad other\n".utf8))).fits("-ERR /users:2…; no user was changed"))
         for text in ["", "# user new on\n\n"] {
             #expect(load(.read(Array(text.utf8))).fits("-ERR the ACL file defines no user…; no user was changed"))
         }
         console.expect("ACL USERS => [default old]")
-        #expect(load(.read(Array("user default on nopass +@all\nuser new on\n".utf8))) == "+OK")
+        expectEqual(load(.read(Array("user default on nopass +@all\nuser new on\n".utf8))), "+OK")
         console.expect("ACL USERS => [default new]\nINFO commandstats => …cmdstat_acl|load:calls=5,…,failed_calls=4…")
     }
 
@@ -170,7 +170,7 @@ import Testing
         bench.components.local.usersFileDone(client.id, .written)
         #expect(bench.takeOutput(of: client) == "+OK" && client.isIdle)
         bench.loseLeader()
-        #expect(bench.ask("ACL LOAD") == "")
+        expectEqual(bench.ask("ACL LOAD"), "")
         bench.pass(milliseconds: 5001)
         bench.components.local.usersFileDone(client.id, .read([]))
         #expect(bench.takeOutput(of: client).fits("-CLUSTERDOWN … connected"))
@@ -192,7 +192,7 @@ import Testing
             ("ACL DRYRUN u AUTH", []), ("ACL DRYRUN u GET k", []), ("ACL SAVE", []), ("SET auth p", []),
         ] {
             let (command, arguments) = bench.command(line)
-            #expect(bench.context.traits.secretArguments(command.index, arguments) == hidden, "\(line)")
+            expectEqual(bench.context.traits.secretArguments(command.index, arguments), hidden, "\(line)")
         }
     }
 }
@@ -201,14 +201,15 @@ import Testing
 @Suite struct UnconfirmedUsersTests {
     /// Each line is `COMMAND => MILLISECONDS`, followed by the reply if the command is refused then. `never` waits for over 5 s.
     private func expect(_ bench: Bench, _ table: String, sourceLocation: SourceLocation = #_sourceLocation) {
-        let rows: [[Substring]] = table.split(separator: "\n").map { $0.split(separator: " => ") }
+        let transcript = Transcript(table, at: sourceLocation)
+        let rows: [Transcript.Exchange] = transcript.exchanges
         var (outcomes, elapsed): ([String], UInt64) = (rows.map { _ in "never" }, 0)
         let connections: [ClientConnection] = rows.indices.map { bench.connect(UInt64($0 + 1)) }
         for time: UInt64 in [0, 99, 100, 749, 750, 999, 1000, 5000, 5001] {
             bench.pass(milliseconds: time - elapsed)
             elapsed = time
             for (index, connection) in connections.enumerated() where outcomes[index] == "never" {
-                let (command, arguments) = bench.command(String(rows[index][0]))
+                let (command, arguments) = bench.command(rows[index].command)
                 connection.bytesIn = 100
                 guard let outcome = bench.components.admission.admit(command, arguments, from: connection, rest: 100) else {
                     outcomes[index] = "\(time)"
@@ -218,9 +219,7 @@ import Testing
                 outcomes[index] = "\(time) \(bench.takeOutput(of: connection))" + (connection.isClosing ? " (closed)" : "")
             }
         }
-        for (row, outcome) in zip(rows, outcomes) {
-            #expect(outcome.fits(String(row[1])), "\(row[0]): \(outcome)", sourceLocation: sourceLocation)
-        }
+        for (row, outcome) in zip(rows, outcomes) { transcript.expect(outcome, answers: row) }
     }
 
     @Test func aNodeWithALeaderAdmitsOnlyStatusCommands() throws {
@@ -326,7 +325,7 @@ import Testing
         expectLines(warnings(), "notice: this node was started with users or passwords that differ from the cluster's; …", open)
         for rule in ["+get", ">a"] { try bench.execute("ACL SETUSER default \(rule)") }
         expectLines(warnings())
-        #expect(bench.info()["access_warning"] == "")
+        expectEqual(bench.info()["access_warning"], "")
         try bench.execute("ACL SETUSER default nopass")
         expectLines(warnings(), open)
     }

@@ -35,18 +35,18 @@ import Testing
     }
 
     @Test func everyNodeNamesTheUserAndTheEntry() throws {
-        #expect(actions("FLUSHALL") == ["FLUSHALL"])
+        expectEqual(actions("FLUSHALL"), ["FLUSHALL"])
         let ending = "on node \(machine.id), in log entry \(try #require(machine.node).machine.appliedIndex)"
-        #expect(lines(machine).last?.hasSuffix(ending) == true)
+        expectEqual(lines(machine).last?.hasSuffix(ending), true)
         for other in cluster.machines where other !== machine {
-            #expect(lines(other).last == "FLUSHALL by user \"alice\" \(ending)")
+            expectEqual(lines(other).last, "FLUSHALL by user \"alice\" \(ending)")
         }
     }
 
     @Test func flushesInTransactionsAndScriptsAreLogged() {
-        #expect(actions("MULTI\r\nSELECT 3\r\nFLUSHDB\r\nFLUSHALL\r\nEXEC") == ["FLUSHDB of database 3", "FLUSHALL"])
-        #expect(actions("EVAL \"redis.call('flushall')\" 0") == ["FLUSHALL"])
-        #expect(actions("KV.ONCE id FLUSHALL\r\nKV.ONCE id FLUSHALL") == ["FLUSHALL"])
+        expectEqual(actions("MULTI\r\nSELECT 3\r\nFLUSHDB\r\nFLUSHALL\r\nEXEC"), ["FLUSHDB of database 3", "FLUSHALL"])
+        expectEqual(actions("EVAL \"redis.call('flushall')\" 0"), ["FLUSHALL"])
+        expectEqual(actions("KV.ONCE id FLUSHALL\r\nKV.ONCE id FLUSHALL"), ["FLUSHALL"])
     }
 
     @Test func commandsWithoutEffectAreNotLogged() {
@@ -54,10 +54,10 @@ import Testing
     }
 
     @Test func userChangesAreLoggedWithoutPasswords() {
-        #expect(actions("ACL SETUSER bob on >secret") == ["ACL SETUSER \"bob\""])
-        #expect(actions("CONFIG SET requirepass secret") == ["CONFIG SET requirepass"])
+        expectEqual(actions("ACL SETUSER bob on >secret"), ["ACL SETUSER \"bob\""])
+        expectEqual(actions("CONFIG SET requirepass secret"), ["CONFIG SET requirepass"])
         _ = actions("ACL DELUSER bob")
-        #expect(lines(machine).last?.hasPrefix("ACL DELUSER \"bob\" by user \"alice\"") == true)
+        expectEqual(lines(machine).last?.hasPrefix("ACL DELUSER \"bob\" by user \"alice\""), true)
         #expect(!cluster.machines.flatMap(\.lines).contains { $0.contains("secret") })
     }
 

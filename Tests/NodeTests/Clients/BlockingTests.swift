@@ -42,12 +42,12 @@ import Testing
         send("BLPOP l 0", next, other)
         cluster.crash(one)
         send("RPUSH l x", pusher, leader)
-        #expect(take(next, other) == "", "the dead node's client was first")
+        expectEqual(take(next, other), "", "the dead node's client was first")
         cluster.run(milliseconds: 250)
-        #expect(take(next, other) == BlockingTests.x)
+        expectEqual(take(next, other), BlockingTests.x)
         send("BLPOP l 0", next, other)
         send("RPUSH l y", pusher, leader)
-        #expect(take(next, other) == BlockingTests.y)
+        expectEqual(take(next, other), BlockingTests.y)
     }
 
     @Test func clientsOfACrashedLeaderAreSkipped() {
@@ -58,7 +58,7 @@ import Testing
         send("RPUSH l x", pusher, other)
         _ = cluster.elect()
         cluster.run(milliseconds: 250)
-        #expect(take(next, one) == BlockingTests.x)
+        expectEqual(take(next, one), BlockingTests.x)
     }
 
     /// The leader is partitioned. Elements pushed before the next election are first popped for its clients, which can't receive
@@ -72,7 +72,7 @@ import Testing
         cluster.silent = [leader]
         for place in places { send("RPUSH \(place.0) x", connect(place.1), place.1) }
         cluster.run(milliseconds: 1000)
-        for (client, place) in zip(next, places) { #expect(take(client, place.1) == "*2\r\n$1\r\n\(place.0)\r\n$1\r\nx\r\n") }
+        for (client, place) in zip(next, places) { expectEqual(take(client, place.1), "*2\r\n$1\r\n\(place.0)\r\n$1\r\nx\r\n") }
         cluster.silent = []
         cluster.run(milliseconds: 2000)
         for client in lost {
@@ -92,7 +92,7 @@ import Testing
         for next in waiting {
             send("RPUSH l x", pusher, other)
             cluster.run(milliseconds: 50)
-            for (client, machine) in waiting { #expect(take(client, machine) == (client == next.client ? BlockingTests.x : "")) }
+            for (client, machine) in waiting { expectEqual(take(client, machine), client == next.client ? BlockingTests.x : "") }
         }
     }
 
@@ -106,10 +106,10 @@ import Testing
         cluster.run(milliseconds: 3000)
         send("BLPOP l 0", connect(one), one)
         send("RPUSH l y", pusher, leader)
-        #expect(take(next, other) == BlockingTests.y)
+        expectEqual(take(next, other), BlockingTests.y)
         cluster.silent = []
         cluster.run(milliseconds: 2000)
-        #expect(take(far, one) == BlockingTests.x)
+        expectEqual(take(far, one), BlockingTests.x)
     }
 
     /// The node sends the reply and is partitioned before it can confirm the delivery. The element is redelivered only if the
@@ -124,19 +124,19 @@ import Testing
             cluster.settle(rounds: 1)
             reply = take(far, one)
         }
-        #expect(reply == BlockingTests.x)
+        expectEqual(reply, BlockingTests.x)
         cluster.silent = [one]
         cluster.run(milliseconds: 5000)
-        #expect(take(next, other) == "")
+        expectEqual(take(next, other), "")
         if isForEver {
             cluster.run(milliseconds: 30_000)
-            #expect(take(next, other) == BlockingTests.x)
+            expectEqual(take(next, other), BlockingTests.x)
         } else {
             cluster.silent = []
             cluster.run(milliseconds: 2000)
-            #expect(take(next, other) == "")
+            expectEqual(take(next, other), "")
             send("LLEN l", pusher, leader)
-            #expect(take(pusher, leader) == ":1\r\n:0\r\n")
+            expectEqual(take(pusher, leader), ":1\r\n:0\r\n")
         }
     }
 
@@ -153,7 +153,7 @@ import Testing
         cluster.run(milliseconds: 10)
         #expect(machine.closed.contains(client.rawValue))
         send("LLEN l", pusher, leader)
-        #expect(take(pusher, leader) == ":1\r\n:\(left)\r\n")
+        expectEqual(take(pusher, leader), ":1\r\n:\(left)\r\n")
     }
 
     /// An element counts as delivered once its own reply is sent, even if later replies are still buffered.
@@ -172,7 +172,7 @@ import Testing
         cluster.run(milliseconds: 10)
         _ = take(pusher, leader)
         send("LLEN l", pusher, leader)
-        #expect(take(pusher, leader) == ":0\r\n")
+        expectEqual(take(pusher, leader), ":0\r\n")
     }
 
     /// RESET clears the client's replicated state, but doesn't undo earlier deliveries.
@@ -181,9 +181,9 @@ import Testing
         send("RPUSH l x y z", pusher, leader)
         cluster.send("BLPOP l 0\r\nRESET\r\nBLPOP l 0\r\nRESET\r\n", client, cluster.machines[one])
         cluster.run(milliseconds: 50)
-        #expect(take(client, one) == BlockingTests.x + "+RESET\r\n" + BlockingTests.y + "+RESET\r\n")
+        expectEqual(take(client, one), BlockingTests.x + "+RESET\r\n" + BlockingTests.y + "+RESET\r\n")
         send("LLEN l", pusher, leader)
-        #expect(take(pusher, leader) == ":3\r\n:1\r\n")
+        expectEqual(take(pusher, leader), ":3\r\n:1\r\n")
     }
 
     /// A link that breaks and reconnects at once has no effect on blocked clients.
@@ -193,9 +193,9 @@ import Testing
         send("BLPOP l 0", second, other)
         cluster.disconnect(one, leader)
         send("RPUSH l x", pusher, leader)
-        #expect(take(first, one) == BlockingTests.x)
+        expectEqual(take(first, one), BlockingTests.x)
         cluster.run(milliseconds: 1000)
-        #expect(take(second, other) == "")
+        expectEqual(take(second, other), "")
     }
 
     /// The node of a blocked client crashes, and the client retries its KV.ONCE on another node.
@@ -205,18 +205,18 @@ import Testing
         cluster.crash(one)
         send("RPUSH l x y", pusher, leader)
         send("KV.ONCE a BLPOP l 0", second, other)
-        #expect(take(second, other) == BlockingTests.x)
+        expectEqual(take(second, other), BlockingTests.x)
         cluster.run(milliseconds: 1000)
         send("LLEN l", pusher, leader)
-        #expect(take(pusher, leader) == ":2\r\n:1\r\n")
+        expectEqual(take(pusher, leader), ":2\r\n:1\r\n")
     }
 
     /// Commands pipelined after a blocked command execute after it. KV.ONCE of a non-blocking command doesn't stall the pipeline.
     @Test func pipelinesKeepTheirOrder() {
         let (client, pusher) = (connect(one), connect(leader))
         send("KV.ONCE a BLPOP l 0\r\nKV.ONCE b INCR n\r\nGET n\r\nLLEN l", client, one)
-        #expect(take(client, one) == "")
+        expectEqual(take(client, one), "")
         send("RPUSH l x y", pusher, leader)
-        #expect(take(client, one) == BlockingTests.x + ":1\r\n$1\r\n1\r\n:1\r\n")
+        expectEqual(take(client, one), BlockingTests.x + ":1\r\n$1\r\n1\r\n:1\r\n")
     }
 }

@@ -56,7 +56,7 @@ import Testing
         bench.clients.close(killed, .atOnce)
         gate.finishTurn()
         #expect(bench.context.effects.clientOutput.isEmpty && gate.output(of: quitting.id)?.isEmpty == true)
-        #expect(bench.context.effects.closeClients.map(\.connection) == [killed.id])
+        expectEqual(bench.context.effects.closeClients.map(\.connection), [killed.id])
         gate.release()
         #expect(bench.context.effects.clientOutput == [quitting.id] && gate.output(of: quitting.id)?.view.text == "+OK\r\n")
         #expect(bench.context.effects.closeClients.map(\.connection) == [killed.id, quitting.id] && gate.leak == nil)
@@ -83,11 +83,11 @@ import Testing
     @Test func overlappingPausesKeepTheLongerTimeAndTheStricterMode() {
         let (start, connection) = (bench.context.now.instant, bench.connect())
         pause.begin(until: start + .milliseconds(100), holdsReads: false)
-        #expect(held() == ["SET k v"])
+        expectEqual(held(), ["SET k v"])
         pause.begin(until: start + .milliseconds(10), holdsReads: true)
-        #expect(held() == ["GET k", "SET k v"])
+        expectEqual(held(), ["GET k", "SET k v"])
         _ = pause.wait(connection)
-        #expect(pause.deadline == start + .milliseconds(100))
+        expectEqual(pause.deadline, start + .milliseconds(100))
         bench.pass(milliseconds: 100)
         pause.prepareTurn()
         #expect(held().isEmpty && bench.clients.takeResumable() == [connection.id] && pause.deadline == .never)
@@ -105,7 +105,7 @@ import Testing
             feed.show(command, arguments, from: client)
         }
         let expected = #"+1700000000.000000 [0 10.9.9.9:2] "MIGRATE" "h" "1" "k" "0" "5" "AUTH" "(redacted)""#
-        #expect(monitor.output.view.text == expected + "\r\n")
+        expectEqual(monitor.output.view.text, expected + "\r\n")
         feed.remove(monitor)
         #expect(!feed.isActive)
     }

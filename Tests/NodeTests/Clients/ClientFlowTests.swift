@@ -32,7 +32,7 @@ import Testing
         let clients = [cluster.connect(machine), cluster.connect(machine)]
         for client in clients { cluster.send("GET a\r\n", client, machine) }
         cluster.run(milliseconds: 100)
-        for client in clients { #expect(cluster.take(client, machine) == "$-1\r\n") }
+        for client in clients { expectEqual(cluster.take(client, machine), "$-1\r\n") }
         for index in 0..<3 where cluster.machines[index] !== machine { cluster.crash(index) }
         for client in clients {
             cluster.send(Self.command("SET", "a", String(repeating: "v", count: 2000)), client, machine)
@@ -54,9 +54,9 @@ import Testing
             cluster.settle()
             return machine.node?.canDeferClientPolling
         }
-        #expect(canWait(after: "INCR a") == false)
-        #expect(canWait(after: "INCR a") == true)
-        #expect(canWait(after: other) == false)
+        expectEqual(canWait(after: "INCR a"), false)
+        expectEqual(canWait(after: "INCR a"), true)
+        expectEqual(canWait(after: other), false)
     }
 
     /// Otherwise the node would miss a disconnect: the client would stay queued, and the next push would execute its commands.
@@ -104,7 +104,7 @@ import Testing
         #expect(!cluster.unread.contains(client.rawValue), "only more input can complete the command")
         cluster.send(String(large[cut...]), client, machine)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, machine) == expected + "+OK\r\n")
+        expectEqual(cluster.take(client, machine), expected + "+OK\r\n")
         #expect(cluster.unread.isEmpty)
     }
 
@@ -141,7 +141,7 @@ import Testing
             cluster.settle()
             #expect(cluster.unread.isEmpty, "reading doesn't pause when only the client can end the wait")
         }
-        #expect(machine.closed == [cut.rawValue, deaf.rawValue])
+        expectEqual(machine.closed, [cut.rawValue, deaf.rawValue])
         #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and contain no complete command") })
         #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and it does not read its replies") })
     }
@@ -164,10 +164,10 @@ import Testing
         #expect(output.count > 400_000 && output.count < 1 << 21)
         cluster.send("GET last\r\n", other, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(other, machine) == "$-1\r\n", "a write waits for the reads before it")
+        expectEqual(cluster.take(other, machine), "$-1\r\n", "a write waits for the reads before it")
         cluster.hear(client, machine)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, machine) == String(repeating: "$400000\r\n\(value)\r\n", count: 50) + ":1\r\n+PONG\r\n")
+        expectEqual(cluster.take(client, machine), String(repeating: "$400000\r\n\(value)\r\n", count: 50) + ":1\r\n+PONG\r\n")
     }
 
     /// A proposed command can't be withdrawn. The node limits proposals by their reply sizes and delivers every reply.
@@ -193,7 +193,7 @@ import Testing
         cluster.hear(client, machine)
         cluster.run(milliseconds: 200)
         let expected = (0..<80).map { "$\(300_000 + "\($0)".utf8.count)\r\n\($0)\(job)\r\n" }.joined()
-        #expect(cluster.take(client, machine) == ":1\r\n" + expected)
+        expectEqual(cluster.take(client, machine), ":1\r\n" + expected)
     }
 
     /// Bulk loaders often never read their replies.
@@ -208,7 +208,7 @@ import Testing
         let other = cluster.connect(machine)
         cluster.send("GET n\r\n", other, machine)
         cluster.settle()
-        #expect(cluster.take(other, machine) == "$6\r\n150000\r\n")
+        expectEqual(cluster.take(other, machine), "$6\r\n150000\r\n")
         #expect(try #require(machine.node?.output(of: client)).count > 1 << 20)
     }
 
@@ -222,7 +222,7 @@ import Testing
             cluster.send(String(repeating: "SET a b\r\n", count: 500), client, machine)
             cluster.settle()
         }
-        #expect(machine.closed == [monitor.rawValue])
+        expectEqual(machine.closed, [monitor.rawValue])
         #expect(machine.lines.contains { $0.contains("slow MONITOR reader") })
     }
 
@@ -249,11 +249,11 @@ import Testing
             answer = cluster.take(other, machine)
             rounds += 1
         }
-        #expect(answer == ":1\r\n")
-        #expect(cluster.take(large, machine) == "", "the large command is still being replicated")
+        expectEqual(answer, ":1\r\n")
+        expectEqual(cluster.take(large, machine), "", "the large command is still being replicated")
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(large, machine) == "+OK\r\n:1\r\n")
-        #expect(cluster.take(next, machine) == "+OK\r\n")
+        expectEqual(cluster.take(large, machine), "+OK\r\n:1\r\n")
+        expectEqual(cluster.take(next, machine), "+OK\r\n")
         // A partly proposed command is executed even if its client disconnects.
         cluster.send(ClientFlowTests.command("SET", "last", value), large, machine)
         cluster.settle(rounds: 6)
@@ -261,6 +261,6 @@ import Testing
         cluster.run(milliseconds: 50)
         cluster.send("STRLEN large\r\nSTRLEN next\r\nSTRLEN last\r\n", other, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(other, machine) == String(repeating: ":100000\r\n", count: 3))
+        expectEqual(cluster.take(other, machine), String(repeating: ":100000\r\n", count: 3))
     }
 }

@@ -39,7 +39,7 @@ import Testing
             #expect(account.usedBytes - before > 3_000_000)
             _ = clients.remove(connection.id)
         }
-        #expect(account.usedBytes == before)
+        expectEqual(account.usedBytes, before)
     }
 
     @Test func largeInputsShareTheLimit() {

@@ -18,14 +18,14 @@ import Testing
 
     @Test(arguments: [0, 1]) func waitCountsAllReplicasOnAnyNode(offset: Int) {
         let machine = cluster.machines[(leader + offset) % 3]
-        #expect(cluster.ask("SET a 1\r\nWAIT 2 0\r\nWAITAOF 1 2 0", machine) == "+OK\r\n:2\r\n*2\r\n:1\r\n:2\r\n")
+        expectEqual(cluster.ask("SET a 1\r\nWAIT 2 0\r\nWAITAOF 1 2 0", machine), "+OK\r\n:2\r\n*2\r\n:1\r\n:2\r\n")
     }
 
     @Test(arguments: [0, 1, 2]) func waitMakesTheLeaderSendItsDelayedBatch(offset: Int) throws {
         let cluster = try MiniCluster(3) { $0.raft.thriftyDelay = .milliseconds(1000) }
         let machine = cluster.machines[(cluster.elect() + offset) % 3]
         cluster.run(milliseconds: 2000)
-        #expect(cluster.ask("SET a 1\r\nWAIT 2 0", machine, milliseconds: 2) == "+OK\r\n:2\r\n")
+        expectEqual(cluster.ask("SET a 1\r\nWAIT 2 0", machine, milliseconds: 2), "+OK\r\n:2\r\n")
     }
 
     @Test(arguments: [0, 1]) func waitBlocksUntilALaggingNodeHasTheWrite(offset: Int) {
@@ -43,7 +43,7 @@ import Testing
         #expect(cluster.ask("CLIENT LIST ID \(patient.rawValue)", machine).contains(" flags=b "))
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(patient, machine) == ":2\r\n+PONG\r\n")
+        expectEqual(cluster.take(patient, machine), ":2\r\n+PONG\r\n")
     }
 
     @Test func aClientThatClosesDuringWaitFreesItsConnection() {
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test func waitDoesNotBlockInATransaction() {
-        #expect(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower) == "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+        expectEqual(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower), "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
     }
 
     @Test func pubsubCountsASubscriptionThatIsStillInFlight() {
@@ -89,7 +89,7 @@ import Testing
         cluster.send("SUBSCRIBE news\r\n", subscriber, follower)
         cluster.send("PUBSUB NUMSUB news\r\n", asker, follower)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(asker, follower) == "*2\r\n$4\r\nnews\r\n:1\r\n")
+        expectEqual(cluster.take(asker, follower), "*2\r\n$4\r\nnews\r\n:1\r\n")
     }
 
     @Test func anIsolatedNodeRefusesClusterParametersAndReportsItsOwn() {
@@ -97,13 +97,13 @@ import Testing
         let client = cluster.connect(follower)
         cluster.send("PING\r\n", client, follower)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, follower) == "+PONG\r\n")
+        expectEqual(cluster.take(client, follower), "+PONG\r\n")
         cluster.severed = [(0, 1), (0, 2), (1, 2)].filter { [$0.0, $0.1].contains((leader + 1) % 3) }
         for (one, other) in cluster.severed { cluster.disconnect(one, other) }
-        #expect(cluster.ask("CONFIG SET hash-max-listpack-entries 7", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET hash-max-listpack-entries 7", cluster.machines[leader]), "+OK\r\n")
         cluster.send("CONFIG GET timeout\r\nCONFIG GET hash-max-listpack-entries\r\n", client, follower)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, follower) == "*2\r\n$7\r\ntimeout\r\n$1\r\n0\r\n")
+        expectEqual(cluster.take(client, follower), "*2\r\n$7\r\ntimeout\r\n$1\r\n0\r\n")
         cluster.run(milliseconds: 10_000)
         #expect(cluster.take(client, follower).hasPrefix("-CLUSTERDOWN"))
         cluster.severed = []
@@ -127,7 +127,7 @@ import Testing
         let old = cluster.connect(follower)
         cluster.run(milliseconds: 2000)
         let young = cluster.connect(follower)
-        #expect(cluster.ask("CLIENT KILL MAXAGE 2", follower) == ":1\r\n")
+        expectEqual(cluster.ask("CLIENT KILL MAXAGE 2", follower), ":1\r\n")
         #expect(follower.closed.contains(old.rawValue) && !follower.closed.contains(young.rawValue))
     }
 }

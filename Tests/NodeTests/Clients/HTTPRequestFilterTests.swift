@@ -32,24 +32,24 @@ import Testing
         ])
     func aWebPageCannotWrite(_ request: String) throws {
         let (cluster, machine, client) = try start()
-        #expect(call(request, client, cluster) == [])
-        #expect(machine.closed == [client.rawValue])
-        #expect(call("GET n\r\n", cluster.connect(machine), cluster) == ["$-1"])
-        #expect(machine.lines.filter { $0.contains("sends HTTP") }.count == 1)
+        expectEqual(call(request, client, cluster), [])
+        expectEqual(machine.closed, [client.rawValue])
+        expectEqual(call("GET n\r\n", cluster.connect(machine), cluster), ["$-1"])
+        expectEqual(machine.lines.filter { $0.contains("sends HTTP") }.count, 1)
         // Further requests are counted, and logged at most once a minute.
         for _ in 0..<3 { _ = call(request, cluster.connect(machine), cluster) }
-        #expect(machine.lines.filter { $0.contains("sends HTTP") }.count == 1)
+        expectEqual(machine.lines.filter { $0.contains("sends HTTP") }.count, 1)
         cluster.run(milliseconds: 60_000)
         _ = call(request, cluster.connect(machine), cluster)
-        #expect(machine.lines.filter { $0.contains("sends HTTP") }.last?.contains("(5 such connections") == true)
+        expectEqual(machine.lines.filter { $0.contains("sends HTTP") }.last?.contains("(5 such connections"), true)
     }
 
     @Test func aFragmentedRequestIsClosedAtItsHostHeader() throws {
         let (cluster, machine, client) = try start()
-        #expect(call("GET / HTTP/1.1\r\n", client, cluster) == ["-ERR wrong number of arguments for 'get' command"])
-        #expect(call("Host: localhost\r\nSET n 1\r\n", client, cluster) == [])
-        #expect(machine.closed == [client.rawValue])
-        #expect(call("GET n\r\n", cluster.connect(machine), cluster) == ["$-1"])
+        expectEqual(call("GET / HTTP/1.1\r\n", client, cluster), ["-ERR wrong number of arguments for 'get' command"])
+        expectEqual(call("Host: localhost\r\nSET n 1\r\n", client, cluster), [])
+        expectEqual(machine.closed, [client.rawValue])
+        expectEqual(call("GET n\r\n", cluster.connect(machine), cluster), ["$-1"])
     }
 
     /// A value may contain any bytes, even after an inline command.
@@ -57,7 +57,7 @@ import Testing
         let (cluster, machine, client) = try start()
         let value = "POST / HTTP/1.1\r\nHost: a\r\n"
         let set = "*3\r\n$3\r\nSET\r\n$1\r\nn\r\n$\(value.utf8.count)\r\n\(value)\r\n"
-        #expect(call("PING\r\n" + set + "STRLEN n\r\n", client, cluster) == ["+PONG", "+OK", ":\(value.utf8.count)"])
+        expectEqual(call("PING\r\n" + set + "STRLEN n\r\n", client, cluster), ["+PONG", "+OK", ":\(value.utf8.count)"])
         #expect(machine.closed.isEmpty)
     }
 }

@@ -28,13 +28,13 @@ import Testing
     @Test(arguments: [1, 3] as [UInt32], ["LINEARIZABLE", "LEASE", "LOCAL"])
     func aKeyThatExpiredWhileAllNodesWereDownIsGone(nodes: UInt32, mode: String) throws {
         let cluster: MiniCluster = try MiniCluster.serving(shards: 2, nodes: nodes)
-        #expect(cluster.call("SET a code PX 1500", "SET b code PX 1500") == "+OK +OK")
+        expectEqual(cluster.call("SET a code PX 1500", "SET b code PX 1500"), "+OK +OK")
         for index in cluster.machines.indices { cluster.crash(index) }
         suspend(cluster, milliseconds: 4_000)
         for machine in cluster.machines { try cluster.start(machine) }
         let commands: String = "KV.CONSISTENCY \(mode)\r\nGET b\r\nGET a\r\nMGET a b"
         for replies in askAll(cluster, commands, milliseconds: 2_000) {
-            #expect(replies == "+OK\r\n$-1\r\n$-1\r\n*2\r\n$-1\r\n$-1\r\n")
+            expectEqual(replies, "+OK\r\n$-1\r\n$-1\r\n*2\r\n$-1\r\n$-1\r\n")
         }
     }
 
@@ -42,34 +42,34 @@ import Testing
         let cluster: MiniCluster = try MiniCluster(3)
         let leader: Int = cluster.elect()
         cluster.run(milliseconds: 300)
-        #expect(cluster.call("SET a code PX 10", on: leader) == "+OK")
+        expectEqual(cluster.call("SET a code PX 10", on: leader), "+OK")
         cluster.crash(leader)
         suspend(cluster, milliseconds: 10)
-        #expect(askAll(cluster, "GET a", milliseconds: 1_000) == ["$-1\r\n", "$-1\r\n"])
+        expectEqual(askAll(cluster, "GET a", milliseconds: 1_000), ["$-1\r\n", "$-1\r\n"])
     }
 
     @Test func aKeyThatExpiredWhileTheLeaderWasPausedIsGone() throws {
         let cluster: MiniCluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
-        #expect(cluster.call("HSETEX h PX 100 FIELDS 1 f code") == ":1")
+        expectEqual(cluster.call("HSETEX h PX 100 FIELDS 1 f code"), ":1")
         suspend(cluster, milliseconds: 300)
-        #expect(cluster.call("HGET h f") == "$-1")
+        expectEqual(cluster.call("HGET h f"), "$-1")
     }
 
     @Test func readsDoNotWaitForAnExpiryThatIsOnTime() throws {
         let cluster: MiniCluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
-        #expect(cluster.call("SET b kept", "SET a code PX 10") == "+OK +OK")
+        expectEqual(cluster.call("SET b kept", "SET a code PX 10"), "+OK +OK")
         cluster.isDiskRunning = false
         cluster.run(milliseconds: 50)
-        #expect(cluster.call("GET b") == "kept")
+        expectEqual(cluster.call("GET b"), "kept")
     }
 
     @Test func aReadThatWaitsForAnExpiryIsRefusedWithoutALeader() throws {
         let cluster: MiniCluster = try MiniCluster(3)
         let leader: Int = cluster.elect()
         cluster.run(milliseconds: 300)
-        #expect(cluster.call("SET a code PX 10", on: leader) == "+OK")
+        expectEqual(cluster.call("SET a code PX 10", on: leader), "+OK")
         cluster.isDiskRunning = false
         cluster.run(milliseconds: 120)
         let (machine, client) = (cluster.machines[leader], cluster.connect(cluster.machines[leader]))
@@ -92,10 +92,10 @@ import Testing
         cluster.run(milliseconds: 300)
         #expect(cluster.call(login, on: stale).hasPrefix("-WRONGPASS"))
         // With this entry the node stores a commit index, so that it has users after a restart.
-        #expect(cluster.call("SET k v", on: stale) == "+OK")
+        expectEqual(cluster.call("SET k v", on: stale), "+OK")
         cluster.run(milliseconds: 60)
         cluster.crash(stale)
-        #expect(cluster.ask("ACL SETUSER app on >rotated ~* +@all", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("ACL SETUSER app on >rotated ~* +@all", cluster.machines[leader]), "+OK\r\n")
         for index in 0..<3 where index != stale { cluster.crash(index) }
         try cluster.start(cluster.machines[stale])
         #expect(cluster.ask(login, cluster.machines[stale], milliseconds: 800).hasPrefix("-CLUSTERDOWN the password"))
@@ -109,7 +109,7 @@ import Testing
         let (node, read): (Int, String) = (shards - 1, "CONFIG GET timeout maxmemory")
         let refused: String = cluster.call("CONFIG SET timeout 7 maxmemory 9999999 sentinel-master-names \"\"", read, on: node)
         #expect(refused.hasPrefix("-ERR sentinel-master-names") && refused.hasSuffix("maxmemory 0 timeout 0"))
-        #expect(cluster.call("CONFIG SET timeout 7 maxmemory 9999999", read, on: node) == "+OK *4 maxmemory 9999999 timeout 7")
+        expectEqual(cluster.call("CONFIG SET timeout 7 maxmemory 9999999", read, on: node), "+OK *4 maxmemory 9999999 timeout 7")
     }
 
     @Test func nodeParametersStayWhileTheFirstShardIsDown() throws {

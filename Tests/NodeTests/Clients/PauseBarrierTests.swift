@@ -26,42 +26,42 @@ import Testing
 
     @Test(arguments: [false, true]) func aReadAfterTheReplySeesTheWritesInFlight(writerLeaves: Bool) {
         cluster.isDiskRunning = false
-        #expect(send("INCR n\r\nINCR n", writer) == "")
+        expectEqual(send("INCR n\r\nINCR n", writer), "")
         if writerLeaves { cluster.disconnect(writer, machine) }
-        #expect(send("CLIENT PAUSE 1000 WRITE\r\nGET n", pauser) == "")
+        expectEqual(send("CLIENT PAUSE 1000 WRITE\r\nGET n", pauser), "")
         cluster.isDiskRunning = true
-        #expect(send("", pauser) == "+OK\r\n$1\r\n2\r\n")
+        expectEqual(send("", pauser), "+OK\r\n$1\r\n2\r\n")
     }
 
     @Test func aBlockedClientDoesNotDelayTheReply() {
         cluster.isDiskRunning = false
-        #expect(send("BLPOP list 0", writer) == "")
-        #expect(send("CLIENT PAUSE 1000 WRITE", pauser) == "")
+        expectEqual(send("BLPOP list 0", writer), "")
+        expectEqual(send("CLIENT PAUSE 1000 WRITE", pauser), "")
         cluster.isDiskRunning = true
-        #expect(send("", pauser) == "+OK\r\n")
-        #expect(send("CLIENT PAUSE 1000 WRITE", pauser, milliseconds: 1) == "+OK\r\n")
+        expectEqual(send("", pauser), "+OK\r\n")
+        expectEqual(send("CLIENT PAUSE 1000 WRITE", pauser, milliseconds: 1), "+OK\r\n")
     }
 
     @Test func theReplyComesWhenThePauseEnds() {
         cluster.isDiskRunning = false
-        #expect(send("INCR n", writer) == "")
-        #expect(send("CLIENT PAUSE 20 WRITE", pauser, milliseconds: 19) == "")
-        #expect(send("", pauser, milliseconds: 2) == "+OK\r\n")
-        #expect(send("CLIENT PAUSE 1000 WRITE", pauser) == "")
-        #expect(send("CLIENT UNPAUSE", cluster.connect(machine)) == "+OK\r\n")
-        #expect(send("", pauser) == "+OK\r\n")
+        expectEqual(send("INCR n", writer), "")
+        expectEqual(send("CLIENT PAUSE 20 WRITE", pauser, milliseconds: 19), "")
+        expectEqual(send("", pauser, milliseconds: 2), "+OK\r\n")
+        expectEqual(send("CLIENT PAUSE 1000 WRITE", pauser), "")
+        expectEqual(send("CLIENT UNPAUSE", cluster.connect(machine)), "+OK\r\n")
+        expectEqual(send("", pauser), "+OK\r\n")
     }
 
     @Test func aNodeWithoutALeaderRepliesOnceItRefusesCommands() {
         cluster.paused = Set(cluster.machines.indices.filter { cluster.machines[$0] !== machine })
-        #expect(send("INCR n", writer) == "")
-        #expect(send("CLIENT PAUSE 100000 WRITE", pauser, milliseconds: 100) == "")
+        expectEqual(send("INCR n", writer), "")
+        expectEqual(send("CLIENT PAUSE 100000 WRITE", pauser, milliseconds: 100), "")
         cluster.skip(milliseconds: 7000)
-        #expect(send("", pauser) == "+OK\r\n")
+        expectEqual(send("", pauser), "+OK\r\n")
     }
 
     @Test func aTransactionGetsItsReplyAtOnce() {
-        #expect(send("MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC", pauser) == "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
+        expectEqual(send("MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC", pauser), "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
     }
 
     /// The key `a` belongs to the other shard.
@@ -74,9 +74,9 @@ import Testing
         cluster.run(milliseconds: 5)
         cluster.send("CLIENT PAUSE 1000 WRITE\r\n", pauser, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(pauser, machine) == "")
+        expectEqual(cluster.take(pauser, machine), "")
         cluster.paused = []
         cluster.run(milliseconds: 20)
-        #expect([cluster.take(writer, machine), cluster.take(pauser, machine)] == ["+OK\r\n", "+OK\r\n"])
+        expectEqual([cluster.take(writer, machine), cluster.take(pauser, machine)], ["+OK\r\n", "+OK\r\n"])
     }
 }

@@ -38,9 +38,10 @@ import Testing
         let client = cluster.connect(follower)
         let reply = call([local], client)
         let used = entries {
-            #expect(call((1...50).flatMap { _ in ["INCR n", local] }, client) == (1...50).map { ":\($0)\r\n" + reply }.joined())
+            expectEqual(
+                call((1...50).flatMap { _ in ["INCR n", local] }, client), (1...50).map { ":\($0)\r\n" + reply }.joined())
         }
-        #expect(used == 1)
+        expectEqual(used, 1)
     }
 
     @Test(arguments: [
@@ -49,10 +50,10 @@ import Testing
     func writesShareAnEntryAcrossAQuorumWaitOrAnError(command: String, reply: String) {
         let client = cluster.connect(follower)
         let used = entries {
-            #expect(
-                call((1...50).flatMap { _ in ["INCR n", command] }, client) == (1...50).map { ":\($0)\r\n\(reply)\r\n" }.joined())
+            expectEqual(
+                call((1...50).flatMap { _ in ["INCR n", command] }, client), (1...50).map { ":\($0)\r\n\(reply)\r\n" }.joined())
         }
-        #expect(used == 1)
+        expectEqual(used, 1)
     }
 
     @Test func readsShareAReadIndexAcrossLocalCommandsAndTransactions() {
@@ -60,13 +61,13 @@ import Testing
         _ = call(["SET a zero", "SELECT 1", "SET a one"], client)
         let requests = follower.node!.context.statistics.readRequests
         let used = entries {
-            #expect(
-                call(["GET a", "SELECT 0", "MULTI", "GET a", "LLEN a", "EXEC", "PING", "GET a"], client)
-                    == "$3\r\none\r\n+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$4\r\nzero\r\n"
+            expectEqual(
+                call(["GET a", "SELECT 0", "MULTI", "GET a", "LLEN a", "EXEC", "PING", "GET a"], client),
+                "$3\r\none\r\n+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$4\r\nzero\r\n"
                     + "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n+PONG\r\n$4\r\nzero\r\n")
         }
-        #expect(used == 0)
-        #expect(follower.node!.context.statistics.readRequests == requests + 1)
+        expectEqual(used, 0)
+        expectEqual(follower.node!.context.statistics.readRequests, requests + 1)
     }
 
     /// Any pipeline gets the replies that its commands get one at a time.
@@ -88,7 +89,7 @@ import Testing
         var pipelined = call(commands, first)
         cluster.run(milliseconds: 500)
         pipelined += cluster.take(first, follower)
-        #expect(pipelined == commands.map { call([$0], second) }.joined())
+        expectEqual(pipelined, commands.map { call([$0], second) }.joined())
     }
 
     @Test(arguments: [("OPTIN", "YES", ["b", "d"]), ("OPTOUT", "NO", ["a", "c", "e"])])
@@ -98,9 +99,9 @@ import Testing
         let given = "CLIENT CACHING \(caching)"
         let requests = follower.node!.context.statistics.readRequests
         _ = call(["GET a", given, "GET b", "GET c", given, "MULTI", "GET d", "EXEC", given, "PING", "GET e"], client)
-        #expect(follower.node!.context.statistics.readRequests == requests + 1)
+        expectEqual(follower.node!.context.statistics.readRequests, requests + 1)
         _ = cluster.ask("MSET a 1 b 1 c 1 d 1 e 1", leader, milliseconds: 200)
-        #expect(cluster.take(client, follower) == tracked.map { ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\n\($0)\r\n" }.joined())
+        expectEqual(cluster.take(client, follower), tracked.map { ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\n\($0)\r\n" }.joined())
     }
 
     @Test(arguments: [["LLEN a"], ["CLIENT REPLY SKIP", "GET a"]])
@@ -111,7 +112,7 @@ import Testing
         cluster.run(milliseconds: 200)
         _ = cluster.take(client, follower)
         _ = cluster.ask("SET b 1", leader, milliseconds: 200)
-        #expect(cluster.take(client, follower) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n")
+        expectEqual(cluster.take(client, follower), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n")
     }
 
     /// In the log they would be answered however large their replies are.
@@ -119,7 +120,7 @@ import Testing
         let client = cluster.connect(follower)
         let reads = follower.node!.context.statistics.reads
         _ = call((0..<20).flatMap { _ in ["MULTI", "GET a", "GET b", "EXEC"] } + ["SET c 1"], client)
-        #expect(follower.node!.context.statistics.reads == reads + 40)
+        expectEqual(follower.node!.context.statistics.reads, reads + 40)
     }
 
     @Test func queuedRepliesKeepTheirPlaceAmongRefusedReads() {
@@ -128,7 +129,7 @@ import Testing
         cluster.send("GET a\r\nSELECT 1\r\nMULTI\r\nGET a\r\nEXEC\r\nPING\r\n", client, follower)
         cluster.run(milliseconds: 10_000)
         let replies = cluster.take(client, follower).components(separatedBy: "\r\n").dropLast()
-        #expect(
-            replies.map { String($0.prefix { $0 != " " }) } == ["-CLUSTERDOWN", "+OK", "+OK", "+QUEUED", "-CLUSTERDOWN", "+PONG"])
+        expectEqual(
+            replies.map { String($0.prefix { $0 != " " }) }, ["-CLUSTERDOWN", "+OK", "+OK", "+QUEUED", "-CLUSTERDOWN", "+PONG"])
     }
 }

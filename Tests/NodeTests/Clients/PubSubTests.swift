@@ -17,21 +17,21 @@ import Testing
         for (listener, machine) in zip(listeners, cluster.machines) { cluster.send("SUBSCRIBE a\r\n", listener, machine) }
         cluster.run(milliseconds: 20)
         for (listener, machine) in zip(listeners, cluster.machines) {
-            #expect(lines(cluster.take(listener, machine)) == "*3|$9|subscribe|$1|a|:1")
+            expectEqual(lines(cluster.take(listener, machine)), "*3|$9|subscribe|$1|a|:1")
         }
         let publisher = cluster.connect(cluster.machines[1])
         cluster.send("PUBLISH a 1\r\nPUBLISH a 2\r\n", publisher, cluster.machines[1])
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(publisher, cluster.machines[1]) == ":3\r\n:3\r\n")
+        expectEqual(cluster.take(publisher, cluster.machines[1]), ":3\r\n:3\r\n")
         for (listener, machine) in zip(listeners, cluster.machines) {
-            #expect(lines(cluster.take(listener, machine)) == "*3|$7|message|$1|a|$1|1|*3|$7|message|$1|a|$1|2")
+            expectEqual(lines(cluster.take(listener, machine)), "*3|$7|message|$1|a|$1|1|*3|$7|message|$1|a|$1|2")
         }
         // All nodes learn that the connection closed.
         cluster.disconnect(listeners[0], cluster.machines[0])
         cluster.run(milliseconds: 20)
         cluster.send("PUBLISH a 3\r\n", publisher, cluster.machines[1])
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(publisher, cluster.machines[1]) == ":2\r\n")
+        expectEqual(cluster.take(publisher, cluster.machines[1]), ":2\r\n")
     }
 
     /// The commands that a RESP2 subscriber may send, including those pipelined with its SUBSCRIBE.
@@ -47,20 +47,22 @@ import Testing
         }
         let refused =
             "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-        #expect(
-            ask("SUBSCRIBE a\r\nGET x\r\nPING\r\nPING b\r\n") == "*3|$9|subscribe|$1|a|:1|" + refused
+        expectEqual(
+            ask("SUBSCRIBE a\r\nGET x\r\nPING\r\nPING b\r\n"),
+            "*3|$9|subscribe|$1|a|:1|" + refused
                 + "|*2|$4|pong|$0||*2|$4|pong|$1|b")
-        #expect(ask("UNSUBSCRIBE\r\nGET x\r\nPING\r\n") == "*3|$11|unsubscribe|$1|a|:0|$-1|+PONG")
-        #expect(ask("SSUBSCRIBE a\r\nGET x\r\n") == "*3|$10|ssubscribe|$1|a|:1|" + refused)
+        expectEqual(ask("UNSUBSCRIBE\r\nGET x\r\nPING\r\n"), "*3|$11|unsubscribe|$1|a|:0|$-1|+PONG")
+        expectEqual(ask("SSUBSCRIBE a\r\nGET x\r\n"), "*3|$10|ssubscribe|$1|a|:1|" + refused)
         let aborted = ask("EXEC\r\n")
-        #expect(aborted == "-EXECABORT Transaction discarded because of: " + refused.dropFirst(5).replacing("get", with: "exec"))
-        #expect(ask("RESET\r\nGET x\r\nPUBLISH a b\r\nSPUBLISH a b\r\n") == "+RESET|$-1|:0|:0")
+        expectEqual(
+            aborted, "-EXECABORT Transaction discarded because of: " + refused.dropFirst(5).replacing("get", with: "exec"))
+        expectEqual(ask("RESET\r\nGET x\r\nPUBLISH a b\r\nSPUBLISH a b\r\n"), "+RESET|$-1|:0|:0")
         // In RESP3 any command is allowed, and messages arrive as pushes between replies.
         _ = ask("HELLO 3\r\n")
-        #expect(ask("SUBSCRIBE a\r\nPUBLISH a b\r\nGET x\r\n") == ">3|$9|subscribe|$1|a|:1|:1|>3|$7|message|$1|a|$1|b|_")
-        #expect(
-            ask("CLIENT REPLY OFF\r\nPSUBSCRIBE *\r\nPING\r\nPUBLISH a b\r\n")
-                == ">3|$10|psubscribe|$1|*|:2|>3|$7|message|$1|a|$1|b|>4|$8|pmessage|$1|*|$1|a|$1|b")
+        expectEqual(ask("SUBSCRIBE a\r\nPUBLISH a b\r\nGET x\r\n"), ">3|$9|subscribe|$1|a|:1|:1|>3|$7|message|$1|a|$1|b|_")
+        expectEqual(
+            ask("CLIENT REPLY OFF\r\nPSUBSCRIBE *\r\nPING\r\nPUBLISH a b\r\n"),
+            ">3|$10|psubscribe|$1|*|:2|>3|$7|message|$1|a|$1|b|>4|$8|pmessage|$1|*|$1|a|$1|b")
     }
 
     @Test func subscriptionCountsAreReported() throws {
@@ -79,7 +81,7 @@ import Testing
         #expect(cluster.take(other, machine).contains("pubsub_channels:2\r\npubsub_patterns:1\r\npubsubshard_channels:1\r\n"))
         cluster.send("CLIENT KILL TYPE pubsub\r\n", other, machine)
         cluster.settle()
-        #expect(cluster.take(other, machine) == ":1\r\n")
+        expectEqual(cluster.take(other, machine), ":1\r\n")
     }
 
     /// A subscriber that doesn't read is closed at the output limit, with a logged reason. Other subscribers are unaffected.
@@ -91,7 +93,7 @@ import Testing
         for client in [slow, quick] { cluster.send("SUBSCRIBE a\r\n", client, machine) }
         cluster.send("CONFIG SET client-output-buffer-limit \"pubsub 100kb 0 0\"\r\n", publisher, machine)
         cluster.run(milliseconds: 10)
-        #expect(cluster.take(publisher, machine) == "+OK\r\n")
+        expectEqual(cluster.take(publisher, machine), "+OK\r\n")
         cluster.deaf.insert(slow.rawValue)
         let message = String(repeating: "x", count: 10_000)
         for _ in 0..<12 {
@@ -100,6 +102,6 @@ import Testing
         }
         #expect(machine.lines.contains { $0.contains("over the hard limit of 102400 (client-output-buffer-limit pubsub)") })
         #expect(cluster.take(publisher, machine).hasSuffix(":1\r\n"))
-        #expect(cluster.take(quick, machine).components(separatedBy: message).count == 13)
+        expectEqual(cluster.take(quick, machine).components(separatedBy: message).count, 13)
     }
 }

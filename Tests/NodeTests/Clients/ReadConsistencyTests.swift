@@ -40,12 +40,12 @@ import Testing
     private func connect(_ index: Int, mode: String = "DEFAULT") -> Connection {
         let machine: MiniCluster.Machine = cluster.machines[index]
         let connection = Connection(cluster: cluster, machine: machine, id: cluster.connect(machine))
-        #expect(connection.ask("KV.CONSISTENCY \(mode)", "GET k", milliseconds: 5) == "+OK\r\n" + old)
+        expectEqual(connection.ask("KV.CONSISTENCY \(mode)", "GET k", milliseconds: 5), "+OK\r\n" + old)
         return connection
     }
 
     private func configure(_ settings: String) {
-        #expect(cluster.ask("CONFIG SET \(settings)", cluster.machines[leader], milliseconds: 110) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET \(settings)", cluster.machines[leader], milliseconds: 110), "+OK\r\n")
     }
 
     private func info(_ name: String, _ index: Int) -> Substring? {
@@ -62,33 +62,33 @@ import Testing
 
     @Test func aConnectionOverridesTheClusterUntilReset() {
         let client: Connection = connect(follower)
-        #expect(client.ask("READONLY", "KV.CONSISTENCY") == "+OK\r\n" + description("linearizable", 1000, "cluster"))
+        expectEqual(client.ask("READONLY", "KV.CONSISTENCY"), "+OK\r\n" + description("linearizable", 1000, "cluster"))
         configure("read-consistency lease read-max-staleness-ms 70")
-        #expect(client.ask("KV.CONSISTENCY") == description("lease", 70, "cluster"))
-        #expect(client.ask("kv.consistency local 5", "KV.CONSISTENCY") == "+OK\r\n" + description("local", 5, "connection"))
-        #expect(client.ask("KV.CONSISTENCY LOCAL", "KV.CONSISTENCY") == "+OK\r\n" + description("local", 70, "connection"))
-        #expect(client.ask("RESET", "KV.CONSISTENCY", milliseconds: 5) == "+RESET\r\n" + description("lease", 70, "cluster"))
-        #expect(info("read_consistency", follower) == "lease")
+        expectEqual(client.ask("KV.CONSISTENCY"), description("lease", 70, "cluster"))
+        expectEqual(client.ask("kv.consistency local 5", "KV.CONSISTENCY"), "+OK\r\n" + description("local", 5, "connection"))
+        expectEqual(client.ask("KV.CONSISTENCY LOCAL", "KV.CONSISTENCY"), "+OK\r\n" + description("local", 70, "connection"))
+        expectEqual(client.ask("RESET", "KV.CONSISTENCY", milliseconds: 5), "+RESET\r\n" + description("lease", 70, "cluster"))
+        expectEqual(info("read_consistency", follower), "lease")
     }
 
     @Test func invalidSettingsChangeNothing() {
         let client: Connection = connect(leader, mode: "LEASE")
         for words in ["stale", "LEASE 5", "DEFAULT 5", "LOCAL 5 5"] {
             let expected = "-ERR syntax error: use DEFAULT, LINEARIZABLE, LEASE or LOCAL [max-staleness-ms]\r\n"
-            #expect(client.ask("KV.CONSISTENCY \(words)") == expected)
+            expectEqual(client.ask("KV.CONSISTENCY \(words)"), expected)
         }
         for bound in ["0", "3600001", "x"] {
-            #expect(
-                client.ask("KV.CONSISTENCY LOCAL \(bound)") == "-ERR max-staleness-ms must be an integer from 1 to 3600000\r\n")
+            expectEqual(
+                client.ask("KV.CONSISTENCY LOCAL \(bound)"), "-ERR max-staleness-ms must be an integer from 1 to 3600000\r\n")
         }
-        #expect(client.ask("KV.CONSISTENCY") == description("lease", 1000, "connection"))
+        expectEqual(client.ask("KV.CONSISTENCY"), description("lease", 1000, "connection"))
         #expect(client.ask("CONFIG SET read-lease-ms 201").hasPrefix("-ERR CONFIG SET failed"))
-        #expect(Nanoseconds.milliseconds(UInt64(ReadParameters.leaseMillisecondsRange.upperBound)) == Lease.promiseMax)
+        expectEqual(Nanoseconds.milliseconds(UInt64(ReadParameters.leaseMillisecondsRange.upperBound)), Lease.promiseMax)
     }
 
     @Test func theParametersSurviveInAStateFile() throws {
         configure("read-consistency local read-lease-ms 7 read-max-staleness-ms 9")
-        #expect(cluster.ask("SAVE", cluster.machines[follower], milliseconds: 200) == "+OK\r\n")
+        expectEqual(cluster.ask("SAVE", cluster.machines[follower], milliseconds: 200), "+OK\r\n")
         cluster.crash(follower)
         try cluster.start(cluster.machines[follower])
         let restored: ReadParameters = try #require(cluster.machines[follower].node).machine.readParameters
@@ -100,10 +100,10 @@ import Testing
     @Test func aLeaderAnswersAloneUntilItsLeaseExpires() {
         let client: Connection = connect(leader, mode: "LEASE")
         cluster.silent = [leader]
-        #expect(client.ask("GET k", "MULTI", "GET k", "EXEC") == old + "+OK\r\n+QUEUED\r\n*1\r\n" + old)
+        expectEqual(client.ask("GET k", "MULTI", "GET k", "EXEC"), old + "+OK\r\n+QUEUED\r\n*1\r\n" + old)
         #expect(info("lease_held", leader) == "1" && info("lease_read_batches", leader) == "1")
         cluster.run(milliseconds: 80)
-        #expect(client.ask("GET k") == "")
+        expectEqual(client.ask("GET k"), "")
         #expect(info("lease_held", leader) == "0" && info("lease_read_fallbacks", leader) == "2")
     }
 
@@ -111,14 +111,14 @@ import Testing
         configure("read-consistency lease")
         let (strict, relaxed) = (connect(leader, mode: "LINEARIZABLE"), connect(leader))
         cluster.silent = [leader]
-        #expect(relaxed.ask("GET k") == old)
+        expectEqual(relaxed.ask("GET k"), old)
         cluster.send("GET k\r\n", strict.id, strict.machine)
         #expect(relaxed.ask("GET k") == "" && cluster.take(strict.id, strict.machine) == "")
     }
 
     @Test func aFollowerGetsItsIndexFromTheLease() {
-        #expect(connect(follower, mode: "LEASE").ask("GET k") == old)
-        #expect(info("lease_read_batches", leader) == "1")
+        expectEqual(connect(follower, mode: "LEASE").ask("GET k"), old)
+        expectEqual(info("lease_read_batches", leader), "1")
     }
 
     @Test func aLeaderThatIsPausedWithinATurnDoesNotUseItsLease() {
@@ -128,21 +128,21 @@ import Testing
         cluster.run(milliseconds: 80)
         cluster.paused = []
         cluster.settle()
-        #expect(cluster.take(client.id, client.machine) == "")
+        expectEqual(cluster.take(client.id, client.machine), "")
     }
 
     @Test func leasesCanBeTurnedOff() {
         configure("read-lease-ms 0")
         let client: Connection = connect(leader, mode: "LEASE")
         cluster.silent = [leader]
-        #expect(client.ask("GET k") == "")
+        expectEqual(client.ask("GET k"), "")
     }
 
     @Test(arguments: ["LINEARIZABLE", "LOCAL", "LEASE"]) func onlyLeaseReadsDelayAFailover(mode: String) {
         _ = connect(leader, mode: mode)
         cluster.crash(leader)
         cluster.run(milliseconds: 60)
-        #expect((cluster.leader == nil) == (mode == "LEASE"))
+        expectEqual(cluster.leader == nil, mode == "LEASE")
         cluster.run(milliseconds: 70)
         #expect(cluster.leader != nil)
     }
@@ -164,21 +164,21 @@ import Testing
     @Test func aLocalReadIsStaleOnlyWithinItsBound() {
         let client: Connection = connect(follower, mode: "LOCAL 200")
         cluster.silent = [follower]
-        #expect(cluster.ask("SET k new", cluster.machines[leader], milliseconds: 190) == "+OK\r\n")
-        #expect(client.ask("GET k", milliseconds: 10) == old)
-        #expect(client.ask("GET k") == "")
+        expectEqual(cluster.ask("SET k new", cluster.machines[leader], milliseconds: 190), "+OK\r\n")
+        expectEqual(client.ask("GET k", milliseconds: 10), old)
+        expectEqual(client.ask("GET k"), "")
         #expect(info("local_read_batches", follower) == "1" && info("local_read_fallbacks", follower) == "2")
         cluster.silent = []
         cluster.disconnect(follower, leader)
         cluster.run(milliseconds: 1000)
-        #expect(cluster.take(client.id, client.machine) == new)
+        expectEqual(cluster.take(client.id, client.machine), new)
     }
 
     @Test func aLocalReadSeesTheWritesOfItsConnection() {
         let client: Connection = connect(follower, mode: "LOCAL")
-        #expect(client.ask("GET k", "SET k new", "GET k", milliseconds: 5) == old + "+OK\r\n" + new)
+        expectEqual(client.ask("GET k", "SET k new", "GET k", milliseconds: 5), old + "+OK\r\n" + new)
         cluster.silent = [follower]
-        #expect(client.ask("GET k") == new)
+        expectEqual(client.ask("GET k"), new)
     }
 
     @Test func localReadsNeedNoLeaderAndDoNotWaitForOtherReads() {
@@ -187,7 +187,7 @@ import Testing
         cluster.silent = [follower]
         #expect(strict.ask("GET k") == "" && relaxed.ask("GET k", milliseconds: 6000) == old)
         #expect(cluster.take(strict.id, strict.machine).hasPrefix("-CLUSTERDOWN"))
-        #expect(relaxed.ask("GET k", "MULTI", "GET k", "EXEC") == old + "+OK\r\n+QUEUED\r\n*1\r\n" + old)
+        expectEqual(relaxed.ask("GET k", "MULTI", "GET k", "EXEC"), old + "+OK\r\n+QUEUED\r\n*1\r\n" + old)
         #expect(relaxed.ask("KV.CONSISTENCY LOCAL 5000", "GET k").hasPrefix("+OK\r\n-CLUSTERDOWN"))
     }
 
@@ -200,27 +200,27 @@ import Testing
         #expect(relaxed.ask("GET k") == old + ":3\r\n" + old && cluster.take(strict.id, strict.machine) == "")
         cluster.silent = []
         cluster.disconnect(follower, leader)
-        #expect(strict.ask("EXISTS k", milliseconds: 500) == old + ":3\r\n:1\r\n")
+        expectEqual(strict.ask("EXISTS k", milliseconds: 500), old + ":3\r\n:1\r\n")
     }
 
     @Test func aLocalReadDoesNotOvertakeAnEarlierOneThatFellBack() {
         let client: Connection = connect(follower, mode: "LOCAL 1")
         cluster.paused = [leader]
-        #expect(client.ask("GET k") == "")
+        expectEqual(client.ask("GET k"), "")
         // The state is now within the bound, as it would be after a refresh.
         client.machine.node?.components.clients[client.id]?.readMode.stalenessMilliseconds = 1000
-        #expect(client.ask("STRLEN k") == "")
+        expectEqual(client.ask("STRLEN k"), "")
         cluster.paused = []
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(client.id, client.machine) == old + ":3\r\n")
+        expectEqual(cluster.take(client.id, client.machine), old + ":3\r\n")
     }
 
     @Test func theTTLOfALocalReadRunsWithoutTheLeader() {
         let client: Connection = connect(follower, mode: "LOCAL")
-        #expect(client.ask("PEXPIRE k 5000") == ":1\r\n")
+        expectEqual(client.ask("PEXPIRE k 5000"), ":1\r\n")
         cluster.silent = [follower]
         cluster.run(milliseconds: 100)
-        #expect(client.ask("PTTL k") == ":4900\r\n")
+        expectEqual(client.ask("PTTL k"), ":4900\r\n")
     }
 
     @Test func aNodeIsFreshOnlyOnceItHasAppliedTheRefresh() {
@@ -234,7 +234,7 @@ import Testing
         #expect(!freshness.isWithin(bound, at: start + .milliseconds(40)) && freshness.deadline == .never)
         freshness.noteApplied(through: LogIndex(7))
         #expect(freshness.isWithin(bound, at: start + .milliseconds(49)) && !freshness.isWithin(bound, at: start + bound))
-        #expect(freshness.deadline == start + Freshness.refreshInterval)
+        expectEqual(freshness.deadline, start + Freshness.refreshInterval)
         freshness.requested(at: start + Freshness.idleMax)
         freshness.failed()
         #expect(freshness.deadline == .never && !freshness.isInUse(at: start + Freshness.idleMax))

@@ -48,7 +48,7 @@ import Testing
     func onlyANameThatTheApplicationChoseResumes(name: String, missed: [Int]) {
         close(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1))
         publish(1...1, client(at: 0))
-        #expect(numbers(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1)) == missed)
+        expectEqual(numbers(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1)), missed)
     }
 
     /// The node crashes, and 70 ms later the client connects to another. The cluster knows only that the old node's link broke.
@@ -56,7 +56,7 @@ import Testing
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: killed)
         publish(1...5, publisher)
-        #expect(numbers(first) == [1, 2, 3, 4, 5])
+        expectEqual(numbers(first), [1, 2, 3, 4, 5])
         cluster.run(milliseconds: 700)
         cluster.crash(order[killed])
         publish(6...8, publisher)
@@ -64,12 +64,12 @@ import Testing
         let second = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
         cluster.run(milliseconds: 2000)
         publish(9...10, publisher)
-        #expect(numbers(second) == [6, 7, 8, 9, 10])
+        expectEqual(numbers(second), [6, 7, 8, 9, 10])
         // The node restarts. The end of its old incarnation causes no duplicate messages.
         try cluster.start(machine(killed))
         cluster.run(milliseconds: 1500)
         publish(11...11, publisher)
-        #expect(numbers(second) == [11])
+        expectEqual(numbers(second), [11])
         #expect(cluster.take(publisher.id, machine(2)).hasSuffix(":1\r\n"), "the crashed node's subscriber is not counted")
     }
 
@@ -78,7 +78,7 @@ import Testing
         let publisher = client(at: 0)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 1)
         publish(1...2, publisher)
-        #expect(numbers(first) == [1, 2])
+        expectEqual(numbers(first), [1, 2])
         cluster.run(milliseconds: 700)
         cluster.silent = [order[1]]
         publish(3...5, publisher)
@@ -93,7 +93,7 @@ import Testing
         publish(7...7, client(at: 2))
         try cluster.start(machine(1))
         cluster.run(milliseconds: 2000)
-        #expect(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)) == [3, 4, 5, 6, 7])
+        expectEqual(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)), [3, 4, 5, 6, 7])
     }
 
     /// A connection that breaks before its SUBSCRIBE executes doesn't consume the position of the next connection.
@@ -101,7 +101,7 @@ import Testing
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)
         publish(1...2, publisher)
-        #expect(numbers(first) == [1, 2])
+        expectEqual(numbers(first), [1, 2])
         cluster.run(milliseconds: 100)
         close(first)
         publish(3...5, publisher)
@@ -110,14 +110,14 @@ import Testing
         cluster.send("CLIENT SETNAME reader\r\nSUBSCRIBE news\r\n", second, machine(1))
         cluster.disconnect(second, machine(1))
         cluster.run(milliseconds: 100)
-        #expect(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)) == [3, 4, 5])
+        expectEqual(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)), [3, 4, 5])
     }
 
     @Test func aSubscriberResumesAfterItsConnectionBreaks() throws {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", "PSUBSCRIBE ne*", at: 0)
         publish(1...2, publisher)
-        #expect(numbers(first) == [1, 1, 2, 2])
+        expectEqual(numbers(first), [1, 1, 2, 2])
         cluster.run(milliseconds: 100)
         close(first)
         publish(3...5, publisher)
@@ -128,7 +128,7 @@ import Testing
         #expect(text.contains("subscribe\r\n$4\r\nnews\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$3\r\n<3>\r\n"))
         cluster.send("PSUBSCRIBE ne*\r\n", second.id, machine(1))
         cluster.run(milliseconds: 10)
-        #expect(numbers(second) == [3, 4, 5])
+        expectEqual(numbers(second), [3, 4, 5])
         for stranger in strangers { #expect(numbers(stranger).isEmpty) }
         // A position is resumed only once.
         let third = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
@@ -144,9 +144,9 @@ import Testing
         let second = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 1)
         #expect(numbers(second).isEmpty)
         close(first)
-        #expect(numbers(second) == [1, 2])
+        expectEqual(numbers(second), [1, 2])
         publish(3...3, publisher)
-        #expect(numbers(second) == [3])
+        expectEqual(numbers(second), [3])
     }
 
     @Test func clientsThatShareANameDoNotResume() throws {
@@ -157,7 +157,7 @@ import Testing
         publish(1...3, publisher)
         let new = client("CLIENT SETNAME worker", "SUBSCRIBE news", at: 0)
         #expect(numbers(new).isEmpty)
-        #expect(numbers(workers[1]) == [1, 2, 3])
+        expectEqual(numbers(workers[1]), [1, 2, 3])
     }
 
     /// Unsubscribing discards the resume position.
@@ -175,7 +175,7 @@ import Testing
         for round in 0..<4 {
             let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: round % 2)
             publish(2 * round...2 * round, publisher)
-            #expect(numbers(reader) == (round == 0 ? [0] : [2 * round - 1, 2 * round]))
+            expectEqual(numbers(reader), round == 0 ? [0] : [2 * round - 1, 2 * round])
             if quits {
                 cluster.send("QUIT\r\n", reader.id, machine(reader.place))
             } else {
@@ -190,18 +190,18 @@ import Testing
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
         publish(1...2, publisher)
-        #expect(numbers(first) == [1, 2])
+        expectEqual(numbers(first), [1, 2])
         publish(3...4, publisher)
         cluster.run(milliseconds: 200)
         cluster.closeInOrder(first.id, machine(0), unacknowledged: cluster.take(first.id, machine(0)).utf8.count)
         cluster.run(milliseconds: 10)
-        #expect(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)) == [3, 4])
+        expectEqual(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)), [3, 4])
     }
 
     @Test func resumingByNameCanBeTurnedOff() {
         let publisher = client(at: 2)
         close(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0))
-        #expect(cluster.ask("CONFIG SET pubsub-resume-by-name no", machine(1)) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET pubsub-resume-by-name no", machine(1)), "+OK\r\n")
         #expect(cluster.ask("CONFIG GET pubsub-resume-by-name", machine(0)).hasSuffix("no\r\n"))
         for number in 1...2 {
             publish(number...number, publisher)
@@ -209,14 +209,14 @@ import Testing
             #expect(numbers(reader).isEmpty)
             close(reader)
         }
-        #expect(numbers(client("KV.SUBSCRIBE news FROM 1", at: 0)) == [1, 2], "offsets still work")
-        #expect(cluster.ask("CONFIG SET pubsub-resume-by-name yes", machine(1)) == "+OK\r\n")
+        expectEqual(numbers(client("KV.SUBSCRIBE news FROM 1", at: 0)), [1, 2], "offsets still work")
+        expectEqual(cluster.ask("CONFIG SET pubsub-resume-by-name yes", machine(1)), "+OK\r\n")
         let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
         #expect(numbers(reader).isEmpty, "the position from before it was turned off is forgotten")
         cluster.run(milliseconds: 100)
         close(reader)
         publish(3...3, publisher)
-        #expect(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)) == [3])
+        expectEqual(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)), [3])
     }
 
     @Test(.long, arguments: [0, 1]) func aPartitionedNodeDisconnectsItsSubscribers(_ place: Int) {
@@ -230,13 +230,13 @@ import Testing
         cluster.silent = [order[place]]
         cluster.run(milliseconds: 4000)
         publish(1...2, publisher)
-        #expect(subscribers.map(isClosed) == [false, false, false], "an election alone doesn't disconnect subscribers")
+        expectEqual(subscribers.map(isClosed), [false, false, false], "an election alone doesn't disconnect subscribers")
         cluster.run(milliseconds: 3000)
         #expect(subscribers.map(isClosed) == [true, true, true] && others.map(isClosed) == [false, false])
         let second = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
         cluster.silent = []
         cluster.run(milliseconds: 3000)
-        #expect(numbers(second) == [1, 2])
+        expectEqual(numbers(second), [1, 2])
     }
 
     @Test func gapsInTheHistoryAreReported() throws {
@@ -264,12 +264,13 @@ import Testing
                 "*4\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n:4\r\n*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$3\r\n<4>\r\n"))
         #expect(text.hasSuffix("<5>\r\n"))
         let now = client("KV.SUBSCRIBE news", at: 0)
-        #expect(cluster.take(now.id, machine(0)) == "*4\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n:6\r\n")
+        expectEqual(cluster.take(now.id, machine(0)), "*4\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n:6\r\n")
         publish(6...6, publisher)
         #expect(numbers(reader) == [6] && numbers(now) == [6])
         let late = client("KV.SUBSCRIBE news FROM 8", "KV.SUBSCRIBE news FROM x", "KV.SUBSCRIBE news SINCE 1", at: 0)
-        #expect(
-            cluster.take(late.id, machine(0)) == "-ERR the next message of this channel has the offset 7\r\n"
+        expectEqual(
+            cluster.take(late.id, machine(0)),
+            "-ERR the next message of this channel has the offset 7\r\n"
                 + "-ERR value is not an integer or out of range\r\n-ERR syntax error\r\n")
     }
 
@@ -302,8 +303,8 @@ import Testing
         try #require(behind.node?.machine.isSuspended == true)
         cluster.silent = []
         cluster.run(milliseconds: 2000)
-        #expect(behind.node?.stateFilesInstalled == 1)
-        #expect(cluster.take(listener, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2", "3"])
+        expectEqual(behind.node?.stateFilesInstalled, 1)
+        expectEqual(cluster.take(listener, behind).components(separatedBy: "<").dropFirst().map(\.first), ["1", "2", "3"])
     }
 
     @Test(arguments: ["", "SUBSCRIBE news\r\n"]) func anOffsetSubscriberGetsNoLateReplayByName(earlier: String) throws {
@@ -321,7 +322,7 @@ import Testing
         cluster.run(milliseconds: 100)
         cluster.send("PUBLISH news <2>\r\n", writer, machine)
         cluster.run(milliseconds: 10)
-        #expect(cluster.take(new, machine).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2"])
+        expectEqual(cluster.take(new, machine).components(separatedBy: "<").dropFirst().map(\.first), ["1", "2"])
     }
 
     /// The old connection's departure, which causes the replay, is among the entries that the state file replaces.
@@ -354,8 +355,8 @@ import Testing
         }
         cluster.silent = []
         cluster.run(milliseconds: 2000)
-        #expect(behind.node?.stateFilesInstalled == 1)
-        #expect(cluster.take(new, behind).components(separatedBy: "<").dropFirst().map(\.first) == ["1", "2"])
+        expectEqual(behind.node?.stateFilesInstalled, 1)
+        expectEqual(cluster.take(new, behind).components(separatedBy: "<").dropFirst().map(\.first), ["1", "2"])
     }
 
     /// A state file replaces entries that the node never applied. Its subscribers still get the messages and keyspace events of
@@ -388,11 +389,11 @@ import Testing
         }
         cluster.silent = []
         cluster.run(milliseconds: 3000)
-        #expect(try #require(behind.node).stateFilesInstalled == 1)
+        try expectEqual(#require(behind.node).stateFilesInstalled, 1)
         let text = cluster.take(listener, behind)
-        #expect(
-            text.components(separatedBy: "<").dropFirst().compactMap { Int($0.prefix { $0 != ">" }) }
-                == Array(stride(from: 100, through: 900, by: 100)))
+        expectEqual(
+            text.components(separatedBy: "<").dropFirst().compactMap { Int($0.prefix { $0 != ">" }) },
+            Array(stride(from: 100, through: 900, by: 100)))
         #expect(!behind.closed.contains(listener.rawValue) && !text.contains("gap"))
         let events = cluster.take(watcher, behind)
         #expect(events.components(separatedBy: "__keyevent@0__:set").count == 1 + 900 && !events.contains("gap"))

@@ -39,8 +39,8 @@ import Testing
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func repliesAndCountsAreThoseOfTheGeneralPath(seed: UInt64) throws {
         let (short, general) = (try outcome(seed: seed, isMonitored: false), try outcome(seed: seed, isMonitored: true))
         #expect(short.replies.utf8.count > 500)
-        #expect(short.replies == general.replies)
-        #expect(short.counts == general.counts)
+        expectEqual(short.replies, general.replies)
+        expectEqual(short.counts, general.counts)
     }
 
     @Test(arguments: [

@@ -31,7 +31,7 @@ import Testing
         three.version = .three
         for connection in [two, three] { push(to: connection) }
         #expect(two.output.view.text == Self.message && three.output.view.text == ">" + Self.message.dropFirst())
-        #expect(bench.context.effects.clientOutput == [two.id, three.id])
+        expectEqual(bench.context.effects.clientOutput, [two.id, three.id])
     }
 
     @Test func aClientThatTracksAgainAfterResetGetsInvalidationsButNoMessages() {
@@ -41,7 +41,7 @@ import Testing
         bench.components.tracker.start(connection, options: [], redirection: 0, prefixes: [])
         push(to: connection)
         bench.components.tracker.invalidateAll()
-        #expect(connection.output.view.text == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
+        expectEqual(connection.output.view.text, ">2\r\n$10\r\ninvalidate\r\n_\r\n")
     }
 
     @Test func aSubscriberWhoseCopyDoesNotFitIntoMemoryIsClosed() {
@@ -50,7 +50,7 @@ import Testing
         bench.context.account.limitBytes = 1 << 20
         for connection in [reading, slow] { push(to: connection) }
         #expect(!reading.isClosing && slow.isClosing && slow.hasLostOutput && slow.output.isEmpty)
-        #expect(reading.output.view.text == Self.message)
+        expectEqual(reading.output.view.text, Self.message)
     }
 
     /// If it stayed connected without the invalidation, it would keep serving the old value from its cache.
@@ -64,8 +64,8 @@ import Testing
         if !fits { connection.output.append(zeros: 1 << 20) }
         bench.context.account.limitBytes = 1 << 20
         try bench.execute("SET k new")
-        #expect(connection.output.view.text == (fits ? invalidation : ""))
-        #expect(bench.context.effects.closeClients.map(\.afterOutput) == (fits ? [] : [false]))
+        expectEqual(connection.output.view.text, fits ? invalidation : "")
+        expectEqual(bench.context.effects.closeClients.map(\.afterOutput), fits ? [] : [false])
     }
 
     @Test func theHardLimitClosesASubscriberUnlessTheNodeHoldsItsOutput() throws {
@@ -102,6 +102,6 @@ import Testing
         bench.commit(bench.proposer.queue.batches[0].bytes)
         bench.components.applier.applyCommitted()
         push(to: connection)
-        #expect(connection.output.view.text == Self.message)
+        expectEqual(connection.output.view.text, Self.message)
     }
 }

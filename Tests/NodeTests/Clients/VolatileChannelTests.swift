@@ -15,7 +15,7 @@ import Testing
         cluster.send(
             "CONFIG SET volatile-channels \"cursor:* typing\"\r\nCONFIG GET volatile-channels\r\n", publisher, machines[0])
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(publisher, machines[0]) == "+OK\r\n*2\r\n$17\r\nvolatile-channels\r\n$15\r\ncursor:* typing\r\n")
+        expectEqual(cluster.take(publisher, machines[0]), "+OK\r\n*2\r\n$17\r\nvolatile-channels\r\n$15\r\ncursor:* typing\r\n")
         let listeners = machines.map { cluster.connect($0) }
         for (listener, machine) in zip(listeners, machines) {
             cluster.send("SUBSCRIBE cursor:1\r\nSSUBSCRIBE typing\r\n", listener, machine)
@@ -26,11 +26,12 @@ import Testing
         let before = machines[leader].node?.raft.lastIndex
         cluster.send("PUBLISH cursor:1 a\r\nSPUBLISH typing b\r\nPUBLISH cursor:2 c\r\n", publisher, machines[0])
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(publisher, machines[0]) == ":3\r\n:3\r\n:0\r\n")
-        #expect(machines[leader].node?.raft.lastIndex == before, "volatile messages add no log entry")
+        expectEqual(cluster.take(publisher, machines[0]), ":3\r\n:3\r\n:0\r\n")
+        expectEqual(machines[leader].node?.raft.lastIndex, before, "volatile messages add no log entry")
         for (listener, machine) in zip(listeners, machines) {
-            #expect(
-                cluster.take(listener, machine) == "*3\r\n$7\r\nmessage\r\n$8\r\ncursor:1\r\n$1\r\na\r\n"
+            expectEqual(
+                cluster.take(listener, machine),
+                "*3\r\n$7\r\nmessage\r\n$8\r\ncursor:1\r\n$1\r\na\r\n"
                     + "*3\r\n$8\r\nsmessage\r\n$6\r\ntyping\r\n$1\r\nb\r\n")
         }
         // Inside a transaction, volatile messages go through the log like all others.
@@ -40,7 +41,6 @@ import Testing
         #expect(cluster.take(listeners[2], machines[2]).hasSuffix("$1\r\nd\r\n"))
         cluster.send("CONFIG SET volatile-channels \"\(String(repeating: "a ", count: 65))\"\r\n", publisher, machines[0])
         cluster.run(milliseconds: 20)
-        #expect(
-            cluster.take(publisher, machines[0]) == "-ERR volatile-channels has at most 64 patterns and 4096 bytes\r\n")
+        expectEqual(cluster.take(publisher, machines[0]), "-ERR volatile-channels has at most 64 patterns and 4096 bytes\r\n")
     }
 }

@@ -33,7 +33,7 @@ import Testing
         expectEqual(state.tail.map(\.term.rawValue), [1, 1, 4])
         expectEqual(state.termRuns.map(\.first.rawValue), [1, 3])
         expectEqual([state.baseIndex, state.appliedIndex, state.commitHint, state.lastIndex].map(\.rawValue), [0, 2, 2, 3])
-        #expect(state.hardState.term == .zero)
+        expectEqual(state.hardState.term, .zero)
     }
 
     @Test func recoveryKeepsOnlyAsManyAppliedEntriesAsTheCacheHolds() throws {
@@ -62,7 +62,7 @@ import Testing
                 return ""
             } catch { return "\(error)" }
         }
-        #expect(problem(logAfter: index) == "")
+        expectEqual(problem(logAfter: index), "")
         expectEqual(progress, [bytes.count, bytes.count])
         let missing: String =
             "… at offset 0: a state file through entry \(index.next) or later is missing: the log starts after it"
@@ -95,7 +95,7 @@ import Testing
             "node 1, incarnation …: log of 1 segments, … last entry \(file.index.next), … applied \(file.index.next)",
             "state file through entry \(file.index), \(file.byteCount / 1024) KiB",
         ] {
-            #expect(lines.count { $0.fits(line) } == 1, "\(line): \(lines)")
+            expectEqual(lines.count { $0.fits(line) }, 1, "\(line): \(lines)")
         }
         #expect(machine.disk.files[file.name.temporary] == nil)
         expectFields(
@@ -160,10 +160,10 @@ import Testing
     @Test func aLowDiskGivesUpTheLogTailButKeepsTheLogOfTheOlderFile() throws {
         let console = try Console()
         for _ in 0..<2 { console.expect("INCR n => :…\nSAVE => +OK") }
-        #expect(console.node.raft.baseIndex == .zero)
+        expectEqual(console.node.raft.baseIndex, .zero)
         let older: LogIndex = console.node.components.store.files[0].index
         console.node.components.space.measured(free: 1, fileSystem: 1)
         console.node.components.compactor.trim()
-        #expect(console.node.raft.baseIndex == older)
+        expectEqual(console.node.raft.baseIndex, older)
     }
 }

@@ -75,13 +75,13 @@ import Testing
             $0.access.protectedMode = false
             $0.server.configurationPath = "/kvd.conf"
         }
-        #expect(bench.ask("CONFIG REWRITE") == "-ERR kvd never writes its config file: edit it, and restart the node")
+        expectEqual(bench.ask("CONFIG REWRITE"), "-ERR kvd never writes its config file: edit it, and restart the node")
         #expect(bench.ask("CONFIG SET protected-mode yes").fits("-ERR … - this node was started with --protected-mode"))
-        #expect(bench.ask("CONFIG SET loglevel WARNING tcp-keepalive 7 maxclients 8") == "+OK")
-        #expect(bench.context.effects.settings == DriverSettings(clientsMax: 8, keepaliveSeconds: 7, logLevel: .warning))
+        expectEqual(bench.ask("CONFIG SET loglevel WARNING tcp-keepalive 7 maxclients 8"), "+OK")
+        expectEqual(bench.context.effects.settings, DriverSettings(clientsMax: 8, keepaliveSeconds: 7, logLevel: .warning))
         let console = try Console()
         console.expect("2> PING => +PONG\nCONFIG SET proto-max-bulk-len 1mb => +OK")
-        #expect(console.ask("*1\r\n$1048577", as: 2) == "-ERR Protocol error: invalid bulk length (closed)")
+        expectEqual(console.ask("*1\r\n$1048577", as: 2), "-ERR Protocol error: invalid bulk length (closed)")
     }
 
     @Test func anUnchangedParameterIsAcceptedWhileAPeerCannotReplicateIt() throws {
@@ -168,24 +168,24 @@ import Testing
         }
         console.cluster.isDiskRunning = false
         console.expect("DEBUG RELOAD =>\n2> DEBUG RELOAD => -ERR another DEBUG RELOAD is in progress")
-        #expect(try Bench().ask("DEBUG RELOAD") == "+OK")
+        try expectEqual(Bench().ask("DEBUG RELOAD"), "+OK")
     }
 
     @Test func leadershipIsTransferredOnlyByTheLeaderAndOnceAtATime() throws {
         let bench = try Bench()
         for command in ["KV.TRANSFER-LEADER", "KV.MEMBER ADD a:1"] {
-            #expect(bench.ask(command) == "-NOTLEADER no leader is known")
+            expectEqual(bench.ask(command), "-NOTLEADER no leader is known")
         }
         bench.follow()
         for command in ["KV.TRANSFER-LEADER 3", "KV.MEMBER REMOVE 3"] {
-            #expect(bench.ask(command) == "-NOTLEADER node 1 leads: ask it")
+            expectEqual(bench.ask(command), "-NOTLEADER node 1 leads: ask it")
         }
         #expect(bench.ask("KV.TRANSFER-LEADER 1") == "+OK" && bench.ask("LOLWUT").contains("(node 2 of 3, rowing along)"))
         bench.lead()
         _ = (bench.takeLog(), bench.takeTurnRequest())
         #expect(bench.ask("KV.TRANSFER-LEADER 3") == "+OK" && bench.takeTurnRequest())
         expectLines(bench.takeLog(), "notice: transferring leadership to node 3, requested by 10.9.9.9:1")
-        #expect(bench.ask("KV.TRANSFER-LEADER 1") == "-ERR a leadership transfer is already in progress")
+        expectEqual(bench.ask("KV.TRANSFER-LEADER 1"), "-ERR a leadership transfer is already in progress")
     }
 
     @Test func aLeaderTransfersItsLeadershipInsteadOfRemovingItself() throws {
@@ -210,10 +210,10 @@ import Testing
             #expect(bench.ask("KV.MEMBER ADD \(address)").fits("-ERR the address of a member must be …"), "\(address)")
         }
         #expect(bench.ask("KV.MEMBER ADD 10.0.0.1:6379").fits("-ERR node 1 serves clients at this address; …)"))
-        #expect(bench.ask("KV.MEMBER ADD 10.0.0.3:7000") == "-ERR node 3 has this address already")
+        expectEqual(bench.ask("KV.MEMBER ADD 10.0.0.3:7000"), "-ERR node 3 has this address already")
         _ = (bench.takeLog(), bench.takeTurnRequest())
         #expect(bench.ask("KV.MEMBER ADD \(longest)") == ":4" && bench.takeTurnRequest())
-        #expect(bench.ask("KV.MEMBER REMOVE 3") == "-TRYAGAIN a membership change or an election is still in progress")
+        expectEqual(bench.ask("KV.MEMBER REMOVE 3"), "-TRYAGAIN a membership change or an election is still in progress")
         bench.drainRaft()
         #expect(
             bench.ask("KV.MEMBER LIST").fits(
@@ -223,13 +223,13 @@ import Testing
                     + "[id :4 state joining address \(longest) … lacks :2]]"))
         bench.acknowledgeLog()
         bench.components.applier.applyCommitted()
-        #expect(bench.ask("KV.MEMBER REMOVE 1") == "+OK")
+        expectEqual(bench.ask("KV.MEMBER REMOVE 1"), "+OK")
         #expect(bench.ask("KV.MEMBER LIST").fits("[[id :1 state leaving … [id :4 state learning …"))
         expectLines(
             bench.takeLog(), "notice: a node at \(longest) is added, requested by 10.9.9.9:1",
             "notice: node 1 is removed, requested by 10.9.9.9:1")
         bench.follow(3)
-        #expect(bench.ask("KV.MEMBER LIST").ranges(of: "lacks :-1").count == 4)
+        expectEqual(bench.ask("KV.MEMBER LIST").ranges(of: "lacks :-1").count, 4)
     }
 
     @Test func aRemovalThatWouldLeaveNoMajorityNamesTheMissingNode() throws {

@@ -155,7 +155,7 @@ import Testing
         ] {
             let reply: String = console.ask("CLIENT LIST \(filter)")
             let listed: [Int?] = reply == "''" ? [] : reply.split(separator: "\n").map { Int($0.dropFirst(3).prefix(1)) }
-            #expect(listed == ids, "\(filter): \(reply)")
+            expectEqual(listed, ids, "\(filter): \(reply)")
         }
         console.expect(
             """
@@ -216,12 +216,13 @@ import Testing
     @Test func aKilledClientLosesItsUnsentRepliesButTheCallerDoesNot() throws {
         let bench = try Bench()
         for number: UInt64 in 1...2 { _ = bench.connect(number) }
-        #expect(bench.ask("CLIENT KILL SKIPME no") == ":2")
+        expectEqual(bench.ask("CLIENT KILL SKIPME no"), ":2")
         expectEqual(bench.context.effects.closeClients.map(\.afterOutput), [true, false])
         let other = bench.connect(3)
-        #expect(bench.ask("CLIENT KILL ID 2", on: other) == ":0")
-        #expect(bench.ask("CLIENT KILL 10.9.9.9:2", on: other) == "-ERR No such client")
-        #expect(bench.ask("CLIENT TRACKING on REDIRECT 2", on: other) == "-ERR The client ID you want redirect to does not exist")
+        expectEqual(bench.ask("CLIENT KILL ID 2", on: other), ":0")
+        expectEqual(bench.ask("CLIENT KILL 10.9.9.9:2", on: other), "-ERR No such client")
+        expectEqual(
+            bench.ask("CLIENT TRACKING on REDIRECT 2", on: other), "-ERR The client ID you want redirect to does not exist")
         #expect(bench.ask("CLIENT KILL ID 300001", on: other).fits("-ERR client 300001 is a connection of node 3, …"))
         #expect(
             bench.ask("CLIENT TRACKING on REDIRECT 100001", on: other).fits("-ERR client 100001 is a connection of node 1, …"))

@@ -21,11 +21,11 @@ import Testing
 
     @Test func theIdleTimeoutSparesAClientWhoseCommandWaits() throws {
         let (cluster, machine, client) = try single()
-        #expect(call("CONFIG SET timeout 1", cluster, machine, client) == "+OK\r\n")
-        #expect(call("CLIENT PAUSE 4000", cluster, machine, client) == "+OK\r\n")
-        #expect(call("SET k v", cluster, machine, client) == "")
+        expectEqual(call("CONFIG SET timeout 1", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("CLIENT PAUSE 4000", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("SET k v", cluster, machine, client), "")
         cluster.run(milliseconds: 4_500)
-        #expect(cluster.take(client, machine) == "+OK\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
     }
 
     @Test(arguments: [1, 3], [1000, 10_000])
@@ -33,7 +33,7 @@ import Testing
         let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = aheadBytes }
         try #require(cluster.elect() >= 0)
         let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
-        #expect(call("CONFIG SET timeout 2\r\nSETRANGE page 1999 x", cluster, machine, client) == "+OK\r\n:2000\r\n")
+        expectEqual(call("CONFIG SET timeout 2\r\nSETRANGE page 1999 x", cluster, machine, client), "+OK\r\n:2000\r\n")
         // With the lower limit, the first reply postpones the other reads.
         cluster.deaf = [client.rawValue]
         cluster.send(String(repeating: "GET page\r\n", count: reads), client, machine)
@@ -49,7 +49,7 @@ import Testing
         let cluster = try MiniCluster(1) { $0.limits.clientAheadBytesMax = 1000 }
         try #require(cluster.elect() >= 0)
         let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
-        #expect(call("CONFIG SET timeout 1\r\nSETRANGE page 1999 x", cluster, machine, client) == "+OK\r\n:2000\r\n")
+        expectEqual(call("CONFIG SET timeout 1\r\nSETRANGE page 1999 x", cluster, machine, client), "+OK\r\n:2000\r\n")
         cluster.deaf = [client.rawValue]
         _ = call("GET page", cluster, machine, client)
         cluster.isDiskRunning = false
@@ -64,17 +64,17 @@ import Testing
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
         let (refused, blocked) = (cluster.connect(machine), cluster.connect(machine))
-        #expect(call("CONFIG SET timeout 2", cluster, machine, refused) == "+OK\r\n")
-        #expect(call("BLPOP list 4", cluster, machine, blocked) == "")
+        expectEqual(call("CONFIG SET timeout 2", cluster, machine, refused), "+OK\r\n")
+        expectEqual(call("BLPOP list 4", cluster, machine, blocked), "")
         for _ in 0..<11 {
             let reply: String = call("ECHO " + String(repeating: "x", count: 100), cluster, machine, refused)
             #expect(reply.hasPrefix("-ERR the command has"))
             cluster.run(milliseconds: 500)
         }
-        #expect(cluster.take(blocked, machine) == "*-1\r\n")
+        expectEqual(cluster.take(blocked, machine), "*-1\r\n")
         #expect(machine.closed.isEmpty)
         cluster.run(milliseconds: 3_000)
-        #expect(machine.closed == [refused.rawValue, blocked.rawValue])
+        expectEqual(machine.closed, [refused.rawValue, blocked.rawValue])
     }
 
     @Test func anOversizedCommandAbortsItsTransaction() throws {
@@ -82,17 +82,17 @@ import Testing
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
         let client = cluster.connect(machine)
-        #expect(call("MULTI\r\nSET a 1", cluster, machine, client) == "+OK\r\n+QUEUED\r\n")
+        expectEqual(call("MULTI\r\nSET a 1", cluster, machine, client), "+OK\r\n+QUEUED\r\n")
         let reply: String = call("SET b " + String(repeating: "x", count: 100), cluster, machine, client)
         #expect(reply.hasPrefix("-ERR the command has"))
         #expect(call("EXEC", cluster, machine, client).hasPrefix("-EXECABORT"))
-        #expect(call("EXISTS a", cluster, machine, client) == ":0\r\n")
+        expectEqual(call("EXISTS a", cluster, machine, client), ":0\r\n")
     }
 
     @Test func theSlowLogRecordsSlowCommands() throws {
         let (cluster, machine, client) = try single()
-        #expect(call("SET quick 1", cluster, machine, client) == "+OK\r\n")
-        #expect(call("SLOWLOG LEN", cluster, machine, client) == ":0\r\n")
+        expectEqual(call("SET quick 1", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":0\r\n")
         _ = call("CLIENT SETNAME me", cluster, machine, client)
         cluster.isDiskRunning = false
         cluster.send("SET slow \(String(repeating: "x", count: 200))\r\n", client, machine)
@@ -100,17 +100,17 @@ import Testing
         cluster.run(milliseconds: 25)
         cluster.isDiskRunning = true
         cluster.settle()
-        #expect(cluster.take(client, machine) == "+OK\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
         let text = call("SLOWLOG GET", cluster, machine, client)
         let lines = text.split(separator: "\r\n")
         #expect(text.hasPrefix("*1\r\n*6\r\n:0\r\n:170000"))
-        #expect(lines[4] == ":25000")
+        expectEqual(lines[4], ":25000")
         #expect(text.contains("$3\r\nSET\r\n$4\r\nslow\r\n$147\r\n\(String(repeating: "x", count: 128))... (72 more bytes)\r\n"))
         #expect(text.hasSuffix("$2\r\nme\r\n"))
-        #expect(call("SLOWLOG GET -2", cluster, machine, client) == "-ERR count should be greater than or equal to -1\r\n")
-        #expect(call("SLOWLOG GET 0", cluster, machine, client) == "*0\r\n")
-        #expect(call("SLOWLOG RESET", cluster, machine, client) == "+OK\r\n")
-        #expect(call("SLOWLOG LEN", cluster, machine, client) == ":0\r\n")
+        expectEqual(call("SLOWLOG GET -2", cluster, machine, client), "-ERR count should be greater than or equal to -1\r\n")
+        expectEqual(call("SLOWLOG GET 0", cluster, machine, client), "*0\r\n")
+        expectEqual(call("SLOWLOG RESET", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":0\r\n")
     }
 
     @Test func theSlowLogIsLimitedAndCanBeTurnedOff() throws {
@@ -126,7 +126,7 @@ import Testing
             _ = cluster.take(client, machine)
         }
         for number in 1...4 { slowly("SET k \(number)") }
-        #expect(call("SLOWLOG LEN", cluster, machine, client) == ":2\r\n")
+        expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":2\r\n")
         #expect(call("SLOWLOG GET 1", cluster, machine, client).hasPrefix("*1\r\n*6\r\n:3\r\n"))
         _ = call("CONFIG SET slowlog-log-slower-than -1", cluster, machine, client)
         slowly("SET k 5")
@@ -139,8 +139,8 @@ import Testing
 
     @Test func latencyEventsOverTheThresholdAreRecorded() throws {
         let (cluster, machine, client) = try single()
-        #expect(call("LATENCY LATEST", cluster, machine, client) == "*0\r\n")
-        #expect(call("LATENCY GRAPH command", cluster, machine, client) == "-ERR No samples available for event 'command'\r\n")
+        expectEqual(call("LATENCY LATEST", cluster, machine, client), "*0\r\n")
+        expectEqual(call("LATENCY GRAPH command", cluster, machine, client), "-ERR No samples available for event 'command'\r\n")
         _ = call("CONFIG SET latency-monitor-threshold 5", cluster, machine, client)
         for wait in [3, 9, 20] {
             cluster.isDiskRunning = false
@@ -149,7 +149,7 @@ import Testing
             cluster.run(milliseconds: wait)
             cluster.isDiskRunning = true
             cluster.settle()
-            #expect(cluster.take(client, machine) == "+OK\r\n")
+            expectEqual(cluster.take(client, machine), "+OK\r\n")
             cluster.run(milliseconds: 1000)
         }
         let latest = call("LATENCY LATEST", cluster, machine, client)
@@ -162,9 +162,9 @@ import Testing
             call("LATENCY GRAPH command", cluster, machine, client).contains(
                 "command - high 20 ms, low 9 ms (all time high 20 ms)"))
         #expect(call("LATENCY DOCTOR", cluster, machine, client).contains("log-write: 2 delays (mean 14 ms, longest 20 ms)"))
-        #expect(call("LATENCY RESET command nothing", cluster, machine, client) == ":1\r\n")
-        #expect(call("LATENCY RESET", cluster, machine, client) == ":1\r\n")
-        #expect(call("LATENCY LATEST", cluster, machine, client) == "*0\r\n")
+        expectEqual(call("LATENCY RESET command nothing", cluster, machine, client), ":1\r\n")
+        expectEqual(call("LATENCY RESET", cluster, machine, client), ":1\r\n")
+        expectEqual(call("LATENCY LATEST", cluster, machine, client), "*0\r\n")
     }
 
     @Test func latencyHistogramsUsePowerOfTwoBuckets() throws {
@@ -178,28 +178,28 @@ import Testing
             cluster.settle()
             _ = cluster.take(client, machine)
         }
-        #expect(
-            call("LATENCY HISTOGRAM set nosuch", cluster, machine, client)
-                == "*2\r\n$3\r\nset\r\n*4\r\n$5\r\ncalls\r\n:3\r\n$14\r\nhistogram_usec\r\n*4\r\n:1048\r\n:2\r\n:16777\r\n:3\r\n")
+        expectEqual(
+            call("LATENCY HISTOGRAM set nosuch", cluster, machine, client),
+            "*2\r\n$3\r\nset\r\n*4\r\n$5\r\ncalls\r\n:3\r\n$14\r\nhistogram_usec\r\n*4\r\n:1048\r\n:2\r\n:16777\r\n:3\r\n")
         let info = call("INFO commandstats", cluster, machine, client)
         #expect(info.contains("cmdstat_set:calls=3,usec=12000,usec_per_call=4000.00,rejected_calls=0,failed_calls=0"))
         #expect(call("INFO latencystats", cluster, machine, client).contains("latency_percentiles_usec_set:p50="))
         _ = call("CONFIG RESETSTAT", cluster, machine, client)
-        #expect(call("LATENCY HISTOGRAM set", cluster, machine, client) == "*0\r\n")
+        expectEqual(call("LATENCY HISTOGRAM set", cluster, machine, client), "*0\r\n")
     }
 
     @Test func aPopThatMustClaimItsElementHasALatencySample() throws {
         let cluster = try MiniCluster(1) { $0.deliveryRequeueTimeout = .milliseconds(200) }
         try #require(cluster.elect() >= 0)
         let (machine, client) = (cluster.machines[0], cluster.connect(cluster.machines[0]))
-        #expect(call("RPUSH jobs job", cluster, machine, client) == ":1\r\n")
+        expectEqual(call("RPUSH jobs job", cluster, machine, client), ":1\r\n")
         // The delivery lease ends while the command waits for the disk.
         cluster.isDiskRunning = false
-        #expect(call("BLPOP jobs 0", cluster, machine, client) == "")
+        expectEqual(call("BLPOP jobs 0", cluster, machine, client), "")
         cluster.run(milliseconds: 150)
         cluster.isDiskRunning = true
         cluster.settle()
-        #expect(cluster.take(client, machine) == "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n")
+        expectEqual(cluster.take(client, machine), "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n")
         #expect(call("INFO commandstats", cluster, machine, client).contains("cmdstat_blpop:calls=1,usec=150000,"))
     }
 
@@ -207,7 +207,7 @@ import Testing
         let cluster = try MiniCluster(3) { $0.limits.clientAheadBytesMax = 1000 }
         let leader = cluster.elect()
         let (machine, client) = (cluster.machines[leader], cluster.connect(cluster.machines[leader]))
-        #expect(call("SETRANGE page 1999 x", cluster, machine, client) == ":2000\r\n")
+        expectEqual(call("SETRANGE page 1999 x", cluster, machine, client), ":2000\r\n")
         // The reads wait for a quorum. Then the first reply fills the output, which postpones the other two.
         (cluster.silent, cluster.deaf) = ([leader], [client.rawValue])
         cluster.send("GET page\r\nEXISTS page\r\n", client, machine)
@@ -224,14 +224,14 @@ import Testing
             let line = try #require(lines.first { $0.hasPrefix("cmdstat_\(name):") })
             return try #require(Int(line.split(separator: ",")[1].dropFirst("usec=".count)))
         }
-        #expect(try microseconds("exists") - microseconds("strlen") == 20_000)
+        try expectEqual(microseconds("exists") - microseconds("strlen"), 20_000)
     }
 
     @Test func monitorsSeeWhatOtherClientsSend() throws {
         let (cluster, machine, client) = try single()
         let monitor = cluster.connect(machine)
-        #expect(call("MONITOR", cluster, machine, monitor) == "+OK\r\n")
-        #expect(call("MONITOR", cluster, machine, monitor) == "+OK\r\n")
+        expectEqual(call("MONITOR", cluster, machine, monitor), "+OK\r\n")
+        expectEqual(call("MONITOR", cluster, machine, monitor), "+OK\r\n")
         func seen(_ command: String) -> String {
             _ = call(command, cluster, machine, client)
             return cluster.take(monitor, machine)
@@ -246,60 +246,60 @@ import Testing
         #expect(seen("PING").contains(" [3 "))
         #expect(seen("AUTH default secret").hasSuffix("\"AUTH\" \"(redacted)\" \"(redacted)\"\r\n"))
         #expect(seen("HELLO 2 SETNAME me AUTH default secret").hasSuffix("\"AUTH\" \"(redacted)\" \"(redacted)\"\r\n"))
-        #expect(seen("CONFIG GET maxmemory") == "", "administrative commands are not shown")
-        #expect(seen("NOSUCH") == "", "unknown commands are not shown")
+        expectEqual(seen("CONFIG GET maxmemory"), "", "administrative commands are not shown")
+        expectEqual(seen("NOSUCH"), "", "unknown commands are not shown")
         let long = seen("SET k " + String(repeating: "x", count: 5000))
         #expect(long.hasSuffix("\(String(repeating: "x", count: 10))\"... (904 more bytes)\r\n"))
         #expect(call("CLIENT LIST", cluster, machine, client).contains(" flags=O "))
         // A monitor may send commands; RESET ends it.
         #expect(call("GET k2", cluster, machine, monitor).hasSuffix("\"GET\" \"k2\"\r\n$-1\r\n"))
-        #expect(call("RESET", cluster, machine, monitor) == "+RESET\r\n")
-        #expect(seen("GET k") == "")
+        expectEqual(call("RESET", cluster, machine, monitor), "+RESET\r\n")
+        expectEqual(seen("GET k"), "")
     }
 
     @Test func disconnectedMonitorsAreRemoved() throws {
         let (cluster, machine, client) = try single()
         let monitor = cluster.connect(machine)
         let other = cluster.connect(machine)
-        #expect(call("MONITOR", cluster, machine, monitor) == "+OK\r\n")
-        #expect(call("MONITOR", cluster, machine, other) == "+OK\r\n")
+        expectEqual(call("MONITOR", cluster, machine, monitor), "+OK\r\n")
+        expectEqual(call("MONITOR", cluster, machine, other), "+OK\r\n")
         cluster.disconnect(monitor, machine)
         cluster.settle()
-        #expect(call("GET k", cluster, machine, client) == "$-1\r\n")
+        expectEqual(call("GET k", cluster, machine, client), "$-1\r\n")
         #expect(cluster.take(other, machine).hasSuffix("\"GET\" \"k\"\r\n"))
-        #expect(cluster.take(monitor, machine) == "")
+        expectEqual(cluster.take(monitor, machine), "")
     }
 
     @Test func unsupportedAndInvalidCommandsReturnClearErrors() throws {
         let (cluster, machine, client) = try single()
         func answer(_ command: String) -> String { call(command, cluster, machine, client) }
-        #expect(answer("AUTH default x") == "+OK\r\n")
+        expectEqual(answer("AUTH default x"), "+OK\r\n")
         #expect(answer("AUTH x").hasPrefix("-ERR AUTH <password> called without any password configured"))
         #expect(answer("AUTH you x").hasPrefix("-WRONGPASS"))
-        #expect(answer("AUTH a b c") == "-ERR syntax error\r\n")
-        #expect(answer("MODULE LIST") == "*0\r\n")
+        expectEqual(answer("AUTH a b c"), "-ERR syntax error\r\n")
+        expectEqual(answer("MODULE LIST"), "*0\r\n")
         #expect(answer("MODULE LOAD x").hasPrefix("-ERR MODULE is not supported"))
         #expect(answer("MIGRATE 127.0.0.1 1 k 0 10").hasPrefix("-ERR MIGRATE is not supported"))
     }
 
     @Test func shutdownChecksItsOptionsAndStopsTheNode() throws {
         let (cluster, machine, client) = try single()
-        #expect(call("SHUTDOWN ABORT", cluster, machine, client) == "-ERR No shutdown in progress.\r\n")
+        expectEqual(call("SHUTDOWN ABORT", cluster, machine, client), "-ERR No shutdown in progress.\r\n")
         for wrong in ["SAVE NOSAVE", "ABORT NOW", "SOON"] {
-            #expect(call("SHUTDOWN \(wrong)", cluster, machine, client) == "-ERR syntax error\r\n")
+            expectEqual(call("SHUTDOWN \(wrong)", cluster, machine, client), "-ERR syntax error\r\n")
         }
         #expect(machine.exit == nil)
-        #expect(call("SET k 1", cluster, machine, client) == "+OK\r\n")
-        #expect(call("SHUTDOWN NOSAVE NOW FORCE", cluster, machine, client) == "")
+        expectEqual(call("SET k 1", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("SHUTDOWN NOSAVE NOW FORCE", cluster, machine, client), "")
         cluster.run(milliseconds: 100)
-        #expect(machine.exit == 0)
+        expectEqual(machine.exit, 0)
     }
 
     @Test func bgrewriteaofWritesAStateFile() throws {
         let (cluster, machine, client) = try single()
         _ = call("SET k 1", cluster, machine, client)
         #expect(call("INFO persistence", cluster, machine, client).contains("rdb_saves:0"))
-        #expect(call("BGREWRITEAOF", cluster, machine, client) == "+Background append only file rewriting started\r\n")
+        expectEqual(call("BGREWRITEAOF", cluster, machine, client), "+Background append only file rewriting started\r\n")
         cluster.run(milliseconds: 2000)
         #expect(call("INFO persistence", cluster, machine, client).contains("rdb_saves:1"))
     }
@@ -331,7 +331,7 @@ import Testing
         _ = call("HPEXPIRE h 5 FIELDS 1 a", cluster, machine, client)
         cluster.run(milliseconds: 3000)
         let info = call("INFO stats", cluster, machine, client)
-        #expect(figure("expired_subkeys", info) == 1)
+        expectEqual(figure("expired_subkeys", info), 1)
         #expect(try #require(figure("instantaneous_ops_per_sec", info)) <= 5, "the rate excludes commands from seconds ago")
     }
 
@@ -339,24 +339,24 @@ import Testing
         let (cluster, machine, client) = try single()
         let other = cluster.connect(machine)
         _ = call("SET k 1", cluster, machine, client)
-        #expect(call("CLIENT PAUSE 100 WRITE", cluster, machine, client) == "+OK\r\n")
-        #expect(call("INCR k", cluster, machine, other) == "")
+        expectEqual(call("CLIENT PAUSE 100 WRITE", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("INCR k", cluster, machine, other), "")
         #expect(
             call("INFO clients", cluster, machine, client).contains("blocked_clients:1\r\n"), "paused clients count as blocked")
-        #expect(call("GET k", cluster, machine, client) == "$1\r\n1\r\n")
+        expectEqual(call("GET k", cluster, machine, client), "$1\r\n1\r\n")
         cluster.run(milliseconds: 99)
-        #expect(cluster.take(other, machine) == "")
+        expectEqual(cluster.take(other, machine), "")
         cluster.run(milliseconds: 1)
-        #expect(cluster.take(other, machine) == ":2\r\n")
+        expectEqual(cluster.take(other, machine), ":2\r\n")
         #expect(call("INFO clients", cluster, machine, client).contains("blocked_clients:0\r\n"))
 
-        #expect(call("CLIENT PAUSE 100000", cluster, machine, client) == "+OK\r\n")
-        #expect(call("GET k\r\nPING", cluster, machine, other) == "")
-        #expect(call("CLIENT UNPAUSE", cluster, machine, client) == "+OK\r\n")
-        #expect(cluster.take(other, machine) == "$1\r\n2\r\n+PONG\r\n")
-        #expect(call("CLIENT PAUSE x", cluster, machine, client) == "-ERR timeout is not an integer or out of range\r\n")
-        #expect(call("CLIENT PAUSE -1", cluster, machine, client) == "-ERR timeout is negative\r\n")
-        #expect(call("CLIENT PAUSE 1 SOME", cluster, machine, client) == "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n")
+        expectEqual(call("CLIENT PAUSE 100000", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("GET k\r\nPING", cluster, machine, other), "")
+        expectEqual(call("CLIENT UNPAUSE", cluster, machine, client), "+OK\r\n")
+        expectEqual(cluster.take(other, machine), "$1\r\n2\r\n+PONG\r\n")
+        expectEqual(call("CLIENT PAUSE x", cluster, machine, client), "-ERR timeout is not an integer or out of range\r\n")
+        expectEqual(call("CLIENT PAUSE -1", cluster, machine, client), "-ERR timeout is negative\r\n")
+        expectEqual(call("CLIENT PAUSE 1 SOME", cluster, machine, client), "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n")
     }
 
     @Test func aPausedCommandIsDroppedWhenItsClientDisconnects() throws {
@@ -366,16 +366,16 @@ import Testing
         _ = call("SET k 1", cluster, machine, other)
         machine.node?.handle(.clientClosed(other), now: cluster.now, into: &machine.effects)
         cluster.run(milliseconds: 60)
-        #expect(call("EXISTS k", cluster, machine, client) == ":0\r\n")
+        expectEqual(call("EXISTS k", cluster, machine, client), ":0\r\n")
     }
 
     @Test func memoryReportsKeyUsageAndNodeStatistics() throws {
         let (cluster, machine, client) = try single()
-        #expect(call("MEMORY USAGE nothing", cluster, machine, client) == "$-1\r\n")
+        expectEqual(call("MEMORY USAGE nothing", cluster, machine, client), "$-1\r\n")
         _ = call("SET k 1\r\nRPUSH l a b c", cluster, machine, client)
         #expect(call("MEMORY USAGE k", cluster, machine, client).hasPrefix(":"))
         #expect(call("MEMORY USAGE l SAMPLES 5", cluster, machine, client).hasPrefix(":"))
-        #expect(call("MEMORY USAGE l SAMPLES", cluster, machine, client) == "-ERR syntax error\r\n")
+        expectEqual(call("MEMORY USAGE l SAMPLES", cluster, machine, client), "-ERR syntax error\r\n")
         #expect(call("MEMORY STATS", cluster, machine, client).contains("$10\r\nkeys.count\r\n:2\r\n"))
         #expect(call("MEMORY DOCTOR", cluster, machine, client).contains("little memory"))
     }
@@ -416,7 +416,7 @@ import Testing
         cluster.send("DEBUG SLEEP 0.2\r\n", client, machine)
         cluster.settle()
         cluster.run(milliseconds: 200)
-        #expect(cluster.take(client, machine) == "+OK\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
         let text = call("SLOWLOG GET", cluster, machine, client)
         #expect(text.contains(":200000\r\n*3\r\n$5\r\nDEBUG\r\n$5\r\nSLEEP\r\n$3\r\n0.2\r\n"), "\(text)")
         _ = call("CONFIG SET slowlog-log-slower-than 0", cluster, machine, client)
@@ -425,8 +425,8 @@ import Testing
         #expect(all.contains("*1\r\n$4\r\nPING\r\n"))
         #expect(all.contains("$4\r\nAUTH\r\n$10\r\n(redacted)\r\n$10\r\n(redacted)\r\n"))
         #expect(all.contains("$11\r\nrequirepass\r\n$10\r\n(redacted)\r\n") && !all.contains("secret"))
-        #expect(call("CONFIG SET requirepass secret", cluster, machine, client) == "+OK\r\n")
-        #expect(call("CONFIG SET requirepass ''", cluster, machine, client) == "+OK\r\n")
+        expectEqual(call("CONFIG SET requirepass secret", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("CONFIG SET requirepass ''", cluster, machine, client), "+OK\r\n")
     }
 
     @Test func flushedValuesAreFreedOnAnIdleNode() throws {
@@ -436,7 +436,7 @@ import Testing
             _ = call("SADD s" + (0..<1000).map { " \(part)-\($0)" }.joined(), cluster, machine, client)
         }
         #expect(try #require(figure("used_memory", call("INFO memory", cluster, machine, client))) > before + 100_000)
-        #expect(call("FLUSHALL", cluster, machine, client) == "+OK\r\n")
+        expectEqual(call("FLUSHALL", cluster, machine, client), "+OK\r\n")
         cluster.run(milliseconds: 100)
         let after = try #require(figure("used_memory", call("INFO memory", cluster, machine, client)))
         #expect(after <= before + 10_000, "\(before) before, \(after) after")
@@ -445,21 +445,19 @@ import Testing
     @Test func hiddenParametersAreShownOnlyByExactName() throws {
         let (cluster, machine, client) = try single()
         #expect(!call("CONFIG GET *", cluster, machine, client).contains("key-load-delay"))
-        #expect(call("CONFIG GET key-*", cluster, machine, client) == "*0\r\n")
-        #expect(call("CONFIG GET KEY-LOAD-DELAY", cluster, machine, client) == "*2\r\n$14\r\nkey-load-delay\r\n$1\r\n0\r\n")
-        #expect(
-            call("CONFIG GET *aveof", cluster, machine, client) == "*2\r\n$7\r\nslaveof\r\n$0\r\n\r\n")
+        expectEqual(call("CONFIG GET key-*", cluster, machine, client), "*0\r\n")
+        expectEqual(call("CONFIG GET KEY-LOAD-DELAY", cluster, machine, client), "*2\r\n$14\r\nkey-load-delay\r\n$1\r\n0\r\n")
+        expectEqual(call("CONFIG GET *aveof", cluster, machine, client), "*2\r\n$7\r\nslaveof\r\n$0\r\n\r\n")
     }
 
     @Test func clientReplySkipWorksForEveryKindOfCommand() throws {
         let (cluster, machine, client) = try single()
         for skipped in ["PING one", "GET k", "SET k 1", "NOSUCH", "ECHO", "CONFIG SET hll-sparse-max-bytes 100"] {
-            #expect(
-                call("CLIENT REPLY SKIP\r\n\(skipped)\r\nPING two\r\nGET none", cluster, machine, client)
-                    == "$3\r\ntwo\r\n$-1\r\n")
+            expectEqual(
+                call("CLIENT REPLY SKIP\r\n\(skipped)\r\nPING two\r\nGET none", cluster, machine, client), "$3\r\ntwo\r\n$-1\r\n")
         }
-        #expect(call("CLIENT REPLY SKIP\r\nCLIENT REPLY ON\r\nPING", cluster, machine, client) == "+OK\r\n+PONG\r\n")
-        #expect(call("CLIENT REPLY SKIP\r\nRESET\r\nPING", cluster, machine, client) == "+PONG\r\n")
+        expectEqual(call("CLIENT REPLY SKIP\r\nCLIENT REPLY ON\r\nPING", cluster, machine, client), "+OK\r\n+PONG\r\n")
+        expectEqual(call("CLIENT REPLY SKIP\r\nRESET\r\nPING", cluster, machine, client), "+PONG\r\n")
     }
 
     @Test func redisReplicationCommandsAreRejectedWithAReason() throws {
@@ -472,6 +470,6 @@ import Testing
         }
         #expect(call("LOLWUT", cluster, machine, client).contains("A coracle floats"))
         #expect(call("LOLWUT VERSION 5 1 2", cluster, machine, client).hasSuffix("Redis ver. 7.4.0\n\r\n"))
-        #expect(call("LOLWUT x", cluster, machine, client) == "-ERR value is not an integer or out of range\r\n")
+        expectEqual(call("LOLWUT x", cluster, machine, client), "-ERR value is not an integer or out of range\r\n")
     }
 }

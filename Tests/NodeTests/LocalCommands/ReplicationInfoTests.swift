@@ -28,7 +28,7 @@ import Testing
     @Test func everyNodeAcceptsWritesAndReportsRoleMaster() throws {
         let cluster = try start()
         for machine in cluster.machines {
-            #expect(call("SET a 1", machine, cluster) == "+OK\r\n")
+            expectEqual(call("SET a 1", machine, cluster), "+OK\r\n")
             #expect(call("ROLE", machine, cluster).hasPrefix("*3\r\n$6\r\nmaster\r\n:"))
             #expect(call("INFO replication", machine, cluster).contains("\r\nrole:master\r\nconnected_slaves:2\r\n"))
             #expect(call("HELLO", machine, cluster).contains("$4\r\nrole\r\n$6\r\nmaster\r\n"))
@@ -36,7 +36,7 @@ import Testing
             #expect(call("CLIENT INFO", machine, cluster).contains(" flags=N "))
         }
         let leads = cluster.machines.map { call("INFO coracle", $0, cluster).contains("\r\nraft_role:leader\r\n") }
-        #expect(leads.filter { $0 }.count == 1, "raft_role identifies the leader")
+        expectEqual(leads.filter { $0 }.count, 1, "raft_role identifies the leader")
     }
 
     @Test func peersAreListedWithTheirClientAddresses() throws {
@@ -52,7 +52,7 @@ import Testing
         }
         // The leader knows the offsets of its followers.
         let leader = cluster.machines[try #require(cluster.leader)]
-        #expect(call("INFO replication", leader, cluster).components(separatedBy: ",offset=").count == 3)
+        expectEqual(call("INFO replication", leader, cluster).components(separatedBy: ",offset=").count, 3)
         // A crashed node is not listed.
         let gone = try #require(cluster.machines.firstIndex { $0 !== leader })
         cluster.crash(gone)
@@ -79,11 +79,11 @@ import Testing
         ] as [(String, String, String, String?)])
     func onlyAnAddressReachableByTheClientIsAdvertised(_ listen: String, _ peer: String, _ own: String, _ expected: String?) {
         let address = ClientAddress(host: listen, port: 7001)
-        #expect(address.reachable(peerHost: peer, ownHost: own) == expected.map { ClientAddress(host: $0, port: 7001) })
+        expectEqual(address.reachable(peerHost: peer, ownHost: own), expected.map { ClientAddress(host: $0, port: 7001) })
     }
 
     @Test func addressesRoundTripAndInvalidOnesAreRejected() {
-        for text in ["127.0.0.1:7001", "[::1]:7001", "node-2.internal:1"] { #expect(ClientAddress(text: text)?.text == text) }
+        for text in ["127.0.0.1:7001", "[::1]:7001", "node-2.internal:1"] { expectEqual(ClientAddress(text: text)?.text, text) }
         for text in ["", "a", ":1", "a:0", "a:70000", "a b:1", "a,port=1:1", String(repeating: "a", count: 300) + ":1"] {
             #expect(ClientAddress(text: text) == nil, "\(text)")
         }

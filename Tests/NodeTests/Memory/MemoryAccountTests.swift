@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         cluster = try MiniCluster.serving(shards: 2)
-        for key in ["a", "b"] { #expect(cluster.call("SETRANGE \(key) \(Self.valueBytes - 1) x") == ":\(Self.valueBytes)") }
+        for key in ["a", "b"] { expectEqual(cluster.call("SETRANGE \(key) \(Self.valueBytes - 1) x"), ":\(Self.valueBytes)") }
     }
 
     private func limit(_ mebibytes: Int...) {
@@ -56,7 +56,7 @@ import Testing
         let (_, peaks) = flood(String(repeating: command + "\r\n", count: 4), clients: 100)
         #expect(((1 << 20)..<(14 << 20)).contains(peaks[0]))
         #expect(peaks[1] < otherShardMebibytes << 20)
-        #expect(cluster.call("INCR c", "GET c", "STRLEN a") == ":1 1 :\(Self.valueBytes)", "other clients are served")
+        expectEqual(cluster.call("INCR c", "GET c", "STRLEN a"), ":1 1 :\(Self.valueBytes)", "other clients are served")
     }
 
     @Test func aClientThatHoldsMemoryWithoutReadingIsClosedWhileMemoryIsShort() {
@@ -72,7 +72,7 @@ import Testing
     @Test(arguments: ["{a}jobs", "{b}jobs"]) func everyPoppedElementArrives(key: String) {
         limit(64, 64)
         let push = "EVAL \"for i = 1, 10 do redis.call('RPUSH', KEYS[1], string.rep('x', \(Self.valueBytes))) end\" 1 \(key)"
-        for _ in 0..<5 { #expect(cluster.call(push) == "$-1") }
+        for _ in 0..<5 { expectEqual(cluster.call(push), "$-1") }
         limit(16, 16)
         var received = 0
         for client in flood("LPOP \(key)\r\nLPOP \(key)\r\n", clients: 25).clients {
@@ -83,7 +83,7 @@ import Testing
             received += replies.utf8.count / Self.valueBytes
         }
         #expect((1..<50).contains(received))
-        #expect(cluster.call("LLEN \(key)") == ":\(50 - received)")
+        expectEqual(cluster.call("LLEN \(key)"), ":\(50 - received)")
     }
 
     @Test func openTransactionsShareTheLimit() {
@@ -94,12 +94,12 @@ import Testing
 
     @Test func aStateFileIsGivenUpAndRetriedWhenOldValuesDoNotFit() throws {
         let fill = "for i = 1, 10000 do redis.call('SET', '{b}' .. i, string.rep('x', 1000)) end"
-        #expect(cluster.ask("EVAL \"\(fill)\" 1 b", origin, milliseconds: 200) == "$-1\r\n")
+        expectEqual(cluster.ask("EVAL \"\(fill)\" 1 b", origin, milliseconds: 200), "$-1\r\n")
         limit(16, 16)
         let client = cluster.connect(origin)
         cluster.send("BGSAVE\r\n", client, origin)
         cluster.settle()
-        #expect(origin.node?.machine.openViews == 1)
+        expectEqual(origin.node?.machine.openViews, 1)
         cluster.send("DEL " + (1...6_000).map { "{b}\($0)" }.joined(separator: " ") + "\r\n", client, origin)
         cluster.run(milliseconds: 5)
         #expect(origin.lines.contains { $0.contains("old values did not fit") })

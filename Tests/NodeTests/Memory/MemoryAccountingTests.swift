@@ -23,14 +23,14 @@ import Testing
         ]
         for row in history {
             gauge.take(sample(resident: row[0], free: 1000 - row[0]), data: row[1], buffers: row[2], nodesInPool: 2)
-            #expect(
-                [gauge.report.usedBytes(data: row[1]), gauge.report.availableBytes(data: row[1])] == Array(row[3...]), "\(row)")
+            expectEqual(
+                [gauge.report.usedBytes(data: row[1]), gauge.report.availableBytes(data: row[1])], Array(row[3...]), "\(row)")
         }
         for (measured, limit) in [
             (sample(free: 400, shared: 900), 300), (sample(free: 200, shared: 900), 200), (sample(free: 0), 1),
         ] {
             gauge.take(measured, data: 0, buffers: 0, nodesInPool: 3)
-            #expect(gauge.report.limitBytes == limit)
+            expectEqual(gauge.report.limitBytes, limit)
         }
         gauge.take(sample(resident: 5, free: nil), data: 0, buffers: 0, nodesInPool: 1)
         #expect(gauge.report == MemoryReport(limitBytes: 0, dataLimitBytes: 0, pool: 0) && gauge.report.usedBytes(data: 0) == 0)
@@ -39,9 +39,9 @@ import Testing
     @Test func workingMemoryAndCatchingUpFollowTheAvailableMemory() {
         func mebibytes(_ counts: Int...) -> [Int] { counts.map { $0 << 20 } }
         let report = MemoryReport(limitBytes: 1000 << 20, dataLimitBytes: 800 << 20)
-        #expect(mebibytes(0, 600, 999).map(report.workBytes) == mebibytes(250, 100, 1))
+        expectEqual(mebibytes(0, 600, 999).map(report.workBytes), mebibytes(250, 100, 1))
         expectEqual(mebibytes(0, 100, 101, 200).map { report.catchUpBytes(held: $0, data: 0) }, mebibytes(0, 0, 1, 4))
-        #expect(report.catchUpBytes(held: 1 << 20 + 7, data: 800 << 20) == 7)
+        expectEqual(report.catchUpBytes(held: 1 << 20 + 7, data: 800 << 20), 7)
         expectEqual(mebibytes(0, 64).map { MemoryReport(limitBytes: $0).catchUpBytes(held: 9 << 20, data: 0) }, [0, 1 << 20])
     }
 
@@ -59,7 +59,7 @@ import Testing
                 (node: NodeID(UInt32($0 + 1)), report: MemoryReport(limitBytes: $1, dataLimitBytes: $1))
             }
             let limiting = MemoryGovernor.limitingNode(reports) { has in (1...3).count { has(NodeID($0)) } >= 2 }
-            #expect(limiting?.node.rawValue == expected, "\(limits)")
+            expectEqual(limiting?.node.rawValue, expected, "\(limits)")
         }
     }
 
@@ -82,7 +82,7 @@ import Testing
             memory.measured(sample(free: 1 << 30))
             return memory.report.usedBytes(data: bench.replica.machine.dataBytes)
         }
-        #expect(used() == bench.replica.machine.usedMemory)
+        expectEqual(used(), bench.replica.machine.usedMemory)
         for buffer in [client.input, client.output, link.output.buffer] { buffer.append(zeros: 1 << 20) }
         bench.follow()
         bench.submit("SET k v")
@@ -120,7 +120,7 @@ import Testing
         expectLines(lines(atPerMille: 647))
         expectLines(lines(atPerMille: 653), low)
         expectLines(lines(atPerMille: 603))
-        #expect(console.info("memory")["memory_warning"]?.fits(low) == true)
+        expectEqual(console.info("memory")["memory_warning"]?.fits(low), true)
         expectLines(lines(atPerMille: 797))
         expectFields(console.info("memory"), "writes_refused_for_memory:0")
         expectLines(lines(atPerMille: 803), "writes are refused: node 1 uses … of its … memory limit. Delete data or add memory")

@@ -43,9 +43,9 @@ import Testing
     /// Writes values of 2,000 bytes.
     private func fill(_ prefix: String, _ count: Int, ttl: Int? = nil) {
         let options = ttl.map { ", 'EX', \($0) + i" } ?? ""
-        #expect(
-            ask("EVAL \"for i = 1, \(count) do redis.call('SET', '\(prefix)' .. i, string.rep('x', 2000)\(options)) end\" 0")
-                == "$-1\r\n")
+        expectEqual(
+            ask("EVAL \"for i = 1, \(count) do redis.call('SET', '\(prefix)' .. i, string.rep('x', 2000)\(options)) end\" 0"),
+            "$-1\r\n")
     }
 
     private func countPresent(_ prefix: String, _ range: ClosedRange<Int>, on machine: MiniCluster.Machine? = nil) -> Int {
@@ -65,7 +65,7 @@ import Testing
     ])
     func aScriptCannotFillMemoryWithNames(body: String) throws {
         limit(8)
-        #expect(ask("XGROUP CREATE s g 0 MKSTREAM") == "+OK\r\n")
+        expectEqual(ask("XGROUP CREATE s g 0 MKSTREAM"), "+OK\r\n")
         let script = "local name = string.rep('x', 100000) for i = 1, 100 do \(body) end"
         #expect(cluster.ask("EVAL \"\(script)\" 0", follower, milliseconds: 200).hasPrefix("-OOM"))
         #expect(try state().usedMemory < 8 << 20)
@@ -80,7 +80,7 @@ import Testing
         cluster.run(milliseconds: 20)
         for client in clients { _ = cluster.take(client, follower) }
         let script = "redis.call(\(call), string.rep('x', 500000))"
-        #expect(cluster.ask("EVAL \"\(script)\" 0", leader, milliseconds: 50) == "$-1\r\n")
+        expectEqual(cluster.ask("EVAL \"\(script)\" 0", leader, milliseconds: 50), "$-1\r\n")
         return clients.map { (cluster.take($0, follower), follower.closed.contains($0.rawValue)) }
     }
 
@@ -107,32 +107,32 @@ import Testing
 
     @Test func maxmemoryRefusesGrowthUntilDataIsDeleted() throws {
         fill("k", 50)
-        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 20_000)") == "+OK\r\n")
-        #expect(ask("SET new 1") == Self.overMaxmemory)
-        #expect(ask("KV.ONCE id INCR counter") == Self.overMaxmemory)
+        expectEqual(ask("CONFIG SET maxmemory \(try state().keyBytes - 20_000)"), "+OK\r\n")
+        expectEqual(ask("SET new 1"), Self.overMaxmemory)
+        expectEqual(ask("KV.ONCE id INCR counter"), Self.overMaxmemory)
         #expect(ask("KV.ONCE script EVAL \"return redis.call('INCR', 'other')\" 0").hasPrefix("-OOM"))
-        #expect(ask("SORT list STORE sorted") == Self.overMaxmemory)
+        expectEqual(ask("SORT list STORE sorted"), Self.overMaxmemory)
         #expect(ask("SORT list") == "*0\r\n" && ask("STRLEN k1") == ":2000\r\n")
         #expect(ask("MULTI\r\nSET new 1\r\nEXEC").hasSuffix("-EXECABORT Transaction discarded because of previous errors.\r\n"))
         #expect(ask("KV.STATUS").contains("the data has reached maxmemory"))
-        #expect(ask("DEL " + (1...20).map { "k\($0)" }.joined(separator: " ")) == ":20\r\n")
-        #expect(ask("KV.ONCE id INCR counter") == ":1\r\n", "an OOM error is not cached")
-        #expect(ask("KV.ONCE script EVAL \"return redis.call('INCR', 'other')\" 0") == ":1\r\n")
+        expectEqual(ask("DEL " + (1...20).map { "k\($0)" }.joined(separator: " ")), ":20\r\n")
+        expectEqual(ask("KV.ONCE id INCR counter"), ":1\r\n", "an OOM error is not cached")
+        expectEqual(ask("KV.ONCE script EVAL \"return redis.call('INCR', 'other')\" 0"), ":1\r\n")
         expectEqualReplicas()
     }
 
     @Test func execIsRefusedAsAWhole() {
         let client = cluster.connect(follower)
         cluster.send("SET kept 1\r\nMULTI\r\nDEL kept\r\nSET new 1\r\n", client, follower)
-        #expect(ask("CONFIG SET maxmemory 1") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory 1"), "+OK\r\n")
         cluster.send("EXEC\r\n", client, follower)
         cluster.run(milliseconds: 8)
         #expect(cluster.take(client, follower).hasSuffix("because of: " + Self.overMaxmemory.dropFirst()))
-        #expect(ask("EXISTS kept new") == ":1\r\n")
+        expectEqual(ask("EXISTS kept new"), ":1\r\n")
     }
 
     @Test func scriptFlagsDecideAsInRedis() {
-        #expect(ask("SET k 1\r\nCONFIG SET maxmemory 1") == "+OK\r\n+OK\r\n")
+        expectEqual(ask("SET k 1\r\nCONFIG SET maxmemory 1"), "+OK\r\n+OK\r\n")
         for (source, reply) in [
             ("return redis.call('GET', 'k')", "$1"), ("return redis.call('SET', 'k', 2)", "-OOM"), ("#!lua\\nreturn 1", "-OOM"),
             ("#!lua flags=no-writes\\nreturn 1", ":1"), ("#!lua flags=allow-oom\\nreturn redis.call('SET', 'k', 3)", "+OK"),
@@ -146,17 +146,17 @@ import Testing
         fill("plain", 30)
         fill("ttl", 100, ttl: 1000)
         let limit = try state().keyBytes - 100_000
-        #expect(ask("CONFIG SET maxmemory \(limit) maxmemory-policy \(policy.name)") == "+OK\r\n")
-        #expect(ask("SET new 1") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory \(limit) maxmemory-policy \(policy.name)"), "+OK\r\n")
+        expectEqual(ask("SET new 1"), "+OK\r\n")
         expectEqualReplicas()
         #expect((limit - 10_000...limit).contains(try state().keyBytes))
-        #expect(try state(follower).execution.statistics.evictedKeys == UInt64(131 - state().keyCount(0)))
-        #expect((countPresent("plain", 1...30) == 30) == policy.isVolatile)
-        if policy == .volatileTTL { #expect(countPresent("ttl", 81...100) == 20) }
-        #expect(ask("CONFIG SET maxmemory 1") == "+OK\r\n")
+        try expectEqual(state(follower).execution.statistics.evictedKeys, UInt64(131 - state().keyCount(0)))
+        expectEqual(countPresent("plain", 1...30) == 30, policy.isVolatile)
+        if policy == .volatileTTL { expectEqual(countPresent("ttl", 81...100), 20) }
+        expectEqual(ask("CONFIG SET maxmemory 1"), "+OK\r\n")
         cluster.run(milliseconds: 50)
-        #expect(try state().keyCount(0) == (policy.isVolatile ? 31 : 0))
-        #expect(ask("SET new 2") == Self.overMaxmemory)
+        try expectEqual(state().keyCount(0), policy.isVolatile ? 31 : 0)
+        expectEqual(ask("SET new 2"), Self.overMaxmemory)
     }
 
     private func publish(megabytes: Int) {
@@ -165,7 +165,7 @@ import Testing
 
     @Test(arguments: ["noeviction", "allkeys-lru"]) func onlyKeysCountTowardsMaxmemory(policy: String) throws {
         fill("k", 50)
-        #expect(ask("CONFIG SET maxmemory 500000 maxmemory-policy \(policy)") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory 500000 maxmemory-policy \(policy)"), "+OK\r\n")
         publish(megabytes: 2)
         #expect(ask("SET new 1") == "+OK\r\n" && countPresent("k", 1...50) == 50)
         #expect(ask("MEMORY DOCTOR").contains("retained pub/sub messages: 19"))
@@ -173,26 +173,26 @@ import Testing
     }
 
     @Test func otherStateTakesNoneOfTheNodesMemoryFromKeys() throws {
-        #expect(ask("SETRANGE k 5000000 x\r\nCONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru") == ":5000001\r\n+OK\r\n")
+        expectEqual(ask("SETRANGE k 5000000 x\r\nCONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru"), ":5000001\r\n+OK\r\n")
         var report: MemoryReport = MemoryReport()
         (report.limitBytes, report.dataLimitBytes) = (20_000_000, 6_000_000)
         publish(megabytes: 2)
         let machine: StateMachine = try state()
         let budget: MemoryBudget? = MemoryGovernor().budget(
             for: machine, data: machine.dataBytes, limitingNode: (NodeID(1), report))
-        #expect(budget?.nodeRemaining == (6_000_000 - machine.keyBytes) / 2)
+        expectEqual(budget?.nodeRemaining, (6_000_000 - machine.keyBytes) / 2)
     }
 
     @Test func evictionContinuesWhileTheLeadersClientsArePaused() throws {
-        #expect(ask("CONFIG SET maxmemory 200000 maxmemory-policy allkeys-lru") == "+OK\r\n")
-        #expect(ask("CLIENT PAUSE 60000 WRITE", on: leader) == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory 200000 maxmemory-policy allkeys-lru"), "+OK\r\n")
+        expectEqual(ask("CLIENT PAUSE 60000 WRITE", on: leader), "+OK\r\n")
         fill("k", 200)
         cluster.run(milliseconds: 50)
         #expect(try state().keyBytes <= 200_000)
     }
 
     @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func noTouchCoversWritesScriptsAndTransactions(policy: String) {
-        #expect(ask("CONFIG SET maxmemory-policy \(policy) lfu-log-factor 0 lfu-decay-time 0\r\nSET k v") == "+OK\r\n+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory-policy \(policy) lfu-log-factor 0 lfu-decay-time 0\r\nSET k v"), "+OK\r\n+OK\r\n")
         cluster.run(milliseconds: 2_100)
         let commands: [String] = [
             "CLIENT NO-TOUCH ON", "APPEND k w", "GET k", "SET k a-much-longer-value-than-before", "EXPIRE k 99",
@@ -209,7 +209,7 @@ import Testing
     }
 
     @Test func oneKeyWithATTLDoesNotLetAPipelineExceedTheLimit() throws {
-        #expect(ask("SET t 1 EX 999\r\nCONFIG SET maxmemory 300000 maxmemory-policy volatile-lru") == "+OK\r\n+OK\r\n")
+        expectEqual(ask("SET t 1 EX 999\r\nCONFIG SET maxmemory 300000 maxmemory-policy volatile-lru"), "+OK\r\n+OK\r\n")
         #expect(ask((0..<100).map { "SETRANGE k\($0) 20000 x" }.joined(separator: "\r\n")).contains("-OOM"))
         #expect(try state().dataBytes < 330_000)
     }
@@ -218,38 +218,38 @@ import Testing
     @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func readsOnAnyNodeProtectKeysFromEvictionAfterAFailover(policy: String)
         throws
     {
-        #expect(ask("CONFIG SET maxmemory-policy \(policy) maxmemory-samples 10") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory-policy \(policy) maxmemory-samples 10"), "+OK\r\n")
         fill("k", 200)
         cluster.run(milliseconds: 2_000)
         _ = ask((1...20).map { "STRLEN k\($0)" }.joined(separator: "\r\n"))
         cluster.run(milliseconds: 300)
         let successor = try #require(cluster.machines.first { $0 !== leader && $0 !== follower })
-        #expect(cluster.ask("KV.TRANSFER-LEADER \(successor.id)", leader, milliseconds: 100) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.TRANSFER-LEADER \(successor.id)", leader, milliseconds: 100), "+OK\r\n")
         cluster.crash(Int(follower.id.rawValue) - 1)
-        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 200_000)", on: successor) == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory \(try state().keyBytes - 200_000)", on: successor), "+OK\r\n")
         cluster.run(milliseconds: 100)
         #expect(countPresent("k", 1...20, on: successor) == 20 && countPresent("k", 21...200, on: successor) < 90)
     }
 
     @Test func evictionsSendKeyspaceEventsAndInvalidations() {
-        #expect(ask("CONFIG SET notify-keyspace-events Ee\r\nSET k 1") == "+OK\r\n+OK\r\n")
+        expectEqual(ask("CONFIG SET notify-keyspace-events Ee\r\nSET k 1"), "+OK\r\n+OK\r\n")
         let (subscriber, cache) = (cluster.connect(follower), cluster.connect(follower))
         cluster.send("SUBSCRIBE __keyevent@0__:evicted\r\n", subscriber, follower)
         cluster.send("HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\n", cache, follower)
         cluster.run(milliseconds: 20)
-        #expect(ask("CONFIG SET maxmemory 1 maxmemory-policy allkeys-random") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory 1 maxmemory-policy allkeys-random"), "+OK\r\n")
         cluster.run(milliseconds: 100)
         #expect(cluster.take(subscriber, follower).hasSuffix("evicted\r\n$1\r\nk\r\n"))
         #expect(cluster.take(cache, follower).hasSuffix("invalidate\r\n*1\r\n$1\r\nk\r\n"))
     }
 
     @Test func objectFreqCountsAccesses() {
-        #expect(ask("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0\r\nSET k 1") == "+OK\r\n+OK\r\n")
-        #expect(ask("OBJECT FREQ k") == ":5\r\n")
+        expectEqual(ask("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0\r\nSET k 1"), "+OK\r\n+OK\r\n")
+        expectEqual(ask("OBJECT FREQ k"), ":5\r\n")
         _ = ask("GET k\r\nGET k")
         _ = ask("SET k a-longer-value")
         cluster.run(milliseconds: 300)
-        #expect(ask("OBJECT FREQ k") == ":8\r\n")
+        expectEqual(ask("OBJECT FREQ k"), ":8\r\n")
         #expect(ask("OBJECT IDLETIME k").hasPrefix("-ERR An LFU maxmemory policy is selected"))
         #expect(
             ask("EVAL \"redis.call('DEL', 'x') return redis.call('OBJECT', 'FREQ', 'k')\" 0").hasPrefix("-ERR"),
@@ -258,11 +258,11 @@ import Testing
 
     @Test func theMemoryLimitOfAQuorumApplies() {
         limit(1_000, 8, 1_000)
-        #expect(ask("SETRANGE big 4000000 x") == ":4000001\r\n", "one node with little memory doesn't block writes")
+        expectEqual(ask("SETRANGE big 4000000 x"), ":4000001\r\n", "one node with little memory doesn't block writes")
         limit(1_000, 4, 4)
         #expect(ask("SET k 1").hasPrefix("-OOM node "))
         #expect(ask("SET k 1").contains("of its 4096 KiB memory limit") && ask("STRLEN big") == ":4000001\r\n")
-        #expect(cluster.machines.count { $0.lines.contains { $0.contains("memory is low") } } == 2)
+        expectEqual(cluster.machines.count { $0.lines.contains { $0.contains("memory is low") } }, 2)
         #expect(ask("DEL big") == ":1\r\n" && ask("SET k 1") == "+OK\r\n")
         expectEqualReplicas()
     }
@@ -273,7 +273,7 @@ import Testing
             for i = 1, 20 do redis.call('SADD', 's', long .. i) redis.call('ZADD', 'z', i, long .. i) redis.call('RPUSH', 'l', i) end \
             redis.call('SETRANGE', 'string', 2000000, 'x') redis.call('SET', 'dump', redis.call('DUMP', 'string'))
             """
-        #expect(cluster.ask("EVAL \"\(setup)\" 0", follower, milliseconds: 100) == "$-1\r\n")
+        expectEqual(cluster.ask("EVAL \"\(setup)\" 0", follower, milliseconds: 100), "$-1\r\n")
         limit(((try state().dataBytes + (2 << 20)) * 5 / 4) >> 20)
         let before = try state().contentDigest()
         for command in [
@@ -287,8 +287,8 @@ import Testing
         ] {
             #expect(ask(command).contains("-OOM "), "\(command)")
         }
-        #expect(try state().contentDigest() == before)
-        #expect(ask("SET small 1") == "+OK\r\n")
+        try expectEqual(state().contentDigest(), before)
+        expectEqual(ask("SET small 1"), "+OK\r\n")
         expectEqualReplicas()
     }
 
@@ -301,14 +301,14 @@ import Testing
 
     @Test func aConsumerGetsFewerEntriesWhenMemoryIsShort() {
         let script = "for i = 1, 30 do redis.call('XADD', 's', i, 'f', string.rep('x', 100000)) end"
-        #expect(ask("XGROUP CREATE s g 0 MKSTREAM\r\nEVAL \"\(script)\" 0") == "+OK\r\n$-1\r\n")
+        expectEqual(ask("XGROUP CREATE s g 0 MKSTREAM\r\nEVAL \"\(script)\" 0"), "+OK\r\n$-1\r\n")
         limit(5)
         #expect((100_000...1_300_000).contains(ask("XREADGROUP GROUP g c STREAMS s >").utf8.count))
     }
 
     @Test func pendingEntriesAreReturnedInPagesThatFit() {
         let script = "for i = 1, 30 do redis.call('XADD', 's', i, 'f', string.rep('x', 100000)) end"
-        #expect(ask("XGROUP CREATE s g 0 MKSTREAM\r\nEVAL \"\(script)\" 0") == "+OK\r\n$-1\r\n")
+        expectEqual(ask("XGROUP CREATE s g 0 MKSTREAM\r\nEVAL \"\(script)\" 0"), "+OK\r\n$-1\r\n")
         #expect(ask("XREADGROUP GROUP g c STREAMS s >").utf8.count > 3_000_000)
         limit(4)
         #expect((100_000...1_300_000).contains(ask("XREADGROUP GROUP g c STREAMS s 0").utf8.count))
@@ -318,7 +318,7 @@ import Testing
 
     @Test func consumedRepliesDoNotCountAgainstTheLimit() {
         limit(16)
-        #expect(ask("SETRANGE k 2000000 x") == ":2000001\r\n")
+        expectEqual(ask("SETRANGE k 2000000 x"), ":2000001\r\n")
         for _ in 0..<6 { #expect(ask("GET k").hasPrefix("$2000001")) }
     }
 
@@ -333,7 +333,7 @@ import Testing
         }
         cluster.isDiskRunning = true
         cluster.run(milliseconds: 20)
-        #expect(clients.map { cluster.take($0, leader).prefix(4) } == [":300", "-OOM", "-OOM"])
+        expectEqual(clients.map { cluster.take($0, leader).prefix(4) }, [":300", "-OOM", "-OOM"])
     }
 
     @Test(arguments: [
@@ -352,7 +352,7 @@ import Testing
 
     @Test func anOversizedReplyFailsOnlyItsOwnCommand() {
         limit(8)
-        #expect(ask("SETRANGE k 500000 x\r\nSADD s member") == ":500001\r\n:1\r\n")
+        expectEqual(ask("SETRANGE k 500000 x\r\nSADD s member"), ":500001\r\n:1\r\n")
         let many = String(repeating: " k", count: 20)
         for command in [
             "MGET" + many, "SRANDMEMBER s -400000", "KV.ONCE id MGET" + many,
@@ -376,12 +376,12 @@ import Testing
 
     @Test func limitsSurviveARestartAndAnIdleClusterWritesNothing() throws {
         fill("k", 20)
-        #expect(ask("CONFIG SET maxmemory \(try state().keyBytes - 10_000) maxmemory-policy volatile-lfu") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET maxmemory \(try state().keyBytes - 10_000) maxmemory-policy volatile-lfu"), "+OK\r\n")
         limit(100)
         let applied = try state().appliedIndex
         limit(100)
-        #expect(try state().appliedIndex == applied)
-        #expect(cluster.ask("SAVE", follower, milliseconds: 200) == "+OK\r\n")
+        try expectEqual(state().appliedIndex, applied)
+        expectEqual(cluster.ask("SAVE", follower, milliseconds: 200), "+OK\r\n")
         cluster.crash(Int(follower.id.rawValue) - 1)
         try cluster.start(follower)
         cluster.run(milliseconds: 600)
@@ -400,10 +400,10 @@ import Testing
 
     @Test func freedMemoryIsAvailableThoughTheProcessDoesNotShrink() {
         var gauge = MemoryGauge()
-        #expect(available(&gauge, resident: 800, data: 700) == 0)
-        #expect(available(&gauge, resident: 800, data: 200) == 250)
-        #expect(available(&gauge, resident: 800, data: 300) == 200)
-        #expect(available(&gauge, resident: 350, data: 300) == 450)
+        expectEqual(available(&gauge, resident: 800, data: 700), 0)
+        expectEqual(available(&gauge, resident: 800, data: 200), 250)
+        expectEqual(available(&gauge, resident: 800, data: 300), 200)
+        expectEqual(available(&gauge, resident: 350, data: 300), 450)
         #expect(available(&gauge, resident: 1200, data: 0) > 0, "an empty node accepts writes, however large it has grown")
     }
 
@@ -426,6 +426,6 @@ import Testing
 
     @Test func nodesOnOneMachineSplitItsMemory() {
         var gauge = MemoryGauge()
-        #expect(available(&gauge, resident: 100, data: 100, nodes: 3) == 220)
+        expectEqual(available(&gauge, resident: 100, data: 100, nodes: 3), 220)
     }
 }

@@ -31,7 +31,7 @@ import Testing
         console.expect("2> BLPOP l 0.03 =>\n3> DEBUG SLEEP 0.005 =>\n4> BLPOP l 0 =>")
         expectFields(console.info("clients"), "clients_in_timeout_table:2")
         console.expect("wait 5\n3> => +OK\n3> WAIT 1 25 =>")
-        expectFields(console.info("clients"), "blocked_clients:3")
+        expectFields(console.info("clients"), "blocked_clients:3 clients_in_timeout_table:2")
         console.expect("wait 31\n2> => nil\n3> => :0\nRPUSH l a => :1\n4> => [l a]\nSLOWLOG LEN => :0")
         expectFields(console.info("clients"), "blocked_clients:0 clients_in_timeout_table:0")
     }

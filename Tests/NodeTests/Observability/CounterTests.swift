@@ -24,7 +24,7 @@ import Testing
         let (cluster, machine) = try single()
         _ = cluster.ask("SET k text", machine)
         try #require(cluster.ask("MULTI\r\n\(commands)\r\nEXEC", machine).contains("-ERR"))
-        #expect(field("errorstat_ERR", machine, cluster) == "count=1")
+        expectEqual(field("errorstat_ERR", machine, cluster), "count=1")
         let failed: String = commands.contains("INCR") ? "cmdstat_incr" : "cmdstat_client|no-touch"
         #expect(field(failed, machine, cluster).hasSuffix("failed_calls=1"))
         #expect(field("cmdstat_set", machine, cluster).hasSuffix("failed_calls=0"))
@@ -40,7 +40,7 @@ import Testing
         cluster.send("\r\n", client, machine)
         cluster.run(milliseconds: 20)
         try #require(cluster.take(client, machine).contains("*4\r\n+OK\r\n-NOPERM"))
-        #expect(field("errorstat_NOPERM", machine, cluster) == "count=2")
+        expectEqual(field("errorstat_NOPERM", machine, cluster), "count=2")
         #expect(field("cmdstat_set", machine, cluster).hasSuffix("failed_calls=0"))
     }
 
@@ -57,7 +57,7 @@ import Testing
         _ = cluster.elect()
         cluster.run(milliseconds: 1_000)
         let statistics: [NodeStatistics] = cluster.machines.compactMap { $0.node?.context.statistics }
-        #expect(statistics.reduce(0) { $0 + $1.peerFramesOut } == statistics.reduce(0) { $0 + $1.peerFramesIn })
+        expectEqual(statistics.reduce(0) { $0 + $1.peerFramesOut }, statistics.reduce(0) { $0 + $1.peerFramesIn })
     }
 
     @Test func keyspaceCountersSurviveAnInstalledStateFile() throws {
@@ -81,8 +81,8 @@ import Testing
         cluster.silent = []
         cluster.run(milliseconds: 3_000)
         try #require(follower.node?.stateFilesInstalled == 1)
-        #expect(names.map { field($0, follower, cluster) } == ["1", "1", "1"])
+        expectEqual(names.map { field($0, follower, cluster) }, ["1", "1", "1"])
         _ = cluster.ask("CONFIG RESETSTAT", follower)
-        #expect(names.map { field($0, follower, cluster) } == ["0", "0", "0"])
+        expectEqual(names.map { field($0, follower, cluster) }, ["0", "0", "0"])
     }
 }

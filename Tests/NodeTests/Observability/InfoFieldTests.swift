@@ -32,14 +32,14 @@ import Testing
 
     @Test func infoKeepsItsFields() throws {
         let text = try InfoFieldTests.replies(to: ["INFO everything"])
-        #expect(text == InfoFieldTests.info + "\n\n")
+        expectEqual(text, InfoFieldTests.info + "\n\n")
     }
 
     @Test func statusAndMemoryStatsKeepTheirFields() throws {
         // Names and values alternate. A string is preceded by its length, and an integer by a colon.
         let text = try InfoFieldTests.replies(to: ["KV.STATUS", "MEMORY STATS"])
         let shown = text.replacing("$0\n", with: "").replacing("*0\n", with: "*\n").split(separator: "\n").joined(separator: " ")
-        #expect(shown == InfoFieldTests.status.split(separator: "\n").joined(separator: " "))
+        expectEqual(shown, InfoFieldTests.status.split(separator: "\n").joined(separator: " "))
     }
 
     private static let status = """

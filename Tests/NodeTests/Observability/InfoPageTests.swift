@@ -45,7 +45,7 @@ import Testing
         text +=
             "\n## Constant fields\n\nThese fields exist for compatibility with Redis tools and never change: \(constants.joined(separator: ", ")).\n"
         text +=
-            "\n## KV.STATUS and MEMORY STATS\n\nThese commands report some INFO fields under other names, plus the following fields:\n"
+            "\n## KV.STATUS and MEMORY STATS\n\nThese commands report some INFO fields under other names. They or `/metrics` also have the following fields:\n"
         text +=
             "\n| Field | Kind | Description |\n|---|---|---|\n"
             + rows(InfoSection.metricsOutsideInfo.filter { $0.name != "nothing" })
@@ -66,7 +66,7 @@ import Testing
 
     @Test func everyFieldHasAUniqueNameAndADescription() {
         let metrics = InfoSection.all.flatMap(\.metrics) + InfoSection.metricsOutsideInfo
-        #expect(Set(metrics.map(\.name)).count == metrics.count)
+        expectEqual(Set(metrics.map(\.name)).count, metrics.count)
         for metric in metrics where metric.kind != .constant { #expect(!metric.help.isEmpty, "\(metric.name)") }
     }
 }

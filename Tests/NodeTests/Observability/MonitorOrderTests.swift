@@ -29,6 +29,6 @@ import Testing
             cluster.run(milliseconds: 10)
         }
         let lines = cluster.take(monitor, machine).components(separatedBy: "\r\n").dropFirst().dropLast()
-        #expect(lines.map { $0.components(separatedBy: "\"")[1] }.joined(separator: " ") == names)
+        expectEqual(lines.map { $0.components(separatedBy: "\"")[1] }.joined(separator: " "), names)
     }
 }

@@ -56,17 +56,17 @@ import Testing
             """)
         for milliseconds: UInt64 in [9, 10] { sleep(console, milliseconds) }
         let rule: String = String(repeating: "-", count: 80)
-        #expect(
-            console.ask("LATENCY GRAPH command")
-                == "command - high 10 ms, low 10 ms (all time high 10 ms)\n\(rule)\n#\n|\n|\n|\n\n0\ns\n")
+        expectEqual(
+            console.ask("LATENCY GRAPH command"),
+            "command - high 10 ms, low 10 ms (all time high 10 ms)\n\(rule)\n#\n|\n|\n|\n\n0\ns\n")
         // Only the longest delay of a second is kept. The graph has twelve steps from the lowest to the highest.
         for (pause, delays): (UInt64, [UInt64]) in [(1000, [20, 120, 30]), (10_000, [20]), (1000, [40]), (1000, [90])] {
             console.wait(pause)
             for delay in delays { sleep(console, delay) }
         }
-        #expect(
-            console.ask("LATENCY GRAPH command")
-                == "command - high 120 ms, low 10 ms (all time high 120 ms)\n\(rule)\n"
+        expectEqual(
+            console.ask("LATENCY GRAPH command"),
+            "command - high 120 ms, low 10 ms (all time high 120 ms)\n\(rule)\n"
                 + " #   \n |  #\n | _|\n_|o||\n\n11210\n32sss\nss   \n")
         console.expect(
             """
@@ -118,7 +118,7 @@ import Testing
         let buckets: [Substring] = console.get("/metrics").split(separator: "\n").filter {
             $0.contains("command=\"debug|sleep\",le=")
         }
-        #expect(buckets.map { String($0.suffix(1)) }.joined() == "0000001333444444444444")
+        expectEqual(buckets.map { String($0.suffix(1)) }.joined(), "0000001333444444444444")
         #expect(
             buckets.first?.contains("le=\"0.000016384\"") == true
                 && buckets.dropLast().last?.contains("le=\"17.179869184\"") == true)
@@ -138,15 +138,15 @@ import Testing
             total_net_input_bytes:10 keyspace_hits:0 keyspace_misses:0 acl_access_denied_auth:0 acl_access_denied_cmd:0
             acl_access_denied_key:0 acl_access_denied_channel:0 db0:keys=1,expires=0,avg_ttl=0,subexpiry=0
             """)
-        #expect(fields.keys.filter { $0.fits("…_get") || $0.fits("…_incr") || $0.hasPrefix("errorstat") } == [])
+        expectEqual(fields.keys.filter { $0.fits("…_get") || $0.fits("…_incr") || $0.hasPrefix("errorstat") }, [])
         console.ask("INCR n")
-        #expect(console.info()["cmdstat_incr"]?.fits("calls=1,…,rejected_calls=0,failed_calls=0") == true)
+        expectEqual(console.info()["cmdstat_incr"]?.fits("calls=1,…,rejected_calls=0,failed_calls=0"), true)
     }
 
     @Test func errorsAreCountedForAtMost128Codes() {
         var statistics = NodeStatistics(.standard)
         for code in [0] + Array(0...128) { statistics.countError("E\(code) text") }
-        #expect(statistics.errorReplies == 130)
+        expectEqual(statistics.errorReplies, 130)
         expectEqual(statistics.errors.map(\.count), [2] + Array(repeating: 1, count: 127))
     }
 
@@ -207,8 +207,8 @@ import Testing
             let isExported: Bool = lines.contains("coracle_\(sample)")
             #expect(isExported, "\(sample)")
         }
-        #expect(
-            lines.filter { $0.hasPrefix("coracle_hz") || $0.hasPrefix("coracle_os") || $0.hasPrefix("coracle_process_id") } == [])
+        expectEqual(
+            lines.filter { $0.hasPrefix("coracle_hz") || $0.hasPrefix("coracle_os") || $0.hasPrefix("coracle_process_id") }, [])
     }
 
     @Test func numbersAreFormattedAsInRedis() {
@@ -216,8 +216,8 @@ import Testing
         expectEqual(sizes, ["0B", "1023B", "1.00K", "1.49K", "1023.99K", "1.00M", "1.00T", "1024.00T"])
         expectEqual([Metric.Value.ratio(3, of: 2), .ratio(0, of: 1), .ratio(3, of: 0)].map(\.text), ["1.50", "0.00", "3.00"])
         expectEqual([-1, 0].map { PrometheusName("a", digits: 1).scaled(.integer($0)) }, ["-0.1", "0.0"])
-        #expect(DashboardData.quoted("\u{1F} ~\u{7F}\u{1F600}") == #""\u001f ~\u007f\ud83d\ude00""#)
-        #expect(PrometheusExporter.Writer.escaped("\"", quotes: false) == "\"")
+        expectEqual(DashboardData.quoted("\u{1F} ~\u{7F}\u{1F600}"), #""\u001f ~\u007f\ud83d\ude00""#)
+        expectEqual(PrometheusExporter.Writer.escaped("\"", quotes: false), "\"")
         let line = LogLine(.info, "abcdefgh")
         expectEqual([10, 9, 0].map(line.quotedMessage), ["\"abcdefgh\"", "\"abcdef\"", "\"\""])
     }
@@ -225,19 +225,19 @@ import Testing
     @Test func ratesCoverTheLast1600Milliseconds() throws {
         var (monitor, sums) = (ActivityMonitor(), ActivityMonitor.Sums())
         func at(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
-        #expect(monitor.rates(sums, at: at(0)) == ActivityMonitor.Rates(commands: 0, bytesIn: 0, bytesOut: 0))
+        expectEqual(monitor.rates(sums, at: at(0)), ActivityMonitor.Rates(commands: 0, bytesIn: 0, bytesOut: 0))
         monitor.note(sums, memory: 5, at: at(0))
         sums = ActivityMonitor.Sums(commands: 1000, bytesIn: 2000, bytesOut: 3000)
         #expect(monitor.rates(sums, at: at(99)).commands == 0 && !monitor.isDue(at(99)))
-        #expect(monitor.rates(sums, at: at(100)) == ActivityMonitor.Rates(commands: 10_000, bytesIn: 20_000, bytesOut: 30_000))
+        expectEqual(monitor.rates(sums, at: at(100)), ActivityMonitor.Rates(commands: 10_000, bytesIn: 20_000, bytesOut: 30_000))
         let rates: [UInt64] = (1...17).map { (step: UInt64) in
             monitor.note(sums, memory: 1, at: at(step * 100))
             return monitor.rates(sums, at: at(step * 100)).commands
         }
         expectEqual(rates.suffix(2), [625, 0])
-        #expect(monitor.memoryPeak == 5)
+        expectEqual(monitor.memoryPeak, 5)
         // CONFIG RESETSTAT lowers the sums.
-        #expect(monitor.rates(ActivityMonitor.Sums(), at: at(1700)).commands == 0)
+        expectEqual(monitor.rates(ActivityMonitor.Sums(), at: at(1700)).commands, 0)
 
         let bench = try Bench()
         _ = bench.info()
@@ -290,22 +290,22 @@ import Testing
     @Test func readinessNamesWhatIsMissing() throws {
         let bench = try Bench()
         bench.joinCluster()
-        #expect(bench.get("/ready") == "")
+        expectEqual(bench.get("/ready"), "")
         for (milliseconds, answers): (UInt64, [String]) in [(999, []), (1, ["not ready: no majority has answered in time\n"])] {
             bench.pass(milliseconds: milliseconds)
             bench.components.http.finishTurn()
-            #expect(bench.context.effects.answers.map(\.response.body) == answers)
+            expectEqual(bench.context.effects.answers.map(\.response.body), answers)
         }
         bench.context.lifecycle.awaitedRecords = 1
-        #expect(bench.get("/ready") == "not ready: it is starting or resyncing\n")
+        expectEqual(bench.get("/ready"), "not ready: it is starting or resyncing\n")
         bench.context.lifecycle.awaitedRecords = 0
         bench.components.installer.markDiverged("a test")
-        #expect(bench.get("/ready") == "not ready: it is starting or resyncing\n")
+        expectEqual(bench.get("/ready"), "not ready: it is starting or resyncing\n")
         #expect(
             bench.ask("KV.STATUS").contains(
                 "standing returning standing-reason this node's data has diverged and is resyncing: a test"))
         bench.components.shutdown.begin()
-        #expect(bench.get("/ready") == "not ready: it is stopping\n")
+        expectEqual(bench.get("/ready"), "not ready: it is stopping\n")
     }
 
     @Test func aMonitorLineHasSixDecimalsAndTheLimitIsExact() throws {

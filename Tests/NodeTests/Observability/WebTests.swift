@@ -33,28 +33,28 @@ import Testing
     @Test func aNodeIsReadyWhileItServesReads() throws {
         let cluster = try start()
         for machine in cluster.machines {
-            #expect(get("/ready", machine, cluster)?.status == .ok)
-            #expect(get("/health", machine, cluster)?.body == "alive\n")
+            expectEqual(get("/ready", machine, cluster)?.status, .ok)
+            expectEqual(get("/health", machine, cluster)?.body, "alive\n")
         }
         // The leader hasn't noticed the partition yet, but it must not report that it is ready.
         let leader = try #require(cluster.leader)
         cluster.silent = [leader]
         #expect(get("/ready", cluster.machines[leader], cluster) == nil)
         cluster.run(milliseconds: 1100)
-        #expect(cluster.machines[leader].answers.values.map(\.status) == [.unavailable])
+        expectEqual(cluster.machines[leader].answers.values.map(\.status), [.unavailable])
         cluster.run(milliseconds: 2000)
         let later = get("/ready", cluster.machines[leader], cluster)
         #expect(later?.status == .unavailable && later?.body == "not ready: no leader is known\n")
-        #expect(get("/health", cluster.machines[leader], cluster)?.status == .ok)
+        expectEqual(get("/health", cluster.machines[leader], cluster)?.status, .ok)
         for machine in cluster.machines where machine !== cluster.machines[leader] {
-            #expect(get("/ready", machine, cluster)?.status == .ok)
+            expectEqual(get("/ready", machine, cluster)?.status, .ok)
         }
     }
 
     @Test func metricsAreInPrometheusFormat() throws {
         let cluster = try start()
         let machine = cluster.machines[try #require(cluster.leader)]
-        #expect(cluster.ask("SET key value", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SET key value", machine), "+OK\r\n")
         #expect(cluster.ask("EVAL \"return redis.error_reply('A\\\"B\\\\\\\\ x')\" 0", machine).hasPrefix("-A"))
         let text = try #require(get("/metrics", machine, cluster)).body
         var families: [String: String] = [:]
@@ -62,7 +62,7 @@ import Testing
             let words = line.split(separator: " ")
             if line.hasPrefix("# TYPE ") {
                 #expect(families.updateValue(String(words[3]), forKey: String(words[2])) == nil, "\(line): once")
-                #expect(words[2].hasSuffix("_total") == (words[3] == "counter"), "\(line)")
+                expectEqual(words[2].hasSuffix("_total"), words[3] == "counter", "\(line)")
             }
             if line.hasPrefix("#") { continue }
             #expect(line.contains(#/^coracle_[a-z0-9_]+(\{([a-z_]+="([^"\\]|\\["\\n])*",?)+\})? -?[0-9.]+$/#), "\(line)")
@@ -100,7 +100,7 @@ import Testing
             let all = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
             #expect(all["leader"] as? Int == leader + 1 && all["node"] as? Int == Int(machine.id.rawValue))
             let nodes = try #require(all["nodes"] as? [[String: Any]])
-            #expect(nodes.count == 3)
+            expectEqual(nodes.count, 3)
             for node in nodes {
                 #expect(node["linked"] as? Int == 1 && node["keys"] as? Int == 1 && node["lag"] as? Int ?? 9 < 3, "\(node)")
             }
@@ -116,8 +116,8 @@ import Testing
         let all = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
         let nodes = try #require(all["nodes"] as? [[String: Any]])
         let known: [[Bool]] = nodes.map { ($0["commandsHistory"] as? [Any] ?? []).suffix(5).map { !($0 is NSNull) } }
-        #expect(known == [[true, true, true, true, true], [true, true, true, true, true], [true, true, true, false, false]])
-        #expect(nodes.map { $0["dashboard"] as? String } == ["127.0.0.1:7201", "127.0.0.1:7202", "127.0.0.1:7203"])
+        expectEqual(known, [[true, true, true, true, true], [true, true, true, true, true], [true, true, true, false, false]])
+        expectEqual(nodes.map { $0["dashboard"] as? String }, ["127.0.0.1:7201", "127.0.0.1:7202", "127.0.0.1:7203"])
     }
 
     @Test func theHistoryIsBoundedAndLeavesAGapForAPause() {
@@ -127,9 +127,9 @@ import Testing
             history.record([point], at: Instant(nanoseconds: second * 1_000_000_000))
         }
         for second: UInt64 in [5, 6, 9] { record(second) }
-        #expect(history.points(of: NodeID(1)).map { $0?.commandsPerSecond } == [5, 6, nil, nil, 9])
+        expectEqual(history.points(of: NodeID(1)).map { $0?.commandsPerSecond }, [5, 6, nil, nil, 9])
         record(1_000_000)
-        #expect(history.points(of: NodeID(1)).map { $0?.commandsPerSecond } == Array(repeating: nil, count: 119) + [1_000_000])
+        expectEqual(history.points(of: NodeID(1)).map { $0?.commandsPerSecond }, Array(repeating: nil, count: 119) + [1_000_000])
     }
 
     @Test func theDashboardLoadsNoExternalResources() throws {
@@ -139,13 +139,13 @@ import Testing
             page.type.description == "text/html; charset=utf-8" && page.policy.hasPrefix("default-src 'none'; script-src 'nonce-")
         )
         let places = page.body.components(separatedBy: "http").dropFirst().map { $0.prefix { !"\"' <".contains($0) } }
-        #expect(places == ["://www.w3.org/2000/svg"], "only the SVG namespace, which is never fetched")
+        expectEqual(places, ["://www.w3.org/2000/svg"], "only the SVG namespace, which is never fetched")
         #expect(!page.body.contains("innerHTML") && !page.body.contains("NONCE"))
-        #expect(get("/other", cluster.machines[0], cluster)?.status == .notFound)
+        expectEqual(get("/other", cluster.machines[0], cluster)?.status, .notFound)
     }
 
     @Test func jsonStringsAndMetricLabelsAreEscaped() {
-        #expect(DashboardData.quoted("a</script>\"\\\n\u{e9}") == #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
-        #expect(PrometheusExporter.Writer.escaped("a\"b\\c\nd", quotes: true) == #"a\"b\\c\nd"#)
+        expectEqual(DashboardData.quoted("a</script>\"\\\n\u{e9}"), #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
+        expectEqual(PrometheusExporter.Writer.escaped("a\"b\\c\nd", quotes: true), #"a\"b\\c\nd"#)
     }
 }

@@ -41,9 +41,9 @@ import Testing
         let known = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"
         let library = ##"FUNCTION LOAD "#!lua name=a\nredis.register_function('f', function() end)""##
         for command in ["SCRIPT LOAD 'return 1'", known, known, "EVAL 'return 2' 0", library, "FCALL f 0"] {
-            #expect(pulses(of: command).mapValues(\.links.count) == [0: 2, 1: 2, 2: 2], "\(command)")
+            expectEqual(pulses(of: command).mapValues(\.links.count), [0: 2, 1: 2, 2: 2], "\(command)")
         }
-        #expect(Array(pulses(of: "EVAL_RO 'return 1' 0").keys) == [leader])
+        expectEqual(Array(pulses(of: "EVAL_RO 'return 1' 0").keys), [leader])
         #expect(pulses(of: "SET a 1").isEmpty)
     }
 
@@ -59,7 +59,7 @@ import Testing
             for link in links { cluster.transmit(frame.view.slice(piece * bytes, bytes).array, from: leader, on: link) }
             cluster.run(milliseconds: 50)
         }
-        #expect((leaders == [leader]) == (bytes > 1))
+        expectEqual(leaders == [leader], bytes > 1)
     }
 
     @Test(arguments: [true, false]) func busyKeepalivesPreventElections(fromLeader: Bool) throws {
@@ -68,7 +68,7 @@ import Testing
         try #require(!asked.isEmpty)
         standStill(asked)
         cluster.paused = []
-        #expect(cluster.ask("INCR a", cluster.machines[leader], milliseconds: 600) == ":1\r\n")
+        expectEqual(cluster.ask("INCR a", cluster.machines[leader], milliseconds: 600), ":1\r\n")
         #expect(leaders == [leader] && cluster.machines.allSatisfy { $0.node?.raft.term == term })
     }
 
@@ -84,9 +84,9 @@ import Testing
     @Test(arguments: 1...2) func aBusyFollowerIsSkippedForReadsAndLeadershipTransfer(_ distance: Int) {
         let (busy, other) = ((leader + distance) % 3, (leader + 3 - distance) % 3)
         standStill(pulses(of: "EVAL 'return 1' 0").filter { $0.key == busy })
-        #expect(cluster.ask("GET a", cluster.machines[leader], milliseconds: 1) == "$-1\r\n")
-        #expect(cluster.ask("KV.TRANSFER-LEADER", cluster.machines[leader]) == "+OK\r\n")
-        #expect(leaders == [other])
+        expectEqual(cluster.ask("GET a", cluster.machines[leader], milliseconds: 1), "$-1\r\n")
+        expectEqual(cluster.ask("KV.TRANSFER-LEADER", cluster.machines[leader]), "+OK\r\n")
+        expectEqual(leaders, [other])
     }
 
     @Test func busyKeepalivesOfAFormerLeaderDoNotDelayAnElection() throws {

@@ -38,7 +38,7 @@ import Testing
             #expect(
                 (time.warning ?? "").fits(
                     expected.map { "this node's clock is \($0) the cluster's time, and is not used: …" } ?? ""))
-            #expect(bench.context.now.wall.milliseconds - start.wall.milliseconds == (expected == nil ? 0 : ahead))
+            expectEqual(bench.context.now.wall.milliseconds - start.wall.milliseconds, expected == nil ? 0 : ahead)
         }
     }
 
@@ -60,9 +60,9 @@ import Testing
         setClocks(to: 0, error: -1000)
         #expect(time.warning == nil)
         setClocks(to: 0, error: -1001)
-        #expect(time.warning?.fits("the cluster's time is 1001 ms ahead of this node's clock: …") == true)
+        expectEqual(time.warning?.fits("the cluster's time is 1001 ms ahead of this node's clock: …"), true)
         setClocks(to: 1600, error: -1001)
-        #expect(bench.context.now.wall.milliseconds - start.wall.milliseconds == 1500)
+        expectEqual(bench.context.now.wall.milliseconds - start.wall.milliseconds, 1500)
     }
 
     @Test func withoutRecentReadingsAJumpIsMeasuredAgainstTheLastAgreedTime() {
@@ -72,7 +72,7 @@ import Testing
         // The agreed time may have drifted by 1/16 of the 2001 ms, in addition to the tolerance.
         for (error, used): (Int64, Int64) in [(200, 200), (300, 0), (-300, 0), (0, 0)] {
             setClocks(to: 2001, error: error)
-            #expect(bench.context.now.wall.milliseconds - start.wall.milliseconds == 2001 + used, "\(error)")
+            expectEqual(bench.context.now.wall.milliseconds - start.wall.milliseconds, 2001 + used, "\(error)")
         }
     }
 
@@ -92,7 +92,7 @@ import Testing
         }
         // The link was opened at the instant 1000, and the frame arrives at 2000.
         expectEqual([0, 1900, 2025, 2026].map { offsets(echoed: $0) }, [[-2000, -1000], [-2000, -1900], [-2000, -2000], []])
-        #expect(offsets(echoed: 1900) == offsets(echoed: 1500, keepsLast: true))
+        expectEqual(offsets(echoed: 1900), offsets(echoed: 1500, keepsLast: true))
         let (wallMax, instantMax): (Int64, UInt64) = (1 << 58, 1 << 62)
         expectEqual([wallMax, wallMax + 1, -wallMax - 1].map { offsets(echoed: 0, wall: $0).isEmpty }, [false, true, true])
         expectEqual([instantMax, instantMax + 1].map { offsets(echoed: 0, reported: $0).isEmpty }, [false, true])

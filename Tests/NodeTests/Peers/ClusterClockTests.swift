@@ -21,7 +21,7 @@ import Testing
     @Test func aCorrectedClockIsUsed() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
         let log = WallTime(microseconds: 50_000_000)
-        #expect(clock.time(now(10, wall: 3_650_000), log: log).milliseconds == 3_650_000)
+        expectEqual(clock.time(now(10, wall: 3_650_000), log: log).milliseconds, 3_650_000)
         #expect(clock.time(now(20, wall: 50_020), log: log).milliseconds == 50_020 && clock.ahead == 0)
     }
 
@@ -36,10 +36,10 @@ import Testing
             let time = clock.time(now(UInt64(step), wall: wall), log: max(log, last))
             let passed = time.microseconds - last.microseconds
             #expect(passed >= 46_800 && passed <= 50_000)
-            #expect((time.milliseconds == wall) == (step >= 160_000), "after \(step) ms")
+            expectEqual(time.milliseconds == wall, step >= 160_000, "after \(step) ms")
             last = time
         }
-        #expect(clock.ahead == 0)
+        expectEqual(clock.ahead, 0)
     }
 
     /// All clocks briefly jump ahead and are set back. Locks still expire, and blocked clients still time out.
@@ -59,21 +59,21 @@ import Testing
         cluster.run(milliseconds: 500)
         cluster.send("EXISTS lock\r\n", client, machine)
         cluster.run(milliseconds: 10)
-        #expect(cluster.take(client, machine) == "+OK\r\n+OK\r\n:1\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n+OK\r\n:1\r\n")
         cluster.run(milliseconds: 700)
         cluster.send("EXISTS lock\r\nKV.STATUS\r\n", client, machine)
         cluster.run(milliseconds: 10)
         let answer = cluster.take(client, machine)
         #expect(
             answer.hasPrefix(":0\r\n") && answer.contains("the cluster's time is 3599 s ahead of this node's clock"), "\(answer)")
-        #expect(cluster.take(waiting, machine) == "*-1\r\n")
+        expectEqual(cluster.take(waiting, machine), "*-1\r\n")
     }
 
     /// How far a new entry's timestamp is ahead of the true time, in milliseconds.
     private func error(of cluster: MiniCluster) throws -> Int64 {
         let leader = cluster.elect()
         try #require(leader >= 0)
-        #expect(cluster.ask("SET stamp 1", cluster.machines[leader], milliseconds: 1) == "+OK\r\n")
+        expectEqual(cluster.ask("SET stamp 1", cluster.machines[leader], milliseconds: 1), "+OK\r\n")
         return try #require(cluster.machines[leader].node).machine.time.milliseconds - cluster.now.wall.milliseconds
     }
 
@@ -81,16 +81,16 @@ import Testing
     func aClockJumpOnTheLeaderDoesNotMoveClusterTime(by jump: Int64) throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
-        #expect(cluster.ask("SET lock me PX 1000", leader) == "+OK\r\n")
+        expectEqual(cluster.ask("SET lock me PX 1000", leader), "+OK\r\n")
         leader.clockError = jump
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
         cluster.run(milliseconds: 950)
-        #expect(cluster.ask("EXISTS lock", leader, milliseconds: 40) == ":1\r\n")
-        #expect(cluster.ask("EXISTS lock", leader) == ":0\r\n")
+        expectEqual(cluster.ask("EXISTS lock", leader, milliseconds: 40), ":1\r\n")
+        expectEqual(cluster.ask("EXISTS lock", leader), ":0\r\n")
         let warning = "this node's clock is \(abs(jump) == 300 ? "300 ms" : "600 s") \(jump > 0 ? "ahead of" : "behind")"
         for machine in cluster.machines {
-            #expect(cluster.ask("KV.STATUS", machine).contains(warning) == (machine === leader))
-            #expect(machine.lines.count { $0.contains("clock") } == (machine === leader ? 1 : 0))
+            expectEqual(cluster.ask("KV.STATUS", machine).contains(warning), machine === leader)
+            expectEqual(machine.lines.count { $0.contains("clock") }, machine === leader ? 1 : 0)
         }
         leader.clockError = 0
         #expect(!cluster.ask("KV.STATUS", leader).contains("clock"))
@@ -100,12 +100,12 @@ import Testing
     @Test(arguments: 0..<5, [600_000, -600_000] as [Int64])
     func twoWrongClocksOfFiveAreOutvotedAtStartUp(first: Int, by jump: Int64) throws {
         let cluster = try MiniCluster(5)
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
         for index in 0..<5 { cluster.crash(index) }
         cluster.run(milliseconds: 5000)
         for index in [first, (first + 1) % 5] { cluster.machines[index].clockError = jump }
         for machine in cluster.machines { try cluster.start(machine) }
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
     }
 
     /// Two clocks that disagree form no majority. The monotonic clock shows which one jumped.
@@ -117,16 +117,16 @@ import Testing
         cluster.run(milliseconds: 2500)
         cluster.machines[(leader + place) % 3].clockError = jump
         cluster.run(milliseconds: 1000)
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
     }
 
     @Test(arguments: [0, 1]) func theEarlierOfTwoClocksIsUsedAtStartUp(wrong: Int) throws {
         let cluster = try MiniCluster(3)
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
         for index in 0..<3 { cluster.crash(index) }
         cluster.machines[wrong].clockError = 600_000
         for machine in cluster.machines.prefix(2) { try cluster.start(machine) }
-        #expect(try error(of: cluster) == 0)
+        try expectEqual(error(of: cluster), 0)
     }
 
     @Test func delayedReadingsDoNotOutvoteACorrectClock() {

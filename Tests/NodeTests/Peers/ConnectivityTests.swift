@@ -15,8 +15,8 @@ import Testing
         let client = cluster.connect(cluster.machines[cut])
         cluster.send("INCR a\r\n", client, cluster.machines[cut])
         cluster.run(milliseconds: 4_000)
-        #expect(cluster.leader == middle)
-        #expect(cluster.take(client, cluster.machines[cut]) == ":1\r\n")
+        expectEqual(cluster.leader, middle)
+        expectEqual(cluster.take(client, cluster.machines[cut]), ":1\r\n")
         // Leadership stays there, even after the link is restored.
         let term = cluster.machines[middle].node?.raft.term
         cluster.run(milliseconds: 6_000)

@@ -57,7 +57,7 @@ import Testing
 
     @Test func aNewIncarnationIsHigherEvenIfTheClockWentBack() {
         let wall = WallTime(microseconds: 50_000)
-        #expect(RejoinGuard.newIncarnation(after: Incarnation(0), wall: wall) == Incarnation(50))
-        #expect(RejoinGuard.newIncarnation(after: Incarnation(70), wall: wall) == Incarnation(71))
+        expectEqual(RejoinGuard.newIncarnation(after: Incarnation(0), wall: wall), Incarnation(50))
+        expectEqual(RejoinGuard.newIncarnation(after: Incarnation(70), wall: wall), Incarnation(71))
     }
 }

@@ -44,7 +44,7 @@ import Testing
         cluster.run(milliseconds: 10)
         try cluster.start(machine)
         cluster.run(milliseconds: 100)
-        #expect(machine.node?.raft.isResyncing == true)
+        expectEqual(machine.node?.raft.isResyncing, true)
         #expect(machine.lines.contains { $0.contains("reports that this node lost data") })
         let client = cluster.connect(machine)
         cluster.run(milliseconds: 5_000)
@@ -68,13 +68,13 @@ import Testing
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
         for machine in cluster.machines {
-            #expect(machine.node?.raft.isResyncing == false)
+            expectEqual(machine.node?.raft.isResyncing, false)
             let reader = cluster.connect(machine)
             cluster.send("GET a\r\n", reader, machine)
             cluster.run(milliseconds: 20)
-            #expect(cluster.take(reader, machine) == "$1\r\n2\r\n")
+            expectEqual(cluster.take(reader, machine), "$1\r\n2\r\n")
         }
-        #expect(Set(cluster.machines.compactMap { $0.node?.machine.digest().high }).count == 1)
+        expectEqual(Set(cluster.machines.compactMap { $0.node?.machine.digest().high }).count, 1)
     }
 
     /// The third node knows a later incarnation than the restored copy does. No leader is elected until the node with the write
@@ -93,7 +93,7 @@ import Testing
         let reader = cluster.connect(cluster.machines[forgetful])
         cluster.send("GET a\r\n", reader, cluster.machines[forgetful])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(reader, cluster.machines[forgetful]) == "$1\r\n2\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[forgetful]), "$1\r\n2\r\n")
     }
 
     /// No running node can detect the loss. The node that has the write keeps its data, logs an error and exits; the others
@@ -108,15 +108,15 @@ import Testing
         let writer = cluster.connect(cluster.machines[other])
         cluster.send("SET b 1\r\n", writer, cluster.machines[other])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(writer, cluster.machines[other]) == "+OK\r\n")
+        expectEqual(cluster.take(writer, cluster.machines[other]), "+OK\r\n")
 
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 1_000)
-        #expect(cluster.machines[leader].exit == 1)
+        expectEqual(cluster.machines[leader].exit, 1)
         #expect(cluster.machines[leader].lines.contains { $0.contains("have lost acknowledged writes") })
         cluster.send("INCR b\r\n", writer, cluster.machines[other])
         cluster.run(milliseconds: 2_000)
-        #expect(cluster.take(writer, cluster.machines[other]) == ":2\r\n")
+        expectEqual(cluster.take(writer, cluster.machines[other]), ":2\r\n")
     }
 
     /// An operator deleted the log segments to free disk space, so the entries after the state file are missing.
@@ -128,7 +128,7 @@ import Testing
             let client = cluster.connect(machine)
             cluster.send("SET a\(machine.id) 1\r\nSAVE\r\n", client, machine)
             cluster.run(milliseconds: 500)
-            #expect(cluster.take(client, machine) == "+OK\r\n+OK\r\n")
+            expectEqual(cluster.take(client, machine), "+OK\r\n+OK\r\n")
         }
         let client = cluster.connect(cluster.machines[leader])
         cluster.send("SET b 1\r\n", client, cluster.machines[leader])
@@ -144,8 +144,8 @@ import Testing
         cluster.run(milliseconds: 6_000)
         let machine = cluster.machines[without[0]]
         #expect(machine.lines.contains { $0.contains("its log is missing") })
-        #expect(machine.node?.raft.isResyncing == (count == 2))
-        #expect((cluster.leader == nil) == (count == 2))
+        expectEqual(machine.node?.raft.isResyncing, count == 2)
+        expectEqual(cluster.leader == nil, count == 2)
         let reader = cluster.connect(machine)
         cluster.send("DBSIZE\r\n", reader, machine)
         cluster.run(milliseconds: 20)
@@ -185,7 +185,7 @@ import Testing
         let reader = cluster.connect(cluster.machines[emptied])
         cluster.send("DBSIZE\r\n", reader, cluster.machines[emptied])
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(reader, cluster.machines[emptied]) == ":910\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[emptied]), ":910\r\n")
     }
 
     /// The second process may have an empty or a copied directory. The first process keeps the id while it is alive.
@@ -203,7 +203,7 @@ import Testing
         let link = PeerLinkID(900)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.9:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.effects.closePeers == [link])
+        expectEqual(machine.effects.closePeers, [link])
         #expect(machine.effects.log.contains { $0.message.contains("node 3 is already connected, as incarnation \(run)") })
         machine.node?.handle(.peerClosed(link), now: cluster.now, into: &machine.effects)
         machine.effects.closePeers.removeAll()
@@ -231,13 +231,13 @@ import Testing
         let link = PeerLinkID(900)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.3:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, frames.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.node?.components.transport.peers.last?.incarnation == next)
-        #expect(machine.node?.components.transport.peers.last?.knownState.incarnation == (type == .refusal ? run : next))
+        expectEqual(machine.node?.components.transport.peers.last?.incarnation, next)
+        expectEqual(machine.node?.components.transport.peers.last?.knownState.incarnation, type == .refusal ? run : next)
     }
 
     @Test func nodesWithOnlyDamagedFilesDoNotStartAnEmptyCluster() throws {
         let cluster = try MiniCluster(3) { $0.damagedFiles = "damaged" }
-        #expect(cluster.elect() == -1)
+        expectEqual(cluster.elect(), -1)
         cluster.run(milliseconds: 100)
         #expect(cluster.ask("GET key", cluster.machines[0]).hasPrefix("-LOADING"))
     }
@@ -256,7 +256,7 @@ import Testing
         cluster.now.wall = WallTime(microseconds: 1_000_000_000)
         try cluster.start(machine)
         cluster.run(milliseconds: 100)
-        #expect(machine.exit == 1)
+        expectEqual(machine.exit, 1)
         cluster.crash((leader + 1) % 3)
         try cluster.start(machine)
         cluster.now.wall = wall
@@ -297,6 +297,6 @@ import Testing
         let client = cluster.connect(cluster.machines[cut])
         cluster.send("SET a 1\r\n", client, cluster.machines[cut])
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, cluster.machines[cut]) == "+OK\r\n")
+        expectEqual(cluster.take(client, cluster.machines[cut]), "+OK\r\n")
     }
 }

@@ -16,7 +16,7 @@ import Testing
     private func add(_ cluster: MiniCluster) throws -> MiniCluster.Machine {
         let leader = cluster.elect()
         let id = cluster.machines.count + 1
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.\(id):7000", cluster.machines[leader]) == ":\(id)\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.\(id):7000", cluster.machines[leader]), ":\(id)\r\n")
         let machine = try cluster.join()
         cluster.run(milliseconds: 1_500)
         return machine
@@ -27,18 +27,18 @@ import Testing
         let cluster = try MiniCluster(3) { $0.server.listeners.announced.peer = ClientAddress(host: host, port: 7000) }
         let leader = cluster.elect()
         cluster.run(milliseconds: 500)
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[leader]) == ":4\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[leader]), ":4\r\n")
     }
 
     @Test func aNewNodeCatchesUpAndBecomesAVoter() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
-        #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("SET a 1", cluster.machines[leader]), "+OK\r\n")
         let fourth = try add(cluster)
-        for machine in cluster.machines { #expect(voters(machine) == [1, 2, 3, 4]) }
-        #expect(fourth.node?.raft.isResyncing == false)
-        #expect(cluster.ask("GET a", fourth) == "$1\r\n1\r\n")
-        #expect(cluster.ask("INCR a", fourth) == ":2\r\n")
+        for machine in cluster.machines { expectEqual(voters(machine), [1, 2, 3, 4]) }
+        expectEqual(fourth.node?.raft.isResyncing, false)
+        expectEqual(cluster.ask("GET a", fourth), "$1\r\n1\r\n")
+        expectEqual(cluster.ask("INCR a", fourth), ":2\r\n")
         // The quorum is now three of four, so two nodes can't serve.
         cluster.silent = [0, 1]
         cluster.run(milliseconds: 2_000)
@@ -47,27 +47,27 @@ import Testing
 
     @Test(.long) func fromOneNodeToFiveAndBack() throws {
         let cluster = try MiniCluster(1)
-        #expect(cluster.elect() == 0)
+        expectEqual(cluster.elect(), 0)
         for _ in 2...5 { _ = try add(cluster) }
-        for machine in cluster.machines { #expect(voters(machine) == [1, 2, 3, 4, 5]) }
+        for machine in cluster.machines { expectEqual(voters(machine), [1, 2, 3, 4, 5]) }
         var number = 0
         for id in [1, 3, 5, 2] {
             for _ in 0..<5 {
                 let leader = cluster.elect()
                 number += 1
-                #expect(cluster.ask("INCR n", cluster.machines[leader]) == ":\(number)\r\n")
+                expectEqual(cluster.ask("INCR n", cluster.machines[leader]), ":\(number)\r\n")
                 let answer = cluster.ask("KV.MEMBER REMOVE \(id)", cluster.machines[leader], milliseconds: 100)
                 if answer == "+OK\r\n" { break }
                 #expect(answer.hasPrefix("-TRYAGAIN this node is transferring leadership to node"), "\(answer)")
             }
             cluster.run(milliseconds: 3_000)
             let machine = cluster.machines[id - 1]
-            #expect(machine.exit == 0)
+            expectEqual(machine.exit, 0)
             #expect(machine.lines.contains { $0.contains("this node was removed from its cluster") })
             cluster.crash(id - 1)
         }
-        #expect(cluster.elect() == 3)
-        #expect(voters(cluster.machines[3]) == [4])
+        expectEqual(cluster.elect(), 3)
+        expectEqual(voters(cluster.machines[3]), [4])
         #expect(cluster.ask("GET n", cluster.machines[3]).hasSuffix("\(number)\r\n"))
         #expect(cluster.ask("KV.MEMBER REMOVE 4", cluster.machines[3]).hasPrefix("-ERR the last voter"))
     }
@@ -82,15 +82,15 @@ import Testing
         }
         cluster.crash(id - 1)
         let leader = cluster.elect()
-        #expect(cluster.ask("KV.MEMBER REMOVE \(id)", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE \(id)", cluster.machines[leader]), "+OK\r\n")
         cluster.run(milliseconds: 500)
         let term = cluster.machines[leader].node?.raft.term
         let machine = cluster.machines[id - 1]
         try cluster.start(machine)
         cluster.run(milliseconds: 9_000)
-        #expect(machine.exit == 0)
-        #expect(cluster.machines[leader].node?.raft.term == term, "the removed node caused no election")
-        #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(machine.exit, 0)
+        expectEqual(cluster.machines[leader].node?.raft.term, term, "the removed node caused no election")
+        expectEqual(cluster.ask("SET a 1", cluster.machines[leader]), "+OK\r\n")
     }
 
     /// All members in the node's log have since been removed. It knows the remaining member only from its start-up options.
@@ -99,7 +99,7 @@ import Testing
         _ = try add(cluster)
         for _ in 0..<50 { _ = cluster.ask("INCR n", cluster.machines[0]) }
         let third = try add(cluster)
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[0]) == ":4\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[0]), ":4\r\n")
         let fourth = try cluster.join()
         for _ in 0..<1_000 where fourth.node?.raft.peerIDs.count == 3 {
             cluster.now.instant = cluster.now.instant + .milliseconds(1)
@@ -107,13 +107,13 @@ import Testing
         }
         cluster.silent = [3]
         try #require(fourth.node?.raft.peerIDs == [NodeID(1), NodeID(2)])
-        #expect(cluster.ask("KV.TRANSFER-LEADER 3", cluster.machines[0], milliseconds: 500) == "+OK\r\n")
-        for id in [4, 2, 1] { #expect(cluster.ask("KV.MEMBER REMOVE \(id)", third, milliseconds: 500) == "+OK\r\n") }
+        expectEqual(cluster.ask("KV.TRANSFER-LEADER 3", cluster.machines[0], milliseconds: 500), "+OK\r\n")
+        for id in [4, 2, 1] { expectEqual(cluster.ask("KV.MEMBER REMOVE \(id)", third, milliseconds: 500), "+OK\r\n") }
         for index in [0, 1] { cluster.crash(index) }
         cluster.silent = []
         cluster.run(milliseconds: 9_000)
-        #expect(fourth.exit == 0)
-        #expect(cluster.ask("INCR n", third) == ":51\r\n")
+        expectEqual(fourth.exit, 0)
+        expectEqual(cluster.ask("INCR n", third), ":51\r\n")
     }
 
     /// The node was partitioned as leader, and its uncommitted log has grown longer than the committed one.
@@ -132,12 +132,12 @@ import Testing
         let fourth = try add(cluster)
         let second = cluster.elect()
         let third = 3 - first - second
-        #expect(cluster.ask("KV.MEMBER REMOVE \(third + 1)", cluster.machines[second], milliseconds: 500) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE \(third + 1)", cluster.machines[second], milliseconds: 500), "+OK\r\n")
         for index in [second, third] { cluster.crash(index) }
         try cluster.start(deposed)
         try #require(try #require(deposed.node).raft.lastIndex > #require(fourth.node).raft.lastIndex)
         cluster.run(milliseconds: 5_000)
-        #expect(cluster.ask("INCR n", deposed) == ":1\r\n")
+        expectEqual(cluster.ask("INCR n", deposed), ":1\r\n")
     }
 
     @Test(arguments: [true, false]) func anUnknownNodeBecomesAPeerOnlyIfItsHelloIsAccepted(isRefused: Bool) throws {
@@ -153,21 +153,21 @@ import Testing
         .encodeFrame(into: hello)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.4:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.node?.components.transport.peers.count == (isRefused ? 2 : 3))
+        expectEqual(machine.node?.components.transport.peers.count, isRefused ? 2 : 3)
     }
 
     /// The node was started alone before it was added, and has its own data.
     @Test(.long) func aNodeThatStartedItsOwnClusterCannotJoinWithItsData() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
-        for number in 1...9 { #expect(cluster.ask("INCR n", leader) == ":\(number)\r\n") }
+        for number in 1...9 { expectEqual(cluster.ask("INCR n", leader), ":\(number)\r\n") }
         cluster.configure = { if $0.id == NodeID(4) { $0.members.removeAll { $0.id != NodeID(4) } } }
         let fourth = try cluster.join()
         cluster.run(milliseconds: 1_000)
-        #expect(cluster.ask("SET x alone", fourth) == "+OK\r\n")
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader) == ":4\r\n")
+        expectEqual(cluster.ask("SET x alone", fourth), "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader), ":4\r\n")
         cluster.run(milliseconds: 8_000)
-        #expect(voters(leader) == [1, 2, 3])
+        expectEqual(voters(leader), [1, 2, 3])
         #expect(
             (fourth.lines + leader.lines).contains {
                 $0.contains("holds a cluster of its own") || $0.contains("started its own cluster")
@@ -175,16 +175,16 @@ import Testing
         cluster.crash(3)
         try cluster.start(fourth)
         cluster.run(milliseconds: 8_000)
-        #expect(voters(leader) == [1, 2, 3])
+        expectEqual(voters(leader), [1, 2, 3])
         // Empty the directory, as the log message advises.
         cluster.crash(3)
         fourth.disk.files = [:]
         cluster.configure = { _ in }
         try cluster.start(fourth)
         cluster.run(milliseconds: 8_000)
-        #expect(voters(leader) == [1, 2, 3, 4])
-        #expect(cluster.ask("INCR n", fourth) == ":10\r\n")
-        #expect(cluster.ask("EXISTS x", fourth) == ":0\r\n")
+        expectEqual(voters(leader), [1, 2, 3, 4])
+        expectEqual(cluster.ask("INCR n", fourth), ":10\r\n")
+        expectEqual(cluster.ask("EXISTS x", fourth), ":0\r\n")
     }
 
     /// The leader joined later and is not in the node's start-up peer list.
@@ -196,7 +196,7 @@ import Testing
             _ = cluster.ask("KV.TRANSFER-LEADER 4", cluster.machines[cluster.elect()], milliseconds: 300)
         }
         try #require(cluster.elect() == 3)
-        #expect(cluster.ask("SET a 1", fourth) == "+OK\r\n")
+        expectEqual(cluster.ask("SET a 1", fourth), "+OK\r\n")
         let third = cluster.machines[2]
         cluster.crash(2)
         third.disk.files = [:]
@@ -205,9 +205,9 @@ import Testing
         }
         try cluster.start(third)
         cluster.run(milliseconds: 9_000)
-        #expect(third.node?.raft.isResyncing == false)
-        #expect(third.node?.components.transport.peers.last?.address == "10.0.0.4:7000")
-        #expect(cluster.ask("GET a", third) == "$1\r\n1\r\n")
+        expectEqual(third.node?.raft.isResyncing, false)
+        expectEqual(third.node?.components.transport.peers.last?.address, "10.0.0.4:7000")
+        expectEqual(cluster.ask("GET a", third), "$1\r\n1\r\n")
     }
 
     /// The start-up options list three members; the configuration in the log overrides them.
@@ -215,14 +215,14 @@ import Testing
         let cluster = try MiniCluster(3)
         _ = try add(cluster)
         if withStateFile {
-            for machine in cluster.machines { #expect(cluster.ask("SAVE", machine, milliseconds: 500) == "+OK\r\n") }
+            for machine in cluster.machines { expectEqual(cluster.ask("SAVE", machine, milliseconds: 500), "+OK\r\n") }
         }
         for index in cluster.machines.indices { cluster.crash(index) }
         for machine in cluster.machines { try cluster.start(machine) }
         #expect(cluster.elect() >= 0)
         for machine in cluster.machines {
-            #expect(voters(machine) == [1, 2, 3, 4])
-            #expect(machine.node?.raft.configuration.address(of: NodeID(4)) == "10.0.0.4:7000")
+            expectEqual(voters(machine), [1, 2, 3, 4])
+            expectEqual(machine.node?.raft.configuration.address(of: NodeID(4)), "10.0.0.4:7000")
         }
     }
 
@@ -232,12 +232,12 @@ import Testing
         _ = try add(cluster)
         // The log is compacted up to the older of two state files.
         for round in 1...2 {
-            #expect(cluster.ask("SET a \(round)", cluster.machines[cluster.elect()]) == "+OK\r\n")
-            for machine in cluster.machines { #expect(cluster.ask("SAVE", machine, milliseconds: 500) == "+OK\r\n") }
+            expectEqual(cluster.ask("SET a \(round)", cluster.machines[cluster.elect()]), "+OK\r\n")
+            for machine in cluster.machines { expectEqual(cluster.ask("SAVE", machine, milliseconds: 500), "+OK\r\n") }
         }
         let fifth = try add(cluster)
-        #expect(fifth.node?.stateFilesInstalled == 1)
-        for machine in cluster.machines { #expect(voters(machine) == [1, 2, 3, 4, 5]) }
+        expectEqual(fifth.node?.stateFilesInstalled, 1)
+        for machine in cluster.machines { expectEqual(voters(machine), [1, 2, 3, 4, 5]) }
     }
 
     @Test func aBlockedClientOfARemovedNodeIsSkipped() throws {
@@ -249,9 +249,9 @@ import Testing
         cluster.run(milliseconds: 50)
         cluster.send("BLPOP line 0\r\n", other, cluster.machines[leader])
         cluster.run(milliseconds: 50)
-        #expect(cluster.ask("KV.MEMBER REMOVE \(gone.id)", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE \(gone.id)", cluster.machines[leader]), "+OK\r\n")
         cluster.run(milliseconds: 3_000)
-        #expect(cluster.ask("RPUSH line x", cluster.machines[leader]) == ":1\r\n")
+        expectEqual(cluster.ask("RPUSH line x", cluster.machines[leader]), ":1\r\n")
         #expect(cluster.take(other, cluster.machines[leader]).contains("x"))
     }
 
@@ -266,11 +266,11 @@ import Testing
         #expect(cluster.ask("PUBSUB NUMSUB news", cluster.machines[leader]).hasSuffix(":1\r\n"))
         cluster.crash(gone)
         cluster.run(milliseconds: 500)
-        #expect(cluster.ask("KV.MEMBER REMOVE \(gone + 1)", cluster.machines[leader]) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE \(gone + 1)", cluster.machines[leader]), "+OK\r\n")
         cluster.run(milliseconds: 5_000)
         #expect(cluster.ask("PUBSUB NUMSUB news", cluster.machines[leader]).hasSuffix(":0\r\n"))
-        #expect(
-            cluster.machines[leader].node?.machine.hasClients(of: NodeID(UInt32(gone + 1)), before: Incarnation(.max)) == false)
+        expectEqual(
+            cluster.machines[leader].node?.machine.hasClients(of: NodeID(UInt32(gone + 1)), before: Incarnation(.max)), false)
     }
 
     @Test func memberCommandsListMembersAndRejectInvalidRequests() throws {
@@ -278,12 +278,12 @@ import Testing
         let leader = cluster.machines[cluster.elect()]
         cluster.run(milliseconds: 300)
         #expect(cluster.ask("KV.MEMBER ADD nowhere", leader).hasPrefix("-ERR the address of a member"))
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.2:7000", leader) == "-ERR node 2 has this address already\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.2:7000", leader), "-ERR node 2 has this address already\r\n")
         let list = cluster.ask("KV.MEMBER LIST", leader)
         #expect(list.contains("voting") && list.contains("10.0.0.3:7000"))
         let follower = cluster.machines.first { $0 !== leader }
         if let follower {
-            #expect(cluster.ask("KV.MEMBER REMOVE 3", follower) == "-NOTLEADER node \(leader.id) leads: ask it\r\n")
+            expectEqual(cluster.ask("KV.MEMBER REMOVE 3", follower), "-NOTLEADER node \(leader.id) leads: ask it\r\n")
         }
     }
 }

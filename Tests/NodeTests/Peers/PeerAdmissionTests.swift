@@ -51,7 +51,7 @@ import Testing
             dialler.meet(acceptor)
             #expect(dialler.admission.peer == NodeID(1) && acceptor.admission.peer == NodeID(2))
             acceptor.hear([7, 8])
-            #expect(acceptor.input.view.array == [7, 8])
+            expectEqual(acceptor.input.view.array, [7, 8])
         }
     }
 
@@ -77,7 +77,7 @@ import Testing
         laterAcceptor.hear(acceptor.heard)
         mirrored.hear(mirrored.output.view.array)
         mirrored.hear(mirrored.output.view.dropFirst(challengeBytes).array)
-        for side in [laterDialler, laterAcceptor, mirrored] { #expect(side.failure == .rejected(Self.wrongSecret)) }
+        for side in [laterDialler, laterAcceptor, mirrored] { expectEqual(side.failure, .rejected(Self.wrongSecret)) }
     }
 
     @Test func aCertificateMustNameTheNode() {
@@ -88,8 +88,8 @@ import Testing
         ] {
             let acceptor = Side(1, .certificate(names: [name]))
             Side(2, dials: 1, .certificate(names: [own + "1"])).meet(acceptor)
-            #expect(acceptor.failure == flaw.map { .rejected("the certificate of node 2 \($0)") })
-            #expect((acceptor.admission.peer == NodeID(2)) == (flaw == nil))
+            expectEqual(acceptor.failure, flaw.map { .rejected("the certificate of node 2 \($0)") })
+            expectEqual(acceptor.admission.peer == NodeID(2), flaw == nil)
         }
     }
 
@@ -129,7 +129,7 @@ import Testing
         node.handle(.peerAccepted(link, address: "x:1"), now: cluster.now, into: &machine.effects)
         node.handle(.peerAuthenticated(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
         node.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.effects.closePeers == [link])
-        #expect(node.output(of: link)?.view.text.contains("claims to be node 2, but authenticated as node 3") == true)
+        expectEqual(machine.effects.closePeers, [link])
+        expectEqual(node.output(of: link)?.view.text.contains("claims to be node 2, but authenticated as node 3"), true)
     }
 }

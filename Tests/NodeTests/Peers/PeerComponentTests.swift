@@ -10,11 +10,11 @@ import Testing
     @Test func theLargerIDDialsFirstAndTheOtherOnlyAfterATimeout() throws {
         let bench = try Bench()
         bench.transport.beforeProposing()
-        #expect(bench.context.effects.dial == [NodeID(1)])
-        #expect(bench.transport.activeDeadline == bench.context.now.instant + bench.context.options.reverseDialTimeout)
+        expectEqual(bench.context.effects.dial, [NodeID(1)])
+        expectEqual(bench.transport.activeDeadline, bench.context.now.instant + bench.context.options.reverseDialTimeout)
         bench.pass(milliseconds: 5_000)
         bench.transport.beforeProposing()
-        #expect(bench.context.effects.dial == [NodeID(1), NodeID(3)])
+        expectEqual(bench.context.effects.dial, [NodeID(1), NodeID(3)])
     }
 
     @Test func failedDialsBackOffAndAreLoggedOnce() throws {
@@ -24,8 +24,8 @@ import Testing
             bench.transport.dialFailed(to: peer.id, reason: "refused")
             return (peer.dialAt - bench.context.now.instant).rawValue / 1_000_000
         }
-        #expect(delays == [20, 40, 80, 160, 320, 500, 500])
-        #expect(bench.context.effects.log.count == 1)
+        expectEqual(delays, [20, 40, 80, 160, 320, 500, 500])
+        expectEqual(bench.context.effects.log.count, 1)
     }
 
     @Test func aLinkWithoutAHelloIsClosed() throws {
@@ -49,7 +49,7 @@ import Testing
         #expect(bench.frames == [.keepalive, .raft] && link.input.isEmpty)
         bytes[bytes.count - 1] ^= 1
         bytes.withView { bench.transport.receive($0, on: link) }
-        #expect(bench.frames == [.keepalive, .raft, .keepalive])
+        expectEqual(bench.frames, [.keepalive, .raft, .keepalive])
         #expect(bench.endedLinks == [NodeID(1)] && bench.transport.openLink(to: NodeID(1)) == nil)
     }
 }

@@ -108,7 +108,7 @@ import Testing
         let frames = bench.takeFrames(on: link)
         expectEqual(
             frames.map(\.type), [.hello, .clientAddress] + (versions == 5 ? [.listeners] : []) + [.snapshot, .keepalive])
-        #expect(frames.dropFirst().first?.payload == Array("outside:1".utf8))
+        expectEqual(frames.dropFirst().first?.payload, Array("outside:1".utf8))
         expectLines(bench.takeLog(), "info: linked with node 1, incarnation 1, at there, authenticated by secret")
     }
 
@@ -173,9 +173,9 @@ import Testing
                 isOwn ? "error: this node was removed from its cluster, …" : "warning: … a removal notice for another node"
             #expect(bench.takeLog().count { $0.fits(line) } == 1 && bench.hasClosed(link))
         }
-        #expect(bench.components.shutdown.activeDeadline == bench.context.now.instant)
+        expectEqual(bench.components.shutdown.activeDeadline, bench.context.now.instant)
         // A removal does not show that the peer has accepted this node's hello.
-        #expect(bench.peer(1).knownState.incarnation == Incarnation(0))
+        expectEqual(bench.peer(1).knownState.incarnation, Incarnation(0))
         bench.deliver(.removal, wireIntegers(1, 2) + [2, 0, 0, 0], on: try newLink())
         expectLines(bench.takeLog())
     }
@@ -187,17 +187,17 @@ import Testing
         bench.deliver(
             .keepalive, wireIntegers(3, 1) + [1] + wireIntegers(4, 5, 6) + [1, 3, 0, 0, 0] + wireIntegers(0, 0, 0) + [1, 9],
             on: link)
-        #expect(peer.knownState.term == Term(3))
-        #expect(peer.knownState.index == LogIndex(1))
+        expectEqual(peer.knownState.term, Term(3))
+        expectEqual(peer.knownState.index, LogIndex(1))
         expectEqual(peer.connectedTo, [NodeID(3)])
-        #expect(peer.diskSpace.level == .low)
+        expectEqual(peer.diskSpace.level, .low)
         expectEqual([peer.diskSpace.free, peer.diskSpace.needed, peer.diskSpace.fileSystem], [4, 5, 6])
         #expect(peer.health?.commandsPerSecond == 9 && peer.health?.uptimeSeconds == 0)
         // Node 3 is not connected, so no quorum has enough space.
         #expect(bench.components.space.refused != .nothing && !bench.hasClosed(link))
         let longest: String = "[" + String(repeating: ":", count: 255) + "]:65535"
         bench.deliver(.clientAddress, Array(longest.utf8), on: link)
-        #expect(peer.clientAddress?.text == longest)
+        expectEqual(peer.clientAddress?.text, longest)
     }
 
     @Test(arguments: [(300, 1000), (750, 1500)] as [(UInt64, UInt64)])
@@ -211,8 +211,8 @@ import Testing
         }
         expectEqual([0, 249, 1].map(keepalives), [1, 0, 1])
         // After a pause of this node, the silence counts from now.
-        #expect(keepalives(after: 501) == 1)
-        for _ in 0..<silence / 500 { #expect(keepalives(after: 500) == 1) }
+        expectEqual(keepalives(after: 501), 1)
+        for _ in 0..<silence / 500 { expectEqual(keepalives(after: 500), 1) }
         #expect(keepalives(after: 250) == 0 && bench.hasClosed(link))
         #expect(bench.takeLog().contains("warning: closed the link with node 1: received nothing for \(silence + 250) ms"))
     }
@@ -287,12 +287,12 @@ import Testing
         // A newer release may send more fields, and an older one fewer.
         let newer: NodeHealth? = decodes([16] + Array(1...13) + [0, 0, 16]) { NodeHealth(&$0) }
         #expect(newer?.uptimeSeconds == 10 && newer?.memory == MemoryReport(limitBytes: 11, dataLimitBytes: 12, pool: 13))
-        #expect(decodes([0]) { NodeHealth(&$0) }?.memory == MemoryReport(limitBytes: 0, dataLimitBytes: 0, pool: 0))
+        expectEqual(decodes([0]) { NodeHealth(&$0) }?.memory, MemoryReport(limitBytes: 0, dataLimitBytes: 0, pool: 0))
         #expect(decodes([2, 1]) { NodeHealth(&$0) } == nil)
         let huge: [UInt8] = encodedBytes { buffer in for _ in 0..<13 { buffer.append(variable: UInt64.max) } }
-        #expect(
-            decodes([13] + huge) { NodeHealth(&$0) }?.memory
-                == MemoryReport(limitBytes: 1 << 56, dataLimitBytes: 1 << 56, pool: .max))
+        expectEqual(
+            decodes([13] + huge) { NodeHealth(&$0) }?.memory,
+            MemoryReport(limitBytes: 1 << 56, dataLimitBytes: 1 << 56, pool: .max))
     }
 
     @Test func hellos() {
@@ -311,7 +311,7 @@ import Testing
                 { $0.knownState.term = Term(number) }, { $0.knownState.index = LogIndex(number) },
                 { $0.knownState.votedIn = Term(number) },
             ]
-            #expect(changes.map { accepts($0) } == Array(repeating: number == 1 << 62, count: 5))
+            expectEqual(changes.map { accepts($0) }, Array(repeating: number == 1 << 62, count: 5))
         }
         let names: [String] = [" ~", String(repeating: "a", count: 64), String(repeating: "a", count: 65), "\u{1F}", "\u{7F}"]
         expectEqual(names.map { name in accepts { $0.release.name = name } }, [true, true, false, false, false])
@@ -321,7 +321,7 @@ import Testing
     @Test func listenerAddresses() {
         for count in [4096, 4097] {
             let payload: [UInt8] = Array("http=a:1,".utf8) + Array(repeating: 120, count: count - 9)
-            #expect(payload.withView { ListenerAddresses($0) }.isEmpty == (count > 4096))
+            expectEqual(payload.withView { ListenerAddresses($0) }.isEmpty, count > 4096)
         }
     }
 

@@ -57,8 +57,8 @@ import Testing
         let host = Host()
         #expect(host.run(dyingAt: "e") == nil && host.run(dyingAt: "e") == nil)
         let command = #"SET e "\xff" (database 2, from a client of node 3)"#
-        #expect(host.run(dyingAt: "e") == ApplyMarker.CrashLoop(index: LogIndex(2), crashes: 2, command: command))
-        #expect(host.run(dyingAt: nil)?.crashes == 3)
+        expectEqual(host.run(dyingAt: "e"), ApplyMarker.CrashLoop(index: LogIndex(2), crashes: 2, command: command))
+        expectEqual(host.run(dyingAt: nil)?.crashes, 3)
         #expect(host.run(dyingAt: nil) == nil)
     }
 

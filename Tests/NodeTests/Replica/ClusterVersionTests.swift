@@ -30,15 +30,15 @@ import Testing
         let cluster = try MiniCluster(3)
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
-        #expect(versions(cluster) == [.newest, .newest, .newest])
+        expectEqual(versions(cluster), [.newest, .newest, .newest])
         for index in 0..<2 { try install(ClusterVersionTests.next, on: index, of: cluster) }
         // Roll one node back.
         try install(.current, on: 0, of: cluster)
-        #expect(versions(cluster) == [.newest, .newest, .newest])
+        expectEqual(versions(cluster), [.newest, .newest, .newest])
         try install(ClusterVersionTests.next, on: 0, of: cluster)
-        #expect(versions(cluster) == [.newest, .newest, .newest])
+        expectEqual(versions(cluster), [.newest, .newest, .newest])
         try install(ClusterVersionTests.next, on: 2, of: cluster)
-        #expect(versions(cluster) == [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
+        expectEqual(versions(cluster), [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
         #expect(cluster.ask("KV.MEMBER LIST", cluster.machines[0]).contains("next"))
     }
 
@@ -51,11 +51,11 @@ import Testing
             _ = cluster.ask("KV.TRANSFER-LEADER 1", cluster.machines[cluster.elect()], milliseconds: 500)
         }
         cluster.run(milliseconds: 1_000)
-        #expect(versions(cluster) == [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
+        expectEqual(versions(cluster), [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
         let term = cluster.machines[0].node?.raft.term
         for release in [later, last] { for index in 1...2 { try install(release, on: index, of: cluster) } }
-        #expect(cluster.machines[0].node?.raft.term == term)
-        #expect(versions(cluster).map(\.rawValue) == [UInt8](repeating: ClusterVersionTests.version.rawValue + 2, count: 3))
+        expectEqual(cluster.machines[0].node?.raft.term, term)
+        expectEqual(versions(cluster).map(\.rawValue), [UInt8](repeating: ClusterVersionTests.version.rawValue + 2, count: 3))
     }
 
     /// Its log contains a cluster version that it doesn't support.
@@ -63,9 +63,9 @@ import Testing
         let cluster = try MiniCluster(3) { $0.release = ClusterVersionTests.next }
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
-        #expect(versions(cluster) == [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
+        expectEqual(versions(cluster), [ClusterVersion](repeating: ClusterVersionTests.version, count: 3))
         let machine = cluster.machines[1]
-        if withStateFile { #expect(cluster.ask("SAVE", machine, milliseconds: 500) == "+OK\r\n") }
+        if withStateFile { expectEqual(cluster.ask("SAVE", machine, milliseconds: 500), "+OK\r\n") }
         cluster.crash(1)
         cluster.configure = { $0.release = .current }
         try cluster.start(machine)
@@ -78,7 +78,7 @@ import Testing
         cluster.configure = { $0.release = ClusterVersionTests.next }
         try cluster.start(machine)
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.ask("SET a 1", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SET a 1", machine), "+OK\r\n")
     }
 
     /// The new node was not part of the upgrade and doesn't know the active version yet.
@@ -88,25 +88,25 @@ import Testing
         cluster.run(milliseconds: 300)
         cluster.crash(2)
         for index in 0..<2 { try install(ClusterVersionTests.next, on: index, of: cluster) }
-        #expect(versions(cluster) == [.newest, .newest])
+        expectEqual(versions(cluster), [.newest, .newest])
         let leader = cluster.machines[cluster.elect()]
-        #expect(cluster.ask("KV.MEMBER REMOVE 3", leader) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE 3", leader), "+OK\r\n")
         cluster.run(milliseconds: 1_000)
-        #expect(versions(cluster) == [ClusterVersionTests.version, ClusterVersionTests.version])
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader) == ":4\r\n")
+        expectEqual(versions(cluster), [ClusterVersionTests.version, ClusterVersionTests.version])
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader), ":4\r\n")
         cluster.configure = { $0.release = .current }
         cluster.machines[2].exit = 0
         let fourth = try cluster.join()
         cluster.run(milliseconds: 1_000)
         #expect(fourth.lines.contains { $0.contains("supports cluster versions up to") })
-        #expect(versions(cluster).prefix(2) == [ClusterVersionTests.version, ClusterVersionTests.version])
+        expectEqual(versions(cluster).prefix(2), [ClusterVersionTests.version, ClusterVersionTests.version])
     }
 
     @Test func aSingleNodeActivatesItsNewestVersion() throws {
         let cluster = try MiniCluster(1) { $0.release = ClusterVersionTests.next }
-        #expect(cluster.elect() == 0)
+        expectEqual(cluster.elect(), 0)
         cluster.run(milliseconds: 100)
-        #expect(versions(cluster) == [ClusterVersionTests.version])
+        expectEqual(versions(cluster), [ClusterVersionTests.version])
     }
 
     @Test(arguments: [1, 3] as [UInt32]) func aNewShardGetsTheNewestVersionAtOnce(nodes: UInt32) throws {

@@ -44,7 +44,7 @@ import Testing
         #expect(!replicate(37, queued: 3))
         #expect(!turn(commands: 14) && bench.entries.isHeldBack && !bench.entries.canRelease)
         #expect(turn(commands: 1))
-        #expect(bench.entries.activeDeadline == .never)
+        expectEqual(bench.entries.activeDeadline, .never)
     }
 
     /// With a target relative to the previous entry, each entry could be smaller than the one before.
@@ -56,7 +56,7 @@ import Testing
             bench.acknowledgeLog()
             return turn() ? 1 : try #require((2...100).first { _ in turn(commands: 1) })
         }
-        #expect(sizes.prefix(4) == [44, 43, 42, 42])
+        expectEqual(sizes.prefix(4), [44, 43, 42, 42])
         #expect(sizes == sizes.sorted(by: >) && sizes.last == 1)
     }
 
@@ -78,7 +78,7 @@ import Testing
     @Test(arguments: [(60, 120), (200, 400), (5000, 500)] as [(UInt64, UInt64)])
     func theDelayIsTwoRoundTripsUpToItsLimit(roundTrip: UInt64, delay: UInt64) {
         #expect(!replicate(8, queued: 1, microseconds: roundTrip))
-        #expect(bench.entries.activeDeadline == now + .microseconds(delay))
+        expectEqual(bench.entries.activeDeadline, now + .microseconds(delay))
         pass(delay - 1)
         #expect(!turn())
         pass(1)
@@ -89,7 +89,7 @@ import Testing
 
     @Test func clientsThatTakeTurnsDoNotWait() {
         for commands in [100, 50, 1] { replicate(commands, queued: 0) }
-        #expect(bench.context.statistics.entriesProposed == 3)
+        expectEqual(bench.context.statistics.entriesProposed, 3)
     }
 
     /// Client 0 stands for an internal command.

@@ -13,14 +13,14 @@ import Testing
         let cluster = try MiniCluster(nodes) { $0.digestCheckInterval = .milliseconds(500) }
         let leader = cluster.elect()
         try #require(leader >= 0)
-        #expect(cluster.ask("SET key value", cluster.machines[leader], milliseconds: 100) == "+OK\r\n")
+        expectEqual(cluster.ask("SET key value", cluster.machines[leader], milliseconds: 100), "+OK\r\n")
         return (cluster, leader)
     }
 
     /// Adds a key to one replica, and makes it write a state file with that key.
     private func corrupt(_ machine: MiniCluster.Machine, key: StaticString = "stray", _ cluster: MiniCluster) throws {
         try #require(machine.node?.machine.corrupt(key: ByteView(key), database: 0) == true)
-        #expect(cluster.ask("SAVE", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SAVE", machine), "+OK\r\n")
     }
 
     private func run(_ cluster: MiniCluster, until isDone: () -> Bool) throws {
@@ -39,8 +39,8 @@ import Testing
 
     private func expectRepaired(_ machine: MiniCluster.Machine, _ cluster: MiniCluster) throws {
         try run(cluster) { machine.node?.stateFilesInstalled == 1 }
-        #expect(cluster.ask("MGET key stray", machine, milliseconds: 600) == "*2\r\n$5\r\nvalue\r\n$-1\r\n")
-        #expect(cluster.ask("SET other 1", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("MGET key stray", machine, milliseconds: 600), "*2\r\n$5\r\nvalue\r\n$-1\r\n")
+        expectEqual(cluster.ask("SET other 1", machine), "+OK\r\n")
         let info = cluster.ask("INFO", machine, milliseconds: 100)
         #expect(info.contains("diverged:0\r\n") && info.contains("storage_warning:\r\n"))
         try run(cluster) { cluster.machines.allSatisfy { $0.node?.machine.appliedIndex == machine.node?.machine.appliedIndex } }
@@ -69,12 +69,12 @@ import Testing
         #expect(cluster.ask("SET key lost", victim).hasPrefix("-LOADING "))
         let info = cluster.ask("INFO", victim)
         #expect(info.contains("diverged:1\r\n") && info.contains("storage_warning:this node's data has diverged"))
-        #expect(victim.node?.raft.role == .follower)
-        #expect(cluster.ask("SET more 1", other) == "+OK\r\n")
+        expectEqual(victim.node?.raft.role, .follower)
+        expectEqual(cluster.ask("SET more 1", other), "+OK\r\n")
         #expect(other.lines.contains { $0.hasPrefix("node \(victim.id) has diverged") })
         cluster.holds = { _, _ in false }
         try expectRepaired(victim, cluster)
-        #expect(cluster.machines.count { $0.node?.stateFilesInstalled == 0 } == 2)
+        expectEqual(cluster.machines.count { $0.node?.stateFilesInstalled == 0 }, 2)
     }
 
     @Test func restartNeitherServesNorRestoresDivergedState() throws {
@@ -86,14 +86,14 @@ import Testing
         try run(cluster) { victim.node?.isDiverged == true }
         cluster.crash(index)
         try cluster.start(victim)
-        #expect(victim.node?.isDiverged == true)
+        expectEqual(victim.node?.isDiverged, true)
         #expect(cluster.ask("GET stray", victim).hasPrefix("-LOADING "))
         cluster.holds = { _, _ in false }
         try expectRepaired(victim, cluster)
         cluster.crash(index)
         try cluster.start(victim)
-        #expect(victim.node?.isDiverged == false)
-        #expect(cluster.ask("EXISTS key stray", victim, milliseconds: 1_500) == ":1\r\n")
+        expectEqual(victim.node?.isDiverged, false)
+        expectEqual(cluster.ask("EXISTS key stray", victim, milliseconds: 1_500), ":1\r\n")
     }
 
     @Test func divergedReplicaStillCompletesQuorum() throws {
@@ -103,10 +103,10 @@ import Testing
         holdStateFiles(cluster)
         try run(cluster) { victim.node?.isDiverged == true }
         cluster.crash((leader + 2) % 3)
-        #expect(cluster.ask("SET more 1", cluster.machines[leader], milliseconds: 300) == "+OK\r\n")
+        expectEqual(cluster.ask("SET more 1", cluster.machines[leader], milliseconds: 300), "+OK\r\n")
         cluster.holds = { _, _ in false }
         try run(cluster) { victim.node?.isDiverged == false }
-        #expect(cluster.ask("EXISTS key more stray", victim) == ":2\r\n")
+        expectEqual(cluster.ask("EXISTS key more stray", victim), ":2\r\n")
     }
 
     @Test func withoutMajorityNothingIsDiscarded() throws {
@@ -119,7 +119,7 @@ import Testing
             #expect(info.contains("digest_conflict:1\r\n") && info.contains("storage_warning:replicas disagree"))
             #expect(machine.node?.isResyncing == false && machine.node?.stateFilesInstalled == 0)
         }
-        #expect(cluster.ask("EXISTS one key", cluster.machines[0]) == ":2\r\n")
+        expectEqual(cluster.ask("EXISTS one key", cluster.machines[0]), ":2\r\n")
     }
 
     @Test func learnersAndRepeatedReportsMakeNoMajority() {
@@ -131,8 +131,9 @@ import Testing
         #expect(tally.report(bad, of: NodeID(4), index: index).isEmpty)
         #expect(tally.report(bad, of: NodeID(3), index: LogIndex(6)).isEmpty)
         #expect(tally.report(good, of: NodeID(1), index: index).count == 1 && tally.conflict != nil)
-        #expect(
-            tally.report(good, of: NodeID(3), index: index) == [
+        expectEqual(
+            tally.report(good, of: NodeID(3), index: index),
+            [
                 .peerDiverged(NodeID(2), index), .peerDiverged(NodeID(4), index), .confirmed(index),
             ])
         #expect(tally.conflict == nil)

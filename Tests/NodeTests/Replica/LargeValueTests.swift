@@ -34,7 +34,7 @@ import Testing
             MessageCodec.encode(message, into: body)
             PeerFrame.encode(.raft, payload: body.view, into: expected)
 
-            #expect(output.count == expected.count)
+            expectEqual(output.count, expected.count)
             let offset = random.index(below: output.count)
             let part = output.view(at: offset)
             #expect(!part.isEmpty && part.equals(expected.view.slice(offset, part.count)))
@@ -44,7 +44,7 @@ import Testing
             } else {
                 var taken: [UInt8] = []
                 output.take(upTo: count) { taken += $0.array }
-                #expect(taken == expected.view.slice(0, count).array)
+                expectEqual(taken, expected.view.slice(0, count).array)
             }
             expected.consume(count)
         }

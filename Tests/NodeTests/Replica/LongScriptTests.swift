@@ -56,7 +56,7 @@ import Testing
         // The driver never sees this close, like one that waits for a slow reader.
         node.components.clients.closeForOutputLimit(try #require(node.components.clients[client]))
         finish()
-        #expect(cluster.take(client, machine) == "")
+        expectEqual(cluster.take(client, machine), "")
     }
 
     @Test func raftKeepsRunningWhileAScriptBlocksApply() throws {
@@ -65,7 +65,7 @@ import Testing
         cluster.send("SET earlier 1\r\n\(LongScriptTests.long)\r\n", first, machine)
         awaitScript()
         // The reply to an earlier command is sent.
-        #expect(cluster.take(first, machine) == "+OK\r\n")
+        expectEqual(cluster.take(first, machine), "+OK\r\n")
         let node = try #require(machine.node)
         let (term, applied) = (node.raft.term, node.machine.appliedIndex)
         cluster.send("GET k\r\n", reader, machine)
@@ -75,12 +75,12 @@ import Testing
             cluster.settle(rounds: 1)
         }
         // After 1.5 seconds: the log has grown, there was no election, and commands after the script are still waiting.
-        #expect(areSuspended == [true, true, true])
+        expectEqual(areSuspended, [true, true, true])
         #expect(node.raft.role == .leader && node.raft.term == term)
         #expect(node.raft.commitIndex > applied.next && node.machine.appliedIndex == applied)
         #expect(cluster.take(reader, machine) == "" && cluster.take(writer, machine) == "")
         finish()
-        #expect(cluster.take(first, machine) == ":1\r\n")
+        expectEqual(cluster.take(first, machine), ":1\r\n")
         #expect(cluster.take(reader, machine) == "$5\r\nwhole\r\n" && cluster.take(writer, machine) == "+OK\r\n")
         expectEqualReplicas()
     }
@@ -95,7 +95,7 @@ import Testing
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 2_000)
         finish()
-        #expect(cluster.take(client, machine) == ":1\r\n:1\r\n:2\r\n")
+        expectEqual(cluster.take(client, machine), ":1\r\n:1\r\n:2\r\n")
         expectEqualReplicas()
     }
 
@@ -108,7 +108,7 @@ import Testing
         #expect(areSuspended[leader])
         #expect(!cluster.take(client, machine).contains("*"))
         finish()
-        #expect(cluster.take(client, machine) == "*5\r\n+OK\r\n:1\r\n+PONG\r\n:1\r\n$1\r\n1\r\n")
+        expectEqual(cluster.take(client, machine), "*5\r\n+OK\r\n:1\r\n+PONG\r\n:1\r\n$1\r\n1\r\n")
         // A transaction completes even if its client disconnects.
         cluster.send(ping.replacingOccurrence(of: "SET a 1", with: "SET a 2"), client, machine)
         cluster.settle(rounds: 30)
@@ -118,7 +118,7 @@ import Testing
         let other = cluster.connect(machine)
         cluster.send("GET a\r\n", other, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(other, machine) == "$1\r\n2\r\n")
+        expectEqual(cluster.take(other, machine), "$1\r\n2\r\n")
         expectEqualReplicas()
     }
 
@@ -131,7 +131,7 @@ import Testing
         let hash = try #require(cluster.take(client, machine).split(separator: "\r\n").last)
         cluster.send("EVALSHA_RO \(hash) 1 k\r\nGET k\r\n", client, machine)
         cluster.settle(rounds: 30)
-        #expect(areSuspended.filter { $0 }.count == 1)
+        expectEqual(areSuspended.filter { $0 }.count, 1)
         cluster.send("GET k\r\n", reader, machine)
         cluster.settle(rounds: 30)
         #expect(cluster.take(client, machine) == "" && cluster.take(reader, machine) == "")
@@ -148,11 +148,11 @@ import Testing
             return cluster.take(client, machine)
         }
         cluster.run(milliseconds: 1)
-        #expect(ask("CONFIG SET busy-reply-threshold 10", other) == "+OK\r\n")
-        #expect(ask("MULTI", third) == "+OK\r\n")
+        expectEqual(ask("CONFIG SET busy-reply-threshold 10", other), "+OK\r\n")
+        expectEqual(ask("MULTI", third), "+OK\r\n")
         cluster.send("\(LongScriptTests.long)\r\n", client, machine)
         cluster.settle(rounds: 10)
-        #expect(ask("PING", other) == "+PONG\r\n")
+        expectEqual(ask("PING", other), "+PONG\r\n")
         cluster.now.instant = cluster.now.instant + .milliseconds(12)
         #expect(ask("PING", other).hasPrefix("-BUSY ") && ask("GET k", other).hasPrefix("-BUSY "))
         #expect(ask("SET k v", third).hasPrefix("-BUSY ") && ask("EXEC", third).hasPrefix("-EXECABORT "))
@@ -173,21 +173,21 @@ import Testing
             return cluster.take(other, machine)
         }
         cluster.run(milliseconds: 1)
-        #expect(ask("CONFIG SET busy-reply-threshold 10") == "+OK\r\n")
-        #expect(ask("MULTI\r\nSET queued v") == "+OK\r\n+QUEUED\r\n")
+        expectEqual(ask("CONFIG SET busy-reply-threshold 10"), "+OK\r\n")
+        expectEqual(ask("MULTI\r\nSET queued v"), "+OK\r\n+QUEUED\r\n")
         cluster.send("\(LongScriptTests.long)\r\n", client, machine)
         cluster.settle(rounds: 10)
         cluster.now.instant = cluster.now.instant + .milliseconds(12)
         #expect(ask("KV.ONCE id EXEC").hasPrefix("-EXECABORT Transaction discarded because of: BUSY "))
         finish()
-        #expect(ask("GET queued") == "$-1\r\n")
+        expectEqual(ask("GET queued"), "$-1\r\n")
     }
 
     @Test func aCommandThatWaitsAndThenRunsIsNotCountedAsRejected() {
         let machine = cluster.machines[leader]
         let client = cluster.connect(machine)
         cluster.run(milliseconds: 1)
-        #expect(cluster.ask("CONFIG SET busy-reply-threshold 10", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET busy-reply-threshold 10", machine), "+OK\r\n")
         cluster.send("\(LongScriptTests.long)\r\n", client, machine)
         cluster.settle(rounds: 10)
         cluster.now.instant = cluster.now.instant + .milliseconds(12)
@@ -195,9 +195,9 @@ import Testing
         cluster.send("STRLEN none\r\n", client, machine)
         cluster.settle(rounds: 1)
         finish()
-        #expect(cluster.take(client, machine) == ":1\r\n:0\r\n")
+        expectEqual(cluster.take(client, machine), ":1\r\n:0\r\n")
         let line = cluster.ask("INFO commandstats", machine).split(separator: "\r\n").first { $0.hasPrefix("cmdstat_strlen:") }
-        #expect(line?.contains("rejected_calls=0") == true)
+        expectEqual(line?.contains("rejected_calls=0"), true)
     }
 
     /// The BUSY threshold applies to the running script alone, not to earlier ones.
@@ -210,23 +210,23 @@ import Testing
             return cluster.take(other, machine)
         }
         cluster.run(milliseconds: 1)
-        #expect(ask("CONFIG SET busy-reply-threshold 10") == "+OK\r\n")
+        expectEqual(ask("CONFIG SET busy-reply-threshold 10"), "+OK\r\n")
         cluster.send("\(LongScriptTests.long)\r\n\(LongScriptTests.long)\r\n", client, machine)
         cluster.settle(rounds: 10)
         let node = try #require(machine.node)
         let first = node.machine.scriptsStarted
         #expect(areSuspended[leader])
         cluster.now.instant = cluster.now.instant + .milliseconds(8)
-        #expect(ask("PING") == "+PONG\r\n")
+        expectEqual(ask("PING"), "+PONG\r\n")
         while node.machine.scriptsStarted == first { cluster.settle(rounds: 1) }
         cluster.settle(rounds: 1)
         #expect(areSuspended[leader])
         cluster.now.instant = cluster.now.instant + .milliseconds(8)
-        #expect(ask("PING") == "+PONG\r\n")
+        expectEqual(ask("PING"), "+PONG\r\n")
         cluster.now.instant = cluster.now.instant + .milliseconds(8)
         #expect(ask("PING").hasPrefix("-BUSY "))
         finish()
-        #expect(cluster.take(client, machine) == ":1\r\n:1\r\n")
+        expectEqual(cluster.take(client, machine), ":1\r\n:1\r\n")
     }
 
     /// A node that is still running a script when the leader has compacted its log installs a state file instead.
@@ -271,7 +271,7 @@ import Testing
         let reader = cluster.connect(cluster.machines[behind])
         cluster.send("GET k\r\n", reader, cluster.machines[behind])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(reader, cluster.machines[behind]) == "$5\r\nwhole\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[behind]), "$5\r\nwhole\r\n")
     }
 
     @Test func aReadOnlyScriptCanBeKilled() throws {
@@ -285,7 +285,7 @@ import Testing
         #expect(areSuspended[leader])
         cluster.send("SCRIPT KILL\r\n", other, machine)
         cluster.settle(rounds: 30)
-        #expect(cluster.take(other, machine) == "+OK\r\n")
+        expectEqual(cluster.take(other, machine), "+OK\r\n")
         let reply = cluster.take(client, machine)
         #expect(reply.hasPrefix("-ERR Script killed by user") && reply.hasSuffix("+PONG\r\n"), "\(reply)")
         #expect(!areSuspended.contains(true))
@@ -299,10 +299,10 @@ import Testing
         #expect(cluster.take(reader, machine).hasSuffix("+OK\r\n"))
         cluster.send("SET earlier 1\r\n\(LongScriptTests.long)\r\n", client, machine)
         awaitScript()
-        #expect(cluster.take(client, machine) == "+OK\r\n")
-        #expect(cluster.take(reader, machine) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$7\r\nearlier\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
+        expectEqual(cluster.take(reader, machine), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$7\r\nearlier\r\n")
         finish()
-        #expect(cluster.take(reader, machine) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
+        expectEqual(cluster.take(reader, machine), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
     }
 
     @Test func snapshotsWaitForARunningScript() throws {
@@ -312,7 +312,7 @@ import Testing
         awaitScript()
         cluster.send("KV.SNAPSHOT TAKE\r\n", operator_, machine)
         cluster.settle(rounds: 30)
-        #expect(areSuspended == [true, true, true])
+        expectEqual(areSuspended, [true, true, true])
         #expect(cluster.machines.allSatisfy { $0.node?.machine.openViews == 0 })
         #expect(cluster.take(operator_, machine).hasPrefix("$"))
         finish()
@@ -320,8 +320,8 @@ import Testing
         cluster.send("DEBUG RELOAD\r\n", operator_, machine)
         cluster.run(milliseconds: 100)
         finish()
-        #expect(cluster.take(operator_, machine) == "+OK\r\n")
-        #expect(cluster.take(client, machine) == ":1\r\n")
+        expectEqual(cluster.take(operator_, machine), "+OK\r\n")
+        expectEqual(cluster.take(client, machine), ":1\r\n")
     }
 }
 

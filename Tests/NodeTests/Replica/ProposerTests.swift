@@ -21,7 +21,7 @@ import Testing
         while let frame = try PeerFrame.decode(link.output.view, payloadLimit: PeerFrame.payloadBytesMax, consumed: &consumed) {
             var reader = ByteReader(frame.payload)
             let (term, header) = (reader.integer(UInt64.self), CommandBatch.batchHeader(&reader))
-            #expect(frame.type == .proposals)
+            expectEqual(frame.type, .proposals)
             found.append([try #require(term), try #require(header).first])
             link.output.consume(consumed)
         }
@@ -39,7 +39,7 @@ import Testing
         #expect(link.output.isEmpty)
         bench.follow()
         send("SET b 2")
-        #expect(try receiveForwarded(on: link) == [[1, 1], [1, 2]])
+        try expectEqual(receiveForwarded(on: link), [[1, 1], [1, 2]])
         bench.proposer.sendToLeader()
         #expect(link.output.isEmpty)
     }
@@ -54,7 +54,7 @@ import Testing
         #expect(link.output.isEmpty)
         bench.proposer.linkChanged(to: NodeID(1))
         bench.proposer.sendToLeader()
-        #expect(try receiveForwarded(on: link) == [[1, 1]])
+        try expectEqual(receiveForwarded(on: link), [[1, 1]])
     }
 
     @Test func theSameLeaderGetsTheUnappliedCommandsAgainInANewTerm() throws {
@@ -64,7 +64,7 @@ import Testing
         link.output.removeAll()
         bench.follow()
         bench.proposer.sendToLeader()
-        #expect(try receiveForwarded(on: link) == [[2, 1]])
+        try expectEqual(receiveForwarded(on: link), [[2, 1]])
     }
 
     @Test func aNewLeaderGetsOnlyWhatIsNotApplied() throws {
@@ -77,7 +77,7 @@ import Testing
         bench.components.applier.applyCommitted()
         bench.follow(3)
         bench.proposer.sendToLeader()
-        #expect(try receiveForwarded(on: link) == [[2, 2]])
+        try expectEqual(receiveForwarded(on: link), [[2, 2]])
     }
 
     @Test func aFullWindowHoldsBatchesBackUnlessTheyAreUrgent() throws {
@@ -88,9 +88,9 @@ import Testing
             bench.submit(line)
             bench.proposer.sendToLeader()
         }
-        #expect(try receiveForwarded(on: link) == [[1, 1]])
+        try expectEqual(receiveForwarded(on: link), [[1, 1]])
         bench.proposer.bypassWindow()
         bench.proposer.sendToLeader()
-        #expect(try receiveForwarded(on: link) == [[1, 2]])
+        try expectEqual(receiveForwarded(on: link), [[1, 2]])
     }
 }

@@ -53,7 +53,7 @@ import Testing
         #expect(bench.sink.served.isEmpty)
         reads.requestIndex()
         grant(second + 1)
-        #expect(bench.sink.served == [1, 2])
+        expectEqual(bench.sink.served, [1, 2])
     }
 
     @Test func nothingIsServedDuringAResync() {
@@ -65,7 +65,7 @@ import Testing
 
     @Test func withoutALeaderReadsAreRefusedAfterTheGracePeriod() {
         request()
-        #expect(reads.activeDeadline == bench.context.now.instant + bench.context.options.noLeaderGrace)
+        expectEqual(reads.activeDeadline, bench.context.now.instant + bench.context.options.noLeaderGrace)
         bench.pass(milliseconds: 4_999)
         reads.afterProposing()
         #expect(bench.sink.refusals.isEmpty)
@@ -93,9 +93,9 @@ import Testing
         reads.finishTurn()
         bench.pass(milliseconds: 50)
         let second: ReadQueue.Batch = reads.open()
-        #expect(second.since == bench.context.now.instant)
+        expectEqual(second.since, bench.context.now.instant)
         reads.requestIndex()
         for id in Set([second.id, first.id]).sorted(by: >) { grant(id) }
-        #expect(bench.sink.served == [1, 2])
+        expectEqual(bench.sink.served, [1, 2])
     }
 }

@@ -33,10 +33,11 @@ import Testing
         let source = "\"#!lua flags=no-writes\\nreturn 2\""
         let hash = try #require(ask("SCRIPT LOAD \(source)").split(separator: "\r\n").last)
         _ = ask(load("return 3", flags: "'no-writes'"))
-        #expect(ask("EVAL_RO \"return 1\" 0", "EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0") == ":1\r\n:1\r\n")
-        #expect(leader.node?.machine.scriptStatistics.scripts == 2)
+        expectEqual(ask("EVAL_RO \"return 1\" 0", "EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"), ":1\r\n:1\r\n")
+        expectEqual(leader.node?.machine.scriptStatistics.scripts, 2)
         let before = leader.node?.raft.commitIndex
-        #expect(ask("EVAL_RO \"return 1\" 0", "EVAL \(source) 0", "EVALSHA \(hash) 0", "FCALL f 0") == ":1\r\n:2\r\n:2\r\n:3\r\n")
+        expectEqual(
+            ask("EVAL_RO \"return 1\" 0", "EVAL \(source) 0", "EVALSHA \(hash) 0", "FCALL f 0"), ":1\r\n:2\r\n:2\r\n:3\r\n")
         #expect(leader.node?.raft.commitIndex == before && leader.node?.machine.scriptsStarted == 0)
         #expect(ask("EVAL_RO \"return return\" 0", "EXISTS k").hasSuffix("near 'return'\r\n:0\r\n"))
     }
@@ -46,17 +47,17 @@ import Testing
         _ = ask("EVAL \"return 1\" 0")
         for round in 0..<4 {
             _ = ask((0..<150).map { "EVAL \"return 'other \(round) \($0)'\" 0" }.joined(separator: "\r\n"))
-            #expect(ask("SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", call) == "*1\r\n:1\r\n:1\r\n")
+            expectEqual(ask("SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", call), "*1\r\n:1\r\n:1\r\n")
             let before = leader.node?.raft.commitIndex
             #expect(ask(call) == ":1\r\n" && leader.node?.raft.commitIndex == before)
         }
-        #expect(leader.node?.machine.scriptStatistics.scripts == 500)
+        expectEqual(leader.node?.machine.scriptStatistics.scripts, 500)
     }
 
     @Test func readOnlyScriptsCanCallLocalCommands() {
         let script =
             "\"return {redis.call('memory', 'usage', 'k') > 0, redis.call('info', 'coracle'):match('raft_role:(%a+)')}\" 0"
-        #expect(ask("SET k v", "EVAL_RO \(script)", "DEL k") == "+OK\r\n*2\r\n:1\r\n$8\r\nfollower\r\n:1\r\n")
+        expectEqual(ask("SET k v", "EVAL_RO \(script)", "DEL k"), "+OK\r\n*2\r\n:1\r\n$8\r\nfollower\r\n:1\r\n")
         #expect(ask("MULTI", "EVAL \(script)", "EXEC").contains("its own answer"))
         #expect(ask("EVAL_RO \"return redis.call('slowlog', 'reset')\" 0").hasPrefix("-ERR"))
         let caller = "\"return type(redis.pcall(unpack(ARGV)))\" 0"
@@ -71,23 +72,23 @@ import Testing
     @Test func aPlainScriptThatOnlyReadsCanCallLocalCommands() throws {
         let source = "\"return {redis.call('MEMORY', 'USAGE', 'k') > 0, redis.call('INFO'):match('raft_role:(%a+)')}\""
         let reply: String = "*2\r\n:1\r\n$8\r\nfollower\r\n"
-        #expect(ask("SET k v", "EVAL \(source) 0", "APPEND k w") == "+OK\r\n\(reply):2\r\n")
+        expectEqual(ask("SET k v", "EVAL \(source) 0", "APPEND k w"), "+OK\r\n\(reply):2\r\n")
         let hash = try #require(ask("SCRIPT LOAD \(source)").split(separator: "\r\n").last)
-        #expect(ask("EVALSHA \(hash) 0", "EVALSHA \(hash) 0") == reply + reply)
-        #expect(
-            ask("EVAL \"redis.call('info') return {#redis.call('sort', 'l'), redis.call('pfcount', 'h')}\" 0")
-                == "*2\r\n:0\r\n:0\r\n")
-        #expect(leader.node?.machine.scriptsStarted == 0)
+        expectEqual(ask("EVALSHA \(hash) 0", "EVALSHA \(hash) 0"), reply + reply)
+        expectEqual(
+            ask("EVAL \"redis.call('info') return {#redis.call('sort', 'l'), redis.call('pfcount', 'h')}\" 0"),
+            "*2\r\n:0\r\n:0\r\n")
+        expectEqual(leader.node?.machine.scriptsStarted, 0)
     }
 
     /// With 5,000 iterations, the attempt as a read is suspended before it reaches the write.
     @Test(arguments: [0, 5_000]) func aPlainScriptThatWritesAfterAllGoesThroughTheLogOnce(iterations: Int) {
         let body: String = "if ARGV[1] then redis.call('info') end redis.log(redis.LOG_WARNING, 'attempt')"
         let script: String = "EVAL \"\(body) for i = 1, \(iterations) do end return {pcall(redis.call, 'incr', 'n')}\" 0"
-        #expect(
-            ask("GET n", script, "GET n", script, "INCR n") == "$-1\r\n*2\r\n:1\r\n:1\r\n$1\r\n1\r\n*2\r\n:1\r\n:2\r\n:3\r\n")
+        expectEqual(
+            ask("GET n", script, "GET n", script, "INCR n"), "$-1\r\n*2\r\n:1\r\n:1\r\n$1\r\n1\r\n*2\r\n:1\r\n:2\r\n:3\r\n")
         #expect(leader.node?.machine.scriptsStarted == 2 && follower.node?.machine.scriptsStarted == 4)
-        #expect(follower.lines.filter { $0.contains("script log: attempt") }.count == 2)
+        expectEqual(follower.lines.filter { $0.contains("script log: attempt") }.count, 2)
         let refused: String = ask(script + " info", "GET n")
         #expect(refused.contains("use EVAL_RO") && refused.hasSuffix("$1\r\n3\r\n"))
     }
@@ -98,11 +99,11 @@ import Testing
         cluster.paused = [place]
         cluster.send("GET n\r\nFCALL f 0\r\nGET n\r\nEVAL_RO \"return 1\" 0\r\nFCALL f 0\r\nINCR n\r\n", client, follower)
         let change = load("return redis.call('incr', 'n')", flags: "") + "\r\nSCRIPT FLUSH"
-        #expect(cluster.ask(change, leader, milliseconds: 100) == "$1\r\nl\r\n+OK\r\n")
+        expectEqual(cluster.ask(change, leader, milliseconds: 100), "$1\r\nl\r\n+OK\r\n")
         cluster.paused = []
         cluster.run(milliseconds: 100)
-        #expect(cluster.take(client, follower) == "$-1\r\n:1\r\n$1\r\n1\r\n:1\r\n:2\r\n:3\r\n")
-        #expect(leader.node?.machine.scriptStatistics.scripts == 1)
+        expectEqual(cluster.take(client, follower), "$-1\r\n:1\r\n$1\r\n1\r\n:1\r\n:2\r\n:3\r\n")
+        expectEqual(leader.node?.machine.scriptStatistics.scripts, 1)
     }
 
     @Test func errorRepliesStayInOrderAfterARunningScript() {
@@ -116,7 +117,7 @@ import Testing
             cluster.settle(rounds: 2)
         }
         #expect(cluster.take(client, follower) == "" && ask("SCRIPT KILL") == "+OK\r\n")
-        #expect(cluster.take(client, follower).split(separator: "\r\n").map { $0.prefix(8) } == ["-ERR Scr", ":0", "-CLUSTER"])
+        expectEqual(cluster.take(client, follower).split(separator: "\r\n").map { $0.prefix(8) }, ["-ERR Scr", ":0", "-CLUSTER"])
     }
 
     @Test func scriptFlagsDecideWhatIsAcceptedWhenDisksAreFull() throws {

@@ -63,14 +63,14 @@ import Testing
         let (client, other) = (cluster.connect(cluster.machines[follower]), cluster.connect(cluster.machines[leader]))
         begin(ScriptKillTests.late, client, follower)
         #expect(ask("FUNCTION KILL", other, leader).hasPrefix("-BUSY "))
-        #expect(ask("SCRIPT KILL", other, leader) == "+OK\r\n")
+        expectEqual(ask("SCRIPT KILL", other, leader), "+OK\r\n")
         finish()
         let reply = cluster.take(client, cluster.machines[follower])
         #expect(reply.hasPrefix("-ERR Script killed by user with SCRIPT KILL") && reply.hasSuffix("\r\n:1\r\n"), "\(reply)")
-        #expect(ask("EXISTS late", other, leader) == ":0\r\n")
+        expectEqual(ask("EXISTS late", other, leader), ":0\r\n")
         expectEqualReplicas()
         // Log replay, by DEBUG RELOAD or at start-up, stops the script at the same point.
-        #expect(ask("DEBUG RELOAD NOSAVE", other, leader) == "+OK\r\n")
+        expectEqual(ask("DEBUG RELOAD NOSAVE", other, leader), "+OK\r\n")
         cluster.crash(follower)
         try cluster.start(cluster.machines[follower])
         cluster.run(milliseconds: 600)
@@ -80,10 +80,10 @@ import Testing
     @Test func functionsAreKilledOnlyByFunctionKill() throws {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[follower]))
         let library = "#!lua name=l\\nredis.register_function('f', function() while true do end end)"
-        #expect(ask("FUNCTION LOAD \"\(library)\"", client, leader) == "$1\r\nl\r\n")
+        expectEqual(ask("FUNCTION LOAD \"\(library)\"", client, leader), "$1\r\nl\r\n")
         begin("FCALL f 0", client, leader)
         #expect(ask("SCRIPT KILL", other, follower).hasPrefix("-BUSY "))
-        #expect(ask("FUNCTION KILL", other, follower) == "+OK\r\n")
+        expectEqual(ask("FUNCTION KILL", other, follower), "+OK\r\n")
         finish()
         #expect(cluster.take(client, cluster.machines[leader]).hasPrefix("-ERR Script killed by user with FUNCTION KILL"))
         expectEqualReplicas()
@@ -95,7 +95,7 @@ import Testing
             "EVAL \"for i = 1, 2 do redis.call('publish', 'c', i) redis.call('pfcount', 'h') end for i = 1, 1e7 do end\" 0",
             client, leader)
         cluster.settle(rounds: 5)
-        #expect(ask("SCRIPT KILL", other, leader) == "+OK\r\n")
+        expectEqual(ask("SCRIPT KILL", other, leader), "+OK\r\n")
         finish()
         expectEqualReplicas()
     }
@@ -103,14 +103,14 @@ import Testing
     @Test func readsGetBusyButAdministrativeCommandsAreServed() {
         let machine = cluster.machines[leader]
         let (client, reader, other) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
-        #expect(ask("CONFIG SET busy-reply-threshold 5", other, leader) == "+OK\r\n")
+        expectEqual(ask("CONFIG SET busy-reply-threshold 5", other, leader), "+OK\r\n")
         begin(ScriptKillTests.late, client, leader)
         #expect(ask("GET k", reader, leader).hasPrefix("-BUSY "))
         for command in ["KV.STATUS", "KV.MEMBER LIST", "KV.SNAPSHOT LIST", "INFO"] {
             #expect(["*", "$"].contains(ask(command, other, leader).prefix(1)), "\(command)")
         }
         #expect(ask("KV.SNAPSHOT TAKE", other, leader).contains("A snapshot can't be taken"))
-        #expect(ask("SCRIPT KILL", reader, leader) == "+OK\r\n")
+        expectEqual(ask("SCRIPT KILL", reader, leader), "+OK\r\n")
     }
 
     @Test func withoutALeaderClientsWaitingOnAScriptTimeOut() throws {
@@ -136,13 +136,13 @@ import Testing
         for place in 0..<3 where place != follower { try cluster.start(cluster.machines[place]) }
         cluster.run(milliseconds: 1_500)
         finish()
-        #expect(ask("EXISTS late", clients[4], follower) == ":0\r\n")
+        expectEqual(ask("EXISTS late", clients[4], follower), ":0\r\n")
         expectEqualReplicas()
     }
 
     @Test func aScriptThatHasWrittenIsUnkillable() throws {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[leader]))
-        #expect(ask("KV.SET-PARAMETER script-max-instructions 200000", client, leader) == "+OK\r\n")
+        expectEqual(ask("KV.SET-PARAMETER script-max-instructions 200000", client, leader), "+OK\r\n")
         begin("EVAL \"redis.call('set', 'k', 1) while true do end\" 0", client, leader)
         #expect(ask("SCRIPT KILL", other, leader).hasPrefix("-UNKILLABLE "))
         finish()
@@ -170,7 +170,7 @@ import Testing
             cluster.run(milliseconds: 1)
             reply += cluster.take(client, machine)
         }
-        #expect(reply == ":1\r\n" + String(repeating: "+OK\r\n", count: 40))
+        expectEqual(reply, ":1\r\n" + String(repeating: "+OK\r\n", count: 40))
     }
 
     /// Each leader proposes the decisions for a running script, and a restarted node finds the earlier ones in its log.
@@ -184,7 +184,7 @@ import Testing
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 600)
         finish()
-        #expect(cluster.take(client, cluster.machines[follower]) == ":1\r\n:2\r\n:3\r\n")
+        expectEqual(cluster.take(client, cluster.machines[follower]), ":1\r\n:2\r\n:3\r\n")
         expectEqualReplicas()
     }
 }

@@ -25,7 +25,7 @@ import Testing
 
     @Test func monitorsSeeWhatScriptsCall() {
         let monitor = cluster.connect(machine)
-        #expect(call("MONITOR", monitor) == "+OK\r\n")
+        expectEqual(call("MONITOR", monitor), "+OK\r\n")
         #expect(
             call("EVAL \"redis.call('select', 3) redis.call('set', 'k', 'v') return redis.pcall('incr', 'k')\" 0").hasPrefix(
                 "-ERR value"))
@@ -35,7 +35,7 @@ import Testing
         // A read-only script runs locally.
         let hash = call("SCRIPT LOAD \"return redis.call('get', KEYS[1])\"").split(separator: "\r\n")[1]
         _ = cluster.take(monitor, machine)
-        #expect(call("EVALSHA_RO \(hash) 1 k") == "$-1\r\n")
+        expectEqual(call("EVALSHA_RO \(hash) 1 k"), "$-1\r\n")
         #expect(cluster.take(monitor, machine).hasSuffix(" [0 lua] \"get\" \"k\"\r\n"))
         let info = call("INFO commandstats")
         #expect(info.contains("cmdstat_set:calls=1,") && info.contains("cmdstat_get:calls=1,"), "\(info)")
@@ -62,19 +62,18 @@ import Testing
     @Test func aWritePauseHoldsOnlyScriptsThatMayWrite() {
         let reading = "\"#!lua flags=no-writes\\nreturn 'read'\""
         let hash = call("SCRIPT LOAD \(reading)").split(separator: "\r\n")[1]
-        #expect(
+        expectEqual(
             call(
                 "FUNCTION LOAD \"#!lua name=l\\nredis.register_function{function_name='f', callback=function() return 1 end, flags={'no-writes'}}\""
-            )
-                == "$1\r\nl\r\n")
-        #expect(call("CLIENT PAUSE 100 WRITE") == "+OK\r\n")
-        #expect(call("EVAL \(reading) 0") == "$4\r\nread\r\n")
-        #expect(call("EVALSHA \(hash) 0") == "$4\r\nread\r\n")
-        #expect(call("FCALL f 0") == ":1\r\n")
-        #expect(call("EVAL_RO \"return 2\" 0") == ":2\r\n")
+            ), "$1\r\nl\r\n")
+        expectEqual(call("CLIENT PAUSE 100 WRITE"), "+OK\r\n")
+        expectEqual(call("EVAL \(reading) 0"), "$4\r\nread\r\n")
+        expectEqual(call("EVALSHA \(hash) 0"), "$4\r\nread\r\n")
+        expectEqual(call("FCALL f 0"), ":1\r\n")
+        expectEqual(call("EVAL_RO \"return 2\" 0"), ":2\r\n")
         let held = ["EVAL \"return 3\" 0", "EVALSHA \(String(repeating: "0", count: 40)) 0", "FCALL nosuch 0"]
         let others = held.map { _ in cluster.connect(machine) }
-        for (command, other) in zip(held, others) { #expect(call(command, other) == "", "\(command)") }
+        for (command, other) in zip(held, others) { expectEqual(call(command, other), "", "\(command)") }
         cluster.run(milliseconds: 110)
         let replies = others.map { cluster.take($0, machine) }
         #expect(
@@ -85,10 +84,10 @@ import Testing
     @Test func onceExecutesAScriptOnlyOnce() {
         _ = call("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function(k) return redis.call('incr', k[1]) end)\"")
         for _ in 0..<2 {
-            #expect(call("KV.ONCE a FCALL f 1 n") == ":1\r\n")
-            #expect(call("KV.ONCE b EVAL \"return redis.call('incr', KEYS[1])\" 1 n") == ":2\r\n")
+            expectEqual(call("KV.ONCE a FCALL f 1 n"), ":1\r\n")
+            expectEqual(call("KV.ONCE b EVAL \"return redis.call('incr', KEYS[1])\" 1 n"), ":2\r\n")
         }
-        #expect(call("GET n") == "$1\r\n2\r\n")
+        expectEqual(call("GET n"), "$1\r\n2\r\n")
     }
 
     @Test func infoCountsScriptsAndFunctions() {

@@ -41,27 +41,27 @@ import Testing
         let bench = try leader()
         try forward(try bench.batch("RPUSH list a"), to: bench)
         try forward(try bench.batch("RPUSH list b", from: 3), from: 3, to: bench)
-        #expect(propose(bench) == 1)
+        expectEqual(propose(bench), 1)
         var owners: [NodeID] = []
         bench.entries.committed(through: bench.replica.raft.lastIndex, owners: &owners)
-        #expect(owners == [NodeID(1), NodeID(3)])
+        expectEqual(owners, [NodeID(1), NodeID(3)])
         apply(bench)
-        #expect(bench.read("LRANGE list 0 -1") == "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
+        expectEqual(bench.read("LRANGE list 0 -1"), "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
     }
 
     @Test func batchesOverTheSizeLimitGetEntriesOfTheirOwnInOrder() throws {
         let bench = try leader { $0.limits.entryBytesMax = 1 }
         for number: UInt64 in 1...3 { try forward(try bench.batch("APPEND k \(number)", first: number), to: bench) }
-        #expect(propose(bench) == 3)
+        expectEqual(propose(bench), 3)
         for _ in 0..<3 { apply(bench) }
-        #expect(bench.read("GET k") == "$3\r\n123\r\n")
+        expectEqual(bench.read("GET k"), "$3\r\n123\r\n")
     }
 
     @Test func repeatedBatchesAndThoseOfEarlierTermsOrIncarnationsAreDropped() throws {
         let bench = try leader()
         let batch: [UInt8] = try bench.batch("INCR n", incarnation: 2)
         try forward(batch, to: bench)
-        #expect(propose(bench) == 1)
+        expectEqual(propose(bench), 1)
         apply(bench)
         try forward(batch, to: bench)
         try forward(try bench.batch("INCR n", incarnation: 1, first: 2), to: bench)
@@ -79,7 +79,7 @@ import Testing
     @Test func anEntryIsHeldBackWhileTheWindowToTheFollowersIsFull() throws {
         let bench = try leader { $0.raft.inFlightMax = 1 }
         try forward(try bench.batch("INCR n"), to: bench)
-        #expect(propose(bench) == 1)
+        expectEqual(propose(bench), 1)
         try forward(try bench.batch("INCR n", first: 2), to: bench)
         #expect(propose(bench) == 0 && bench.entries.isHeldBack && !bench.entries.canRelease)
         bench.acknowledgeLog()
@@ -89,16 +89,16 @@ import Testing
     @Test func aDueExpiryGetsOneEmptyEntry() throws {
         let bench = try leader()
         try forward(try bench.batch("SET k v PX 100"), to: bench)
-        #expect(propose(bench) == 1)
+        expectEqual(propose(bench), 1)
         apply(bench)
         #expect(bench.entries.activeDeadline == bench.context.now.instant + .milliseconds(100) && propose(bench) == 0)
         let wall = WallTime(microseconds: bench.context.now.wall.microseconds + 100_000)
         bench.context.now = Now(instant: bench.context.now.instant, wall: wall)
-        #expect(propose(bench) == 1)
+        expectEqual(propose(bench), 1)
         bench.acknowledgeLog()
-        #expect(propose(bench) == 0)
+        expectEqual(propose(bench), 0)
         apply(bench)
-        #expect(bench.replica.machine.keyCount(0) == 0)
+        expectEqual(bench.replica.machine.keyCount(0), 0)
     }
 }
 
@@ -141,7 +141,7 @@ import Testing
         applier.applyCommitted()
         #expect(!applier.canApply && bench.replica.machine.appliedIndex == .zero)
         applier.skip(through: LogIndex(1))
-        #expect(applier.committed.map(\.index) == [LogIndex(2)])
+        expectEqual(applier.committed.map(\.index), [LogIndex(2)])
     }
 
     @Test func anUnsupportedClusterVersionStopsTheNodeBeforeTheNextCommand() throws {

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import TestSupport
 
 @Suite struct MovePacerTests {
     /// A source whose keys all move, and that steps as soon as the pacer and its last commit allow.
@@ -30,11 +31,11 @@ import Testing
     func stepsGrowWithTheCommitLatency(microseconds: UInt64, visits: Int) {
         var source = Source(commitTime: Nanoseconds(microseconds * 1000))
         for _ in 0..<100 { _ = source.step() }
-        #expect(source.step()?.visits == visits)
+        expectEqual(source.step()?.visits, visits)
         source.move.phase = .cleaning
-        #expect(source.step()?.visits == min(2048, max(200, Int(microseconds) / 5)))
+        expectEqual(source.step()?.visits, min(2048, max(200, Int(microseconds) / 5)))
         source.move.phase = .frozen
-        #expect(source.step()?.visits == 2048)
+        expectEqual(source.step()?.visits, 2048)
     }
 
     @Test(arguments: [1000, 100_000, 20_000_000] as [UInt64], [1, 10] as [UInt64])
@@ -61,7 +62,7 @@ import Testing
         var source = Source(keyBytes: keyBytes)
         #expect(source.step(applied: 0) == nil)
         for _ in 0..<20 { _ = source.step(applied: 1) }
-        #expect(source.move.lastMessage - 1 == steps)
+        expectEqual(source.move.lastMessage - 1, steps)
         #expect(source.step() != nil)
     }
 
@@ -78,7 +79,7 @@ import Testing
         source.move = SlotMove(phase: .cleaning, id: own.id, byteCount: 1000)
         _ = source.step()
         source.move = own
-        #expect(source.step()?.visits == 500)
+        expectEqual(source.step()?.visits, 500)
     }
 
     @Test func catchingUpWaitsForTheTarget() {

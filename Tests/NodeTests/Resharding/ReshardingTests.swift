@@ -24,16 +24,16 @@ import Testing
     @Test(arguments: [0, 2]) func pipelineKeepsItsOrder(origin: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let client = cluster.client(on: origin)
-        #expect(client("SET a 1") == "+OK")
+        expectEqual(client("SET a 1"), "+OK")
         try freeze(cluster)
         let pipeline =
             "INCR d\r\nINCR a\r\nPING\r\nINCR d\r\nMULTI\r\nINCR a\r\nINCR d\r\nEXEC\r\nGET a\r\nSELECT 1\r\nGET a\r\nDBSIZE"
-        #expect(client(pipeline) == ":1")
+        expectEqual(client(pipeline), ":1")
         cluster.paused = []
         cluster.run(milliseconds: 40)
-        #expect(client() == ":2 +PONG :2 +OK +QUEUED +QUEUED *2 :3 :3 3 +OK $-1 :0")
-        #expect(client("SELECT 0", "MGET a d") == "+OK *2 3 3")
-        #expect(cluster.machines[1].node?.machine.keyCount(0) == 1)
+        expectEqual(client(), ":2 +PONG :2 +OK +QUEUED +QUEUED *2 :3 :3 3 +OK $-1 :0")
+        expectEqual(client("SELECT 0", "MGET a d"), "+OK *2 3 3")
+        expectEqual(cluster.machines[1].node?.machine.keyCount(0), 1)
     }
 
     @Test func watchEndsWithAConnectionWhoseExecWasBounced() throws {
@@ -46,7 +46,7 @@ import Testing
         cluster.run(milliseconds: 10)
         cluster.disconnect(client, machine)
         cluster.run(milliseconds: 50)
-        #expect(machine.node?.machine.hasClients(of: machine.id, before: Incarnation(.max)) == false)
+        expectEqual(machine.node?.machine.hasClients(of: machine.id, before: Incarnation(.max)), false)
     }
 
     /// A reference cycle would make the simulator keep every node that it has run.
@@ -54,7 +54,7 @@ import Testing
         weak var replica: Replica?
         do {
             let cluster = try MiniCluster.serving(shards: 3)
-            #expect(cluster.client(on: 0)("MSET a 1 b 2") == "+OK")
+            expectEqual(cluster.client(on: 0)("MSET a 1 b 2"), "+OK")
             replica = cluster.machines[0].node?.components.replica
             #expect(replica != nil)
         }
@@ -68,10 +68,10 @@ import Testing
         try cluster.start(cluster.machines[0])
         cluster.skip(milliseconds: 1_000)
         let client = cluster.client(on: 0, to: .cluster)
-        #expect(client("GET b", "GET a") == "$-1")
+        expectEqual(client("GET b", "GET a"), "$-1")
         cluster.paused = []
         cluster.skip(milliseconds: 2_000)
-        #expect(client() == "-MOVED 15495 10.0.1.1:7200")
+        expectEqual(client(), "-MOVED 15495 10.0.1.1:7200")
     }
 
     @Test func clusterClientIsRedirected() throws {
@@ -84,7 +84,7 @@ import Testing
         #expect(client("GET a") == "$-1" && client("SET a 1") == "")
         cluster.paused = []
         cluster.run(milliseconds: 40)
-        #expect(client() == "-MOVED 15495 10.0.1.1:7200")
+        expectEqual(client(), "-MOVED 15495 10.0.1.1:7200")
         #expect(subscriber() == "*3 sunsubscribe a :0" && plain() == "")
         #expect(client("CLUSTER SLOTS").contains(":15495 :15495"))
         #expect(client("CLUSTER NODES").contains(" 15495\n"))
@@ -98,7 +98,7 @@ import Testing
     @Test func leaderSendsALargeKeyInFragments() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let source = try #require(cluster.machines[2].node?.machine.shard)
-        #expect(cluster.call("SETRANGE a 2000000 x", on: 2) == ":2000001")
+        expectEqual(cluster.call("SETRANGE a 2000000 x", on: 2), ":2000001")
         move(cluster, from: 2, to: 1)
         #expect(cluster.call("GETRANGE a -1 -1", "STRLEN a", on: 1) == "x :2000001" && source.moves.move.failure == "")
         #expect(source.outboxes[ShardID(1)].last > 8)
@@ -107,24 +107,24 @@ import Testing
     @Test func namedSubscriberResumesAtTheNewOwner() throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let first = cluster.client(on: 2, to: .cluster)
-        #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1")
+        expectEqual(first("CLIENT SETNAME app", "SSUBSCRIBE a"), "+OK *3 ssubscribe a :1")
         move(cluster, from: 2, to: 1)
         #expect(first() == "*3 sunsubscribe a :0" && cluster.call("SPUBLISH a one") == ":0")
         let replies = cluster.client(on: 1)("CLIENT SETNAME app", "SSUBSCRIBE a")
-        #expect(replies == "+OK *3 ssubscribe a :1 *3 smessage a one")
+        expectEqual(replies, "+OK *3 ssubscribe a :1 *3 smessage a one")
     }
 
     @Test(arguments: [1, 2]) func namedSubscriberIsToldOfMessagesInAnEarlierOwner(moves: Int) throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let first = cluster.client(on: 2)
         #expect(first("CLIENT SETNAME app", "SSUBSCRIBE a") == "+OK *3 ssubscribe a :1" && first("QUIT") == "+OK closed")
-        #expect(cluster.call("SPUBLISH a one") == ":0")
+        expectEqual(cluster.call("SPUBLISH a one"), ":0")
         move(cluster, from: 2, to: 1)
         if moves == 2 {
-            #expect(cluster.call("SPUBLISH a two") == ":0")
+            expectEqual(cluster.call("SPUBLISH a two"), ":0")
             move(cluster, from: 1, to: 2)
         }
-        #expect(cluster.call("SPUBLISH a last") == ":0")
+        expectEqual(cluster.call("SPUBLISH a last"), ":0")
         let replies = cluster.client(on: moves)("CLIENT SETNAME app", "SSUBSCRIBE a")
         #expect(replies.wholeMatch(of: #/\+OK \*3 ssubscribe a :1 \*3 message __kv__:gap \d+ a \*3 smessage a last/#) != nil)
     }
@@ -136,18 +136,18 @@ import Testing
         cluster.skip(milliseconds: 600)
         #expect(cluster.call("KV.SHARD MOVE 15495 1", on: 2).hasPrefix(":"))
         cluster.run(milliseconds: 10)
-        #expect(watcher("MULTI", "SET a 1", "EXEC") == "+OK +QUEUED *-1")
+        expectEqual(watcher("MULTI", "SET a 1", "EXEC"), "+OK +QUEUED *-1")
         #expect(cluster.call("RPUSH a job") == ":1" && worker() == "*2 a job" && waiter() == "")
         cluster.skip(milliseconds: 400)
-        #expect(waiter() == "*-1")
+        expectEqual(waiter(), "*-1")
     }
 
     @Test func commandFailsIfNoShardServesItsSlotInTime() throws {
         let cluster = try MiniCluster.serving(shards: 3)
-        #expect(cluster.call("CONFIG SET cross-shard-timeout-ms 100") == "+OK")
+        expectEqual(cluster.call("CONFIG SET cross-shard-timeout-ms 100"), "+OK")
         try freeze(cluster)
         let client = cluster.client(on: 0)
-        #expect(client("SET a 1", "SET d 1") == "")
+        expectEqual(client("SET a 1", "SET d 1"), "")
         cluster.run(milliseconds: 150)
         let reply = client()
         #expect(reply.hasPrefix("-CLUSTERDOWN a slot is moving") && reply.hasSuffix(" +OK"))
@@ -162,44 +162,44 @@ import Testing
         cluster.skip(milliseconds: 1_500)
         let (client, worker, open) = (cluster.client(on: 0), cluster.client(on: 0), cluster.client(on: 0))
         let library = "\"#!lua name=lib\\nredis.register_function('get', function(keys) return redis.call('get', keys[1]) end)\""
-        #expect(
-            client("MSET a 1 b 2", "KV.ONCE id INCR a", "ACL SETUSER app on >secret +@all ~*", "FUNCTION LOAD \(library)")
-                == "+OK :2 +OK lib")
+        expectEqual(
+            client("MSET a 1 b 2", "KV.ONCE id INCR a", "ACL SETUSER app on >secret +@all ~*", "FUNCTION LOAD \(library)"),
+            "+OK :2 +OK lib")
         #expect(client("CONFIG SET set-max-intset-entries 7", "KV.SHARD ADD 1").hasPrefix("+OK -ERR the cluster is not sharded"))
         #expect(worker("BLPOP {a}jobs 0") == "" && open("MULTI", "INCR a", "INCR b") == "+OK +QUEUED +QUEUED")
         let subscriber = cluster.client(on: 0)
-        #expect(subscriber("SSUBSCRIBE a b") == "*3 ssubscribe a :1 *3 ssubscribe b :2")
+        expectEqual(subscriber("SSUBSCRIBE a b"), "*3 ssubscribe a :1 *3 ssubscribe b :2")
         let added = cluster.machines[1]
         func readiness() -> String? {
             added.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: cluster.now, into: &added.effects)
             added.node?.handle(.turnEnded, now: cluster.now, into: &added.effects)
             return added.effects.answers.popLast()?.response.body
         }
-        #expect(readiness() == "not ready: its shard has not been added\n")
-        #expect(client("KV.SHARD ENABLE") == "+OK")
+        expectEqual(readiness(), "not ready: its shard has not been added\n")
+        expectEqual(client("KV.SHARD ENABLE"), "+OK")
         for _ in 0..<100 where added.node?.machine.shard == nil { cluster.skip(milliseconds: 100) }
-        #expect(added.node?.machine.shard?.record.status == .candidate)
-        #expect(readiness() == "not ready: its shard has not been added\n")
+        expectEqual(added.node?.machine.shard?.record.status, .candidate)
+        expectEqual(readiness(), "not ready: its shard has not been added\n")
         for _ in 0..<100 where client("KV.SHARD ADD 1") != "+OK" { cluster.skip(milliseconds: 100) }
         cluster.skip(milliseconds: 200)
-        #expect(readiness() == "ready\n")
+        expectEqual(readiness(), "ready\n")
         #expect(cluster.client(on: 0, to: .cluster)("CLUSTER INFO").contains("cluster_known_nodes:2 cluster_size:1"))
         #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
         let other = cluster.client(on: 1)
-        #expect(other("KV.ONCE id INCR a", "AUTH app secret", "FCALL get 1 a", "DBSIZE") == ":2 +OK 2 :2")
-        #expect(other("CONFIG GET set-max-intset-entries", "RPUSH {a}jobs x") == "*2 set-max-intset-entries 7 :1")
+        expectEqual(other("KV.ONCE id INCR a", "AUTH app secret", "FCALL get 1 a", "DBSIZE"), ":2 +OK 2 :2")
+        expectEqual(other("CONFIG GET set-max-intset-entries", "RPUSH {a}jobs x"), "*2 set-max-intset-entries 7 :1")
         #expect(worker() == "*2 {a}jobs x" && open("EXEC") == "*2 :3 :3")
-        #expect(cluster.machines.map { $0.node?.machine.keyCount(0) } == [1, 1])
+        expectEqual(cluster.machines.map { $0.node?.machine.keyCount(0) }, [1, 1])
         #expect(client("SPUBLISH a grown") == ":1" && subscriber() == "*3 smessage a grown")
 
         #expect(other("KV.SHARD MOVE 8192-16383 0").hasPrefix(":") && other("KV.SHARD REMOVE") == "+OK")
         cluster.skip(milliseconds: 500)
-        #expect(cluster.machines[0].node?.shardCount == 1)
-        #expect(readiness() == "not ready: its shard was removed\n")
+        expectEqual(cluster.machines[0].node?.shardCount, 1)
+        expectEqual(readiness(), "not ready: its shard was removed\n")
         cluster.crash(1)
-        #expect(client("SPUBLISH a shrunk") == ":1")
-        #expect(subscriber("SUNSUBSCRIBE") == "*3 smessage a shrunk *3 sunsubscribe a :1 *3 sunsubscribe b :0")
-        #expect(client("MGET a b", "EVAL \"return redis.call('get', 'a')\" 0", "FLUSHALL", "DBSIZE") == "*2 3 3 3 +OK :0")
+        expectEqual(client("SPUBLISH a shrunk"), ":1")
+        expectEqual(subscriber("SUNSUBSCRIBE"), "*3 smessage a shrunk *3 sunsubscribe a :1 *3 sunsubscribe b :0")
+        expectEqual(client("MGET a b", "EVAL \"return redis.call('get', 'a')\" 0", "FLUSHALL", "DBSIZE"), "*2 3 3 3 +OK :0")
     }
 
     @Test(arguments: [

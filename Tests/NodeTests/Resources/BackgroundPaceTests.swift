@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 @Suite struct BackgroundPaceTests {
     private func pace(_ rate: Int) -> BackgroundPace {
@@ -35,8 +36,8 @@ import Testing
 
     @Test func aLargeStateRaisesTheRateToBoundTheDuration() {
         var pace = pace(1 << 20)
-        #expect(pace.duration(stateBytes: 5 << 20) == .milliseconds(5_000))
-        #expect(pace.duration(stateBytes: 1 << 40) == .milliseconds(60_000))
+        expectEqual(pace.duration(stateBytes: 5 << 20), .milliseconds(5_000))
+        expectEqual(pace.duration(stateBytes: 1 << 40), .milliseconds(60_000))
         pace.begin(stateBytes: 600 << 20)
         let total = bytes(&pace, every: 100)
         #expect(total > 9 << 20 && total < 11 << 20)
@@ -54,7 +55,7 @@ import Testing
         #expect(pace.slice(now: now) == 0 && pace.nextSlice > now && pace.isBusy)
         // A long turn doesn't increase the slice size.
         now = now + .milliseconds(4)
-        #expect(pace.slice(now: now) == options.busyTurnBytes)
+        expectEqual(pace.slice(now: now), options.busyTurnBytes)
         // The slice grows with the idle time, which may be caused by a pause of another node.
         now = now + .milliseconds(10)
         #expect(pace.slice(now: now) == 2 * options.busyTurnBytes && pace.isBusy)

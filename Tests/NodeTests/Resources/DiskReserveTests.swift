@@ -47,7 +47,7 @@ import Testing
             lines(free: 40 * mebibyte - 1),
             "warning: the disk is nearly full: 39 MiB are free, the reserve is 41 MiB, and node 2 uses 0 MiB for its log, "
                 + "0 MiB for state files and 0 MiB for snapshot parts. Free space, or delete data")
-        #expect(bench.info()["storage_warning"] == "the disk has 39 MiB free, and this node needs a reserve of 41 MiB")
+        expectEqual(bench.info()["storage_warning"], "the disk has 39 MiB free, and this node needs a reserve of 41 MiB")
         #expect(
             bench.takeTurnRequest() && bench.disk.log.keepsFewSpares
                 && bench.get("/metrics").contains("\ncoracle_storage_warning 1\n"))
@@ -84,13 +84,13 @@ import Testing
         expectEqual(refused(.exhausted, .low), ["SET k v", "EVAL return 0"])
         expectLines(bench.takeLog(), "warning: writes that may grow the data are refused: \(shortage)")
         #expect(refused(.low, .low).count == 2 && bench.takeLog() == [])
-        #expect(refused(.exhausted, .exhausted) == Array(commands.dropFirst()))
+        expectEqual(refused(.exhausted, .exhausted), Array(commands.dropFirst()))
         expectLines(bench.takeLog(), "warning: writes are refused: \(shortage)")
-        #expect(refused(.sufficient, .sufficient) == [])
+        expectEqual(refused(.sufficient, .sufficient), [])
         expectLines(bench.takeLog(), "notice: all writes are accepted again: a quorum has enough free disk space")
         // A lost quorum is not a full disk.
         for link: UInt64 in [1, 3] { bench.transport.closed(PeerLinkID(link)) }
-        #expect(refused(.low, .low) == [])
+        expectEqual(refused(.low, .low), [])
     }
 
     @Test func theLogLeavesRoomForTheNextStateFileIfThatFits() throws {
@@ -114,7 +114,7 @@ import Testing
         let creation: DiskOperation = try #require(bench.context.effects.disk.first)
         #expect(!bench.components.space.segmentRefused(creation.number + 100, "full"))
         #expect(bench.components.space.segmentRefused(creation.number, "full") && bench.context.effects.exit == 74)
-        #expect(bench.takeLog().first?.fits("error: no space left: full; the node stops …") == true)
+        expectEqual(bench.takeLog().first?.fits("error: no space left: full; the node stops …"), true)
     }
 
     @Test func aNodeWithoutASegmentStallsAndResumesByItself() throws {
@@ -137,9 +137,9 @@ import Testing
         }
         stall()
         let lines: [String] = console.takeLog()
-        #expect(lines.count { $0.hasPrefix("no space left for the next log segment") } == 1)
-        #expect(lines.count { $0.hasPrefix("the disk is nearly full") } == 1)
-        #expect(lines.count { $0.hasPrefix("writes are refused") } == 1)
+        expectEqual(lines.count { $0.hasPrefix("no space left for the next log segment") }, 1)
+        expectEqual(lines.count { $0.hasPrefix("the disk is nearly full") }, 1)
+        expectEqual(lines.count { $0.hasPrefix("writes are refused") }, 1)
         #expect(lines.contains { $0.hasPrefix("a state file could not be written") })
         console.expect("2> DEL k => -DISKFULL node 1 has 0 MiB of disk free … writes resume")
         console.expect(
@@ -148,13 +148,13 @@ import Testing
         #expect(!console.node.isRefusingCommands)
         run(1)
         console.expect("2> GET k => -DISKFULL this node's disk is full …")
-        #expect(console.get("/ready") == "not ready: its disk is full\n")
+        expectEqual(console.get("/ready"), "not ready: its disk is full\n")
 
         console.cluster.holds = { _, _ in false }
         for _ in 0..<3 { console.wait(1000) }
         // The client whose write was pending was disconnected, because the outcome was unknown.
         console.expect("=> (closed)\n2> SET k v => +OK")
-        #expect(console.takeLog().count { $0.hasPrefix("the disk has enough free space again") } == 1)
+        expectEqual(console.takeLog().count { $0.hasPrefix("the disk has enough free space again") }, 1)
     }
 
     @Test func aLowDiskGetsAStateFileEveryTwoSecondsAndASecondOneWithoutWrites() throws {
@@ -178,7 +178,7 @@ import Testing
             return console.node.components.store.files.count
         }
         for _ in 0..<2 { console.expect("INCR n => :…\nSAVE => +OK") }
-        #expect(filesAfterReclaiming() == 2)
+        expectEqual(filesAfterReclaiming(), 2)
         console.cluster.published = { machine, name in machine.disk.files[name]?[100] ^= 1 }
         console.expect("INCR n => :3\nSAVE => -ERR the state file could not be written: …")
         saver.saveWithoutDelay()
@@ -196,11 +196,11 @@ import Testing
         console.expect("INCR n => :1\nSAVE => +OK")
         console.node.components.space.measured(free: 1, fileSystem: 1)
         console.node.components.saver.dropOlderFileIfSaveFailed()
-        #expect(console.node.raft.baseIndex == .zero)
+        expectEqual(console.node.raft.baseIndex, .zero)
         console.cluster.refusesGrowingFiles = true
         console.expect("DEL n => :1\nSAVE => -ERR the state file could not be written: the disk is full")
         console.node.components.saver.dropOlderFileIfSaveFailed()
-        #expect(console.node.components.store.files.map(\.index) == [console.node.raft.baseIndex])
+        expectEqual(console.node.components.store.files.map(\.index), [console.node.raft.baseIndex])
     }
 
     @Test(arguments: [false, true]) func aStalledLeaderHandsOverToAPeerThatHasSegments(hasSegments: Bool) throws {
@@ -214,7 +214,7 @@ import Testing
         bench.components.space.evaluate()
         bench.components.reclaimer.finishTurn()
         #expect(bench.components.store.isWanted)
-        #expect(bench.ask("KV.TRANSFER-LEADER 1") == (hasSegments ? "-ERR a leadership transfer is already in progress" : "+OK"))
+        expectEqual(bench.ask("KV.TRANSFER-LEADER 1"), hasSegments ? "-ERR a leadership transfer is already in progress" : "+OK")
     }
 
     @Test func anIdleLogIsSealedAfterASecond() throws {

@@ -34,9 +34,9 @@ import Testing
         space.measured(free: 0, fileSystem: 1)
         let reserve = space.own.needed
         space.measured(free: reserve, fileSystem: 1)
-        #expect(space.own.level == .low)
+        expectEqual(space.own.level, .low)
         space.measured(free: reserve + reserve / 4, fileSystem: 1)
-        #expect(space.own.level == .sufficient)
+        expectEqual(space.own.level, .sufficient)
     }
 
     @Test func theErrorNamesTheFullDisksAfterTheirNodesHaveDisconnected() throws {

@@ -32,41 +32,41 @@ import Testing
     /// Leaves `b` and `a` locked by an MSET whose home, shard 0, does not run.
     private func lockKeysAndPauseTheirHome() {
         cluster.paused = [2]
-        #expect(connect(0)("MSET b 1 a 1") == "")
+        expectEqual(connect(0)("MSET b 1 a 1"), "")
         cluster.paused = [0]
         cluster.run(milliseconds: 5)
-        #expect(state(2).shard!.transactions.lockCount == 1)
+        expectEqual(state(2).shard!.transactions.lockCount, 1)
     }
 
     @Test(arguments: 0..<3) func noTouchReachesEveryShard(origin: Int) {
-        #expect(cluster.call("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0 lfu-decay-time 0", on: origin) == "+OK")
-        #expect(cluster.call("MSET a 1 b 1", on: origin) == "+OK")
+        expectEqual(cluster.call("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0 lfu-decay-time 0", on: origin), "+OK")
+        expectEqual(cluster.call("MSET a 1 b 1", on: origin), "+OK")
         let commands = connect(origin)
-        #expect(commands("CLIENT NO-TOUCH ON", "INCR a", "GET a") == "+OK :2 2")
-        #expect(commands("MSET a 3 b 3") == "+OK")
-        #expect(commands("OBJECT FREQ a", "OBJECT FREQ b") == ":5 :5")
-        #expect(commands("CLIENT NO-TOUCH OFF", "INCR a", "OBJECT FREQ a") == "+OK :4 :6")
+        expectEqual(commands("CLIENT NO-TOUCH ON", "INCR a", "GET a"), "+OK :2 2")
+        expectEqual(commands("MSET a 3 b 3"), "+OK")
+        expectEqual(commands("OBJECT FREQ a", "OBJECT FREQ b"), ":5 :5")
+        expectEqual(commands("CLIENT NO-TOUCH OFF", "INCR a", "OBJECT FREQ a"), "+OK :4 :6")
     }
 
     @Test(arguments: 0..<3) func anyNodeRunsCommandsAcrossShards(origin: Int) {
-        #expect(
-            cluster.call("MSET a 1 b 2 c 3", "MGET a f b c", "MSETNX f 1 a 1", "RENAME a f", on: origin)
-                == "+OK *4 1 $-1 2 3 :0 +OK")
+        expectEqual(
+            cluster.call("MSET a 1 b 2 c 3", "MGET a f b c", "MSETNX f 1 a 1", "RENAME a f", on: origin),
+            "+OK *4 1 $-1 2 3 :0 +OK")
         #expect(cluster.call("MULTI", "SELECT 2", "INCR a", "INCR b", "EXEC", "GET b", on: origin).hasSuffix("*3 +OK :1 :1 1"))
-        #expect(cluster.call("SWAPDB 0 2", "DBSIZE", "FLUSHALL", "EXISTS a b c", on: origin) == "+OK :2 +OK :0")
+        expectEqual(cluster.call("SWAPDB 0 2", "DBSIZE", "FLUSHALL", "EXISTS a b c", on: origin), "+OK :2 +OK :0")
         #expect(
             cluster.call("HELLO 3", "ZADD a 1 x", "ZUNION 2 b a WITHSCORES", "MGET b c", on: origin).hasSuffix(
                 "*1 *2 x ,1 *2 _ _"))
-        #expect(cluster.call("CLIENT REPLY SKIP", "MSET b 1 c 1", "MGET b c", on: origin) == "*2 1 1")
+        expectEqual(cluster.call("CLIENT REPLY SKIP", "MSET b 1 c 1", "MGET b c", on: origin), "*2 1 1")
         #expect(isIdle)
     }
 
     @Test(arguments: 0..<3) func watchCoversAllItsShards(origin: Int) {
         let client = connect(origin)
         for key in ["a", "b", "c"] {
-            #expect(client("WATCH a b", "WATCH c") == "+OK +OK")
+            expectEqual(client("WATCH a b", "WATCH c"), "+OK +OK")
             #expect(cluster.call("INCR \(key)").hasPrefix(":"))
-            #expect(client("MULTI", "SET f 1", "EXEC") == "+OK +QUEUED *-1", "\(key)")
+            expectEqual(client("MULTI", "SET f 1", "EXEC"), "+OK +QUEUED *-1", "\(key)")
         }
         #expect(
             client("WATCH a b c", "MULTI", "INCR f", "EXEC", "WATCH a", "MULTI", "INCR a", "EXEC").hasSuffix(
@@ -93,28 +93,28 @@ import Testing
     }
 
     @Test func mgetWritesToNoLog() {
-        #expect(cluster.call("MSET a 1 b 2") == "+OK")
+        expectEqual(cluster.call("MSET a 1 b 2"), "+OK")
         cluster.skip(milliseconds: 1_500)
         let before = (0..<3).map { state($0).appliedIndex }
-        #expect(cluster.call("MGET a b c", "EXISTS a b c") == "*3 1 2 $-1 :2")
-        #expect((0..<3).map { state($0).appliedIndex } == before)
+        expectEqual(cluster.call("MGET a b c", "EXISTS a b c"), "*3 1 2 $-1 :2")
+        expectEqual((0..<3).map { state($0).appliedIndex }, before)
     }
 
     @Test func mgetReadsAgainIfAKeyChangesBetweenItsRounds() {
         let client = connect(0)
         cluster.paused = [2]
-        #expect(client("MGET b c a") == "")
-        #expect(cluster.call("SET b 1", "SET c 2") == "+OK +OK")
+        expectEqual(client("MGET b c a"), "")
+        expectEqual(cluster.call("SET b 1", "SET c 2"), "+OK +OK")
         cluster.paused = []
-        #expect(client() == "*3 1 2 $-1")
+        expectEqual(client(), "*3 1 2 $-1")
         #expect(cluster.call("INFO sharding").contains("cross_shard_read_fallbacks:0"))
     }
 
     @Test(arguments: [1, 2]) func readsWaitForALockInOrder(origin: Int) {
         lockKeysAndPauseTheirHome()
         let (reader, other) = (connect(origin), connect(origin))
-        #expect(reader("GET a", "GET d", "MULTI", "GET a", "EXEC", "EVAL_RO \"return redis.call('GET',KEYS[1])\" 1 a") == "")
-        #expect(other("INCR d", "MGET c a") == ":1")
+        expectEqual(reader("GET a", "GET d", "MULTI", "GET a", "EXEC", "EVAL_RO \"return redis.call('GET',KEYS[1])\" 1 a"), "")
+        expectEqual(other("INCR d", "MGET c a"), ":1")
         cluster.paused = []
         #expect(reader() == "1 1 +OK +QUEUED *1 1 1" && other() == "*2 $-1 1" && isIdle)
     }
@@ -122,7 +122,7 @@ import Testing
     @Test(arguments: [1, 2]) func parkedCommandCanBlock(origin: Int) {
         lockKeysAndPauseTheirHome()
         let worker = connect(origin)
-        #expect(worker("BLPOP {a}q 0") == "")
+        expectEqual(worker("BLPOP {a}q 0"), "")
         cluster.paused = []
         #expect(cluster.call("RPUSH {a}q job", on: 1) == ":1" && worker() == "*2 {a}q job")
     }
@@ -138,15 +138,15 @@ import Testing
         let follower = 3 + (leader + 1) % 3
         let (writer, parked) = (ShardedClient(cluster, on: home), ShardedClient(cluster, on: follower))
         cluster.paused = [3, 4, 5]
-        #expect(writer("MSET b 1 a 1") == "")
+        expectEqual(writer("MSET b 1 a 1"), "")
         cluster.paused = [0, 1, 2]
         #expect(parked() == "" && parked("INCR a") == "")
         (cluster.paused, cluster.silent) = ([], [follower])
         cluster.run(milliseconds: 1_500)
-        #expect(writer("GET a") == "+OK 2")
+        expectEqual(writer("GET a"), "+OK 2")
         for _ in 0..<3 {
             for _ in 0..<20 { _ = cluster.call("SET {a}x \(String(repeating: "v", count: 2_500))", on: leader) }
-            #expect(cluster.ask("SAVE", cluster.machines[leader], milliseconds: 100) == "+OK\r\n")
+            expectEqual(cluster.ask("SAVE", cluster.machines[leader], milliseconds: 100), "+OK\r\n")
         }
         cluster.silent = []
         cluster.run(milliseconds: 3_000)
@@ -159,7 +159,7 @@ import Testing
         cluster.paused = []
         cluster.crash(0)
         let client = connect(1)
-        #expect(client("INCR a", "INCR d") == "")
+        expectEqual(client("INCR a", "INCR d"), "")
         cluster.skip(milliseconds: 5_100)
         #expect(
             client().hasPrefix("-CLUSTERDOWN a command across shards has locked a key in shard 2")
@@ -171,7 +171,7 @@ import Testing
 
     @Test func transactionOutlivesItsOrigin() {
         cluster.paused = [2]
-        #expect(connect(1)("MSET b 1 a 1") == "")
+        expectEqual(connect(1)("MSET b 1 a 1"), "")
         cluster.crash(1)
         cluster.paused = []
         cluster.run(milliseconds: 5)

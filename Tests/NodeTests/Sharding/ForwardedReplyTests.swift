@@ -29,15 +29,15 @@ import Testing
     @Test func skippedRepliesCloseTheirClients() {
         let clients: [ClientConnection] = (0..<4).map { _ in bench.client("INCR a") }
         bench.record(.reply, bench.last - 1, ":3\r\n".utf8)
-        #expect(clients.map(\.isClosing) == [true, true, false, false])
-        #expect(bench.replies(clients[2]) == ":3")
-        #expect(bench.session.queue.appliedThrough == bench.session.writes[0].number - 1)
-        #expect(bench.takeLog() == ["closed 2 clients: shard 1 may have executed their commands, but no reply arrived"])
-        #expect(bench.proposed() == [.clientResumed, .clientResumed])
+        expectEqual(clients.map(\.isClosing), [true, true, false, false])
+        expectEqual(bench.replies(clients[2]), ":3")
+        expectEqual(bench.session.queue.appliedThrough, bench.session.writes[0].number - 1)
+        expectEqual(bench.takeLog(), ["closed 2 clients: shard 1 may have executed their commands, but no reply arrived"])
+        expectEqual(bench.proposed(), [.clientResumed, .clientResumed])
         clients[3].isClosing = true
         let number: UInt64 = bench.last
         bench.record(.reply, number)
-        #expect(bench.session.queue.appliedThrough == number)
+        expectEqual(bench.session.queue.appliedThrough, number)
         #expect(bench.takeLog().isEmpty)
     }
 
@@ -49,8 +49,8 @@ import Testing
         #expect(bench.forwarder.leak != nil)
         #expect(clients[0].awaitsShards)
         bench.feed(gap: true)
-        #expect(bench.context.effects.closeClients.map(\.connection) == clients.map(\.id))
-        #expect(bench.takeLog().count == 1)
+        expectEqual(bench.context.effects.closeClients.map(\.connection), clients.map(\.id))
+        expectEqual(bench.takeLog().count, 1)
         #expect(!clients[0].awaitsShards)
     }
 
@@ -70,7 +70,7 @@ import Testing
         client.claimed = nil
         bench.record(.bounced, bench.last, detail: 999, bounce(wasBlocked: true))
         bench.record(.bounced, bench.last, detail: client.id.rawValue, bounce(wasBlocked: true))
-        #expect(client.routing?.bounces?.returned.map(\.discards) == [false])
+        expectEqual(client.routing?.bounces?.returned.map(\.discards), [false])
         #expect(bench.proposed().isEmpty)
     }
 
@@ -85,8 +85,8 @@ import Testing
             let client: ClientConnection = bench.client("BLPOP a 0")
             client.isClosing = true
             bench.record(.reply, bench.last, detail: delivery, "+x\r\n".utf8)
-            #expect(bench.replies(client) == reply)
-            #expect(!client.isForwarding == (delivery == 0))
+            expectEqual(bench.replies(client), reply)
+            expectEqual(!client.isForwarding, delivery == 0)
         }
     }
 
@@ -97,7 +97,7 @@ import Testing
             _ = bench.forwarder.take(command, arguments, from: client, to: bench.session)
             client.isClosing = isClosing
             bench.record(.reply, bench.last, "+x\r\n".utf8)
-            #expect(client.output.isEmpty == isClosing)
+            expectEqual(client.output.isEmpty, isClosing)
         }
     }
 
@@ -106,16 +106,16 @@ import Testing
         _ = bench.replies(client)
         bench.context.account.limitBytes = 200
         bench.record(.reply, bench.last, detail: 1, GuestBench.filler(20_000))
-        #expect(client.output.count == 20_000)
+        expectEqual(client.output.count, 20_000)
     }
 
     @Test func readsFollowALockedReadIntoTheLog() {
         let client: ClientConnection = bench.client("GET a", "GET a")
         bench.answerRead([])
         bench.answerRead("+stale\r\n".utf8)
-        #expect(client.routing?.readsInFlight == 0)
+        expectEqual(client.routing?.readsInFlight, 0)
         for number in [bench.last - 1, bench.last] { bench.record(.reply, number, "+new\r\n".utf8) }
-        #expect(bench.replies(client) == "+new +new")
+        expectEqual(bench.replies(client), "+new +new")
     }
 
     @Test func watchAcrossShardsFailsIfAnyShardRefuses() {
@@ -138,7 +138,7 @@ import Testing
             client("SCRIPT FLUSH")
             let request: ShardSession.Request = try #require(guest.takeWrite(through: 1_000))
             if let reply { Array(reply.utf8).withView { request.completion?($0) } } else { request.completion?(nil) }
-            #expect(client.machine.node?.components.clients[client.id]?.isClosing == true)
+            expectEqual(client.machine.node?.components.clients[client.id]?.isClosing, true)
         }
     }
 }

@@ -19,9 +19,9 @@ import Testing
         ]
         for (sizes, isFull, wakes) in cases {
             sizes.forEach(bench.addRead)
-            #expect(forwarder.isFull(session) == isFull)
-            #expect(bench.wakesClients { bench.feed() } == false)
-            #expect(bench.wakesClients { bench.answerRead("+\r\n".utf8) } == wakes)
+            expectEqual(forwarder.isFull(session), isFull)
+            expectEqual(bench.wakesClients { bench.feed() }, false)
+            expectEqual(bench.wakesClients { bench.answerRead("+\r\n".utf8) }, wakes)
             _ = session.takeRead()
         }
         bench.addRead(bytes: 500)
@@ -34,10 +34,10 @@ import Testing
 
     @Test func pipelineMayExpectExactlyTheAllowedReplyBytes() {
         let client: ClientConnection = bench.client("GET a", "GET a")
-        #expect(bench.components.recorder.bypassedLogAt == bench.now)
+        expectEqual(bench.components.recorder.bypassedLogAt, bench.now)
         for (bytes, wait): (Int, Dispatch?) in [(524_288, nil), (524_289, .mustWait)] {
             client.recentReplyBytesMax = bytes
-            #expect(forwarder.wait(for: session, client, isRead: true, mayReplyLarge: true) == wait)
+            expectEqual(forwarder.wait(for: session, client, isRead: true, mayReplyLarge: true), wait)
         }
     }
 
@@ -45,7 +45,7 @@ import Testing
         for (line, writes) in [("PUBSUB NUMPAT", 0), ("INCR a", 1), ("GET a", 1), ("PUBSUB NUMPAT", 2)] {
             let (command, arguments): (Command, Arguments) = bench.command(line)
             _ = forwarder.take(command, arguments, from: bench.client(), to: session)
-            #expect(session.writes.count == writes, "\(line)")
+            expectEqual(session.writes.count, writes, "\(line)")
         }
     }
 
@@ -59,12 +59,12 @@ import Testing
     @Test func outageIsHandledOnceAtTheEndOfTheGracePeriod() {
         #expect(!forwarder.isStarting)
         let client: ClientConnection = bench.client("INCR a")
-        #expect(forwarder.activeDeadline == bench.now)
+        expectEqual(forwarder.activeDeadline, bench.now)
         bench.report { $0.role.leads = false }
         #expect(bench.wakesClients(forwarder.afterProposing))
         #expect(!bench.wakesClients(forwarder.afterProposing))
         let end: Instant = bench.now + .milliseconds(5_000)
-        #expect(forwarder.activeDeadline == end)
+        expectEqual(forwarder.activeDeadline, end)
         #expect(forwarder.isStarting)
         bench.advance(to: bench.context.startedAt + .milliseconds(5_000))
         #expect(!forwarder.isStarting)
@@ -73,7 +73,7 @@ import Testing
         #expect(client.isClosing)
         bench.links.noteChange()
         #expect(!bench.wakesClients(forwarder.afterProposing))
-        #expect(forwarder.activeDeadline == .never)
+        expectEqual(forwarder.activeDeadline, .never)
     }
 
     @Test func confirmationIsSentAtItsDeadline() {
@@ -81,9 +81,9 @@ import Testing
         bench.links.noteChange()
         forwarder.afterProposing()
         bench.pass(milliseconds: 1_000)
-        #expect(forwarder.activeDeadline == bench.now)
+        expectEqual(forwarder.activeDeadline, bench.now)
         forwarder.afterProposing()
-        #expect(bench.proposed() == [.feedReceived])
+        expectEqual(bench.proposed(), [.feedReceived])
     }
 
     @Test(arguments: ["GET a", "INCR a", "WATCH a"]) func stoppingNodeWaitsOnlyForClientsOfADetachedShard(line: String) {
@@ -92,8 +92,8 @@ import Testing
         bench.context.lifecycle.hasEndedIncarnation = true
         for _ in 0..<2 { forwarder.afterProposing() }
         let expected: [InternalCommand] = line == "WATCH a" ? [.incarnationEnds] : []
-        #expect(bench.proposed() == expected)
-        #expect(forwarder.leak == "commands for shard 1")
+        expectEqual(bench.proposed(), expected)
+        expectEqual(forwarder.leak, "commands for shard 1")
         session.detach()
         #expect(!forwarder.isDrained)
         _ = (session.takeRead(), session.takeWrite(through: bench.last))
@@ -122,7 +122,7 @@ import Testing
         let rules: [UInt8]? = bench.components.replica.machine.users[id: client.login.user]?.line
         for _ in 0..<2 {
             forwarder.noteSubscriber(client, in: session)
-            #expect(routing.subscriberRules == rules)
+            expectEqual(routing.subscriberRules, rules)
         }
         #expect(client.maySubscribe)
         routing.subscriberRules = [1]
@@ -135,10 +135,10 @@ import Testing
         routing.setSubscriptions(counts, in: session)
         #expect(client.maySubscribeInOtherShards)
         let sum: SubscriptionCounts = routing.subscriptions + counts
-        #expect([sum.channels, sum.patterns, sum.shards] == [2, 4, 3])
+        expectEqual([sum.channels, sum.patterns, sum.shards], [2, 4, 3])
         routing.channels = ShardChannels(client.id)
         for _ in 0..<2 { routing.disconnect(client.id) }
-        #expect(bench.proposed() == [.clientDisconnected])
+        expectEqual(bench.proposed(), [.clientDisconnected])
         #expect(routing.channels == nil)
     }
 

@@ -45,25 +45,25 @@ import Testing
         for (unsent, frames) in [(4_194_294, 1), (2_097_152, 1)] {
             guest.unsent = unsent
             bench.resume()
-            #expect(guest.answers.count == frames)
+            expectEqual(guest.answers.count, frames)
         }
-        #expect(reads.activeDeadline == bench.now + .milliseconds(1))
-        #expect(reads.leak == "reads of node 10001")
+        expectEqual(reads.activeDeadline, bench.now + .milliseconds(1))
+        expectEqual(reads.leak, "reads of node 10001")
         for unsent in [4_194_295, 4_194_304, 0] {
             guest.unsent = 2_097_151
             reads.beforeProposing()
             guest.unsent = unsent
             bench.resume()
         }
-        #expect(guest.answers.map(\.count) == [14, 5, 5])
-        #expect(reads.activeDeadline == .never)
-        #expect(bench.context.statistics.reads == 4)
+        expectEqual(guest.answers.map(\.count), [14, 5, 5])
+        expectEqual(reads.activeDeadline, .never)
+        expectEqual(bench.context.statistics.reads, 4)
         submit("GET b")
         for unsent in [4_194_304, nil] {
             guest.unsent = unsent
             bench.resume()
         }
-        #expect(guest.answers.count == 3)
+        expectEqual(guest.answers.count, 3)
         #expect(reads.leak == nil)
     }
 
@@ -71,29 +71,29 @@ import Testing
         submit("GET b", options: .stampOnly)
         submit("GET b")
         submit("GET b", options: .stampOnly)
-        #expect(guest.answers.count == 1)
+        expectEqual(guest.answers.count, 1)
         bench.resume()
         bench.components.replica.beginResync()
         submit("GET b", options: .stampOnly)
-        #expect(guest.answers.map(\.count) == [17, 5, 17])
+        expectEqual(guest.answers.map(\.count), [17, 5, 17])
     }
 
     @Test func stampChangesWhenTheStateIsReplaced() {
         submit("GET b", options: .stampOnly)
         bench.components.replica.replaceMachine(with: bench.components.replica.machine)
         submit("GET b", options: .stampOnly)
-        #expect(Set(guest.answers).count == 2)
-        #expect(guest.answers[0][0] == 0)
+        expectEqual(Set(guest.answers).count, 2)
+        expectEqual(guest.answers[0][0], 0)
     }
 
     @Test func onlyPlainReadsAreServedAndTheirMissesArePublished() {
         for line in ["INCR b", "EVAL_RO return 0", "CLIENT ID"] { submit(line) }
         bench.resume()
-        #expect(Set(guest.answers) == [Array("-ERR shard 0 can't serve this command as a read\r\n".utf8)])
+        expectEqual(Set(guest.answers), [Array("-ERR shard 0 can't serve this command as a read\r\n".utf8)])
         let subscriber: ShardedClient = ShardedClient(bench.cluster)
         subscriber("CONFIG SET notify-keyspace-events Em", "SUBSCRIBE __keyevent@0__:keymiss")
         submit("GET b")
-        #expect(subscriber() == "*3 message __keyevent@0__:keymiss b")
+        expectEqual(subscriber(), "*3 message __keyevent@0__:keymiss b")
     }
 
     @Test func olderIncarnationIsIgnoredAndANewerOneStartsFromZero() throws {
@@ -101,23 +101,23 @@ import Testing
         bench.remote.peer.incarnation = Incarnation(known - 1)
         #expect(attach(at: ahead))
         #expect(bench.remote.attachment == nil)
-        #expect(bench.takeLog().first?.hasPrefix("ignoring node 10001: its incarnation") == true)
+        expectEqual(bench.takeLog().first?.hasPrefix("ignoring node 10001: its incarnation"), true)
         bench.remote.peer.incarnation = Incarnation(known + 1)
         let start: LogIndex = try #require(bench.components.replica.machine.feeds?.startIndex)
         for (position, through) in [(ahead, ahead), (start, bench.components.replica.machine.appliedIndex)] {
             #expect(attach(at: position))
             let header: FeedHeader = FeedHeader(attachID: 9, through: through, appliedNumber: 0, appliedMessages: 0)
-            #expect(bench.sent(.guestFeed) == [ByteBuffer.bytes(header.encode)])
+            expectEqual(bench.sent(.guestFeed), [ByteBuffer.bytes(header.encode)])
         }
     }
 
     @Test func feedWaitsWhileTooMuchIsUnsent() {
-        #expect(bench.cluster.call("INCR b", on: 1) == ":1")
-        #expect(bench.sharding.host.leak == "unconfirmed replies for node 10001")
+        expectEqual(bench.cluster.call("INCR b", on: 1), ":1")
+        expectEqual(bench.sharding.host.leak, "unconfirmed replies for node 10001")
         for (unsent, isSent) in [(1_000, true), (1_001, false)] {
             bench.link.output.buffer.append(GuestBench.filler(unsent))
             #expect(attach(at: .zero))
-            #expect((bench.link.output.count > unsent) == isSent)
+            expectEqual(bench.link.output.count > unsent, isSent)
             bench.link.output.removeAll()
         }
     }
@@ -126,26 +126,26 @@ import Testing
         let (outbox, proposer): (OutboxSender, Proposer) = (bench.sharding.outbox, bench.components.proposer)
         bench.client("SCRIPT FLUSH")
         bench.resume()
-        #expect(outbox.leak == "messages for other shards")
+        expectEqual(outbox.leak, "messages for other shards")
         let next: UInt64 = proposer.lastNumber + 1
         bench.pass(milliseconds: 100)
-        #expect(outbox.activeDeadline == bench.now)
+        expectEqual(outbox.activeDeadline, bench.now)
         for _ in 0..<2 { outbox.beforeProposing() }
-        #expect(proposer.lastNumber == next)
-        #expect(outbox.activeDeadline == .never)
+        expectEqual(proposer.lastNumber, next)
+        expectEqual(outbox.activeDeadline, .never)
     }
 
     @Test func unconfirmedSettingIsResentInANewTermAndFailsAtItsDeadline() {
         bench.cluster.paused = [1]
         let client: ClientConnection = bench.client("SCRIPT FLUSH")
-        #expect(bench.sharding.requests.leak == "commands for several shards")
+        expectEqual(bench.sharding.requests.leak, "commands for several shards")
         bench.resume()
-        #expect(bench.sharding.outbox.activeDeadline == .never)
+        expectEqual(bench.sharding.outbox.activeDeadline, .never)
         bench.session.messages.term = .zero
         for _ in 0..<2 { bench.sharding.outbox.afterProposing() }
-        #expect(bench.sent(.proposals).count == 1)
+        expectEqual(bench.sent(.proposals).count, 1)
         bench.pass(milliseconds: 5_000)
-        #expect(bench.sharding.clusterWide.activeDeadline == bench.now)
+        expectEqual(bench.sharding.clusterWide.activeDeadline, bench.now)
         bench.sharding.clusterWide.beforeProposing()
         #expect(bench.replies(client).hasPrefix("-ERR the change is committed"))
     }
@@ -157,7 +157,7 @@ import Testing
             if answers == 0 { bench.sharding.frames.closed(bench.link.id) }
             receiver.beforeProposing()
             receiver.afterProposing()
-            #expect(bench.sent(.scriptKillOutcome).count == answers)
+            expectEqual(bench.sent(.scriptKillOutcome).count, answers)
         }
     }
 
@@ -167,6 +167,6 @@ import Testing
         #expect(bench.context.isTurnWanted)
         #expect(bench.sharding.killSender.leak != nil)
         bench.sharding.killSender.beforeProposing()
-        #expect(bench.sent(.scriptKill) == [[1]])
+        expectEqual(bench.sent(.scriptKill), [[1]])
     }
 }

@@ -16,10 +16,10 @@ import Testing
         let away = leader == 3 ? 4 : 3
         let (client, behind) = (cluster.client(on: away), cluster.machines[away])
         cluster.paused = [3, 4, 5]
-        #expect(cluster.client(on: 0)("MSET b 1 a 1") == "")
+        expectEqual(cluster.client(on: 0)("MSET b 1 a 1"), "")
         cluster.paused = [0, 1, 2]
         cluster.run(milliseconds: 10)
-        #expect(client("EVAL \"for i=1,50000 do end return redis.call('incr',KEYS[1])\" 1 a") == "")
+        expectEqual(client("EVAL \"for i=1,50000 do end return redis.call('incr',KEYS[1])\" 1 a"), "")
         let parked = behind.node?.machine.shard?.transactions.parkedClients.count
         try #require(parked == 1)
         cluster.paused = []
@@ -35,7 +35,7 @@ import Testing
         cluster.silent = []
         cluster.skip(milliseconds: 2000)
         let installed = behind.node?.stateFilesInstalled
-        #expect(installed == 1)
-        #expect(client() == "closed")
+        expectEqual(installed, 1)
+        expectEqual(client(), "closed")
     }
 }

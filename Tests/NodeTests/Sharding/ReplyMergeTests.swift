@@ -17,48 +17,48 @@ import Testing
     }
 
     @Test func repliesAreJoined() {
-        #expect(merge(.status, "+OK|", "+OK|") == "+OK|")
-        #expect(merge(.sum, ":2|", ":0|", ":40|") == ":42|")
-        #expect(merge(.union, "*1|$1|a|", "*0|", "*2|$2|*1|$0||") == "*3|$1|a|$2|*1|$0||")
-        #expect(merge(.union, "*0|", "*0|") == "*0|")
-        #expect(merge(.counts, "*4|$1|a|:1|$1|b|:0|", "*4|$1|a|:0|$1|b|:3|") == "*4|$1|a|:1|$1|b|:3|")
-        #expect(merge(.scan, "*2|$1|0|*1|$1|a|", "*2|$1|0|*1|$1|b|") == "*2|$1|0|*2|$1|a|$1|b|")
+        expectEqual(merge(.status, "+OK|", "+OK|"), "+OK|")
+        expectEqual(merge(.sum, ":2|", ":0|", ":40|"), ":42|")
+        expectEqual(merge(.union, "*1|$1|a|", "*0|", "*2|$2|*1|$0||"), "*3|$1|a|$2|*1|$0||")
+        expectEqual(merge(.union, "*0|", "*0|"), "*0|")
+        expectEqual(merge(.counts, "*4|$1|a|:1|$1|b|:0|", "*4|$1|a|:0|$1|b|:3|"), "*4|$1|a|:1|$1|b|:3|")
+        expectEqual(merge(.scan, "*2|$1|0|*1|$1|a|", "*2|$1|0|*1|$1|b|"), "*2|$1|0|*2|$1|a|$1|b|")
     }
 
     @Test func randomKeyComesFromAShardThatHasOne() {
-        #expect((0..<3).map { merge(.random, "$1|a|", "$-1|", "$0||", random: $0) } == ["$1|a|", "$0||", "$1|a|"])
-        #expect(merge(.random, "$-1|", "$-1|") == "$-1|")
-        #expect(merge(.random, "$-1|", "$-1|", version: .three) == "_|")
+        expectEqual((0..<3).map { merge(.random, "$1|a|", "$-1|", "$0||", random: $0) }, ["$1|a|", "$0||", "$1|a|"])
+        expectEqual(merge(.random, "$-1|", "$-1|"), "$-1|")
+        expectEqual(merge(.random, "$-1|", "$-1|", version: .three), "_|")
     }
 
     @Test(arguments: [ReplyMerge.status, .sum, .union, .random, .counts, .scan]) func firstErrorIsTheReply(kind: ReplyMerge) {
-        #expect(merge(kind, "*0|", "-ERR one|", "-ERR two|") == "-ERR one|")
+        expectEqual(merge(kind, "*0|", "-ERR one|", "-ERR two|"), "-ERR one|")
     }
 
     /// A new command for all shards would otherwise answer OK.
     @Test func everyReadForAllShardsHasItsMerge() {
         for command in CommandTable.standard.indexed where command.placement == .allShards {
-            #expect((ReplyMerge(command) == .status) == (command.scope == .write), "\(command.fullName)")
+            expectEqual(ReplyMerge(command) == .status, command.scope == .write, "\(command.fullName)")
         }
     }
 
     @Test func commandsCoverAllShards() throws {
         let cluster: MiniCluster = try .serving(shards: 3)
-        #expect(cluster.call("RANDOMKEY", "SET a 1", "RANDOMKEY", "SET b 1", "SET c 1", "DBSIZE") == "$-1 +OK a +OK +OK :3")
-        #expect(cluster.call("KEYS *", "SELECT 1", "DBSIZE", "FLUSHDB", on: 1) == "*3 b c a +OK :0 +OK")
-        #expect(cluster.call("KEYS *", on: 1, to: .cluster) == "*1 c")
+        expectEqual(cluster.call("RANDOMKEY", "SET a 1", "RANDOMKEY", "SET b 1", "SET c 1", "DBSIZE"), "$-1 +OK a +OK +OK :3")
+        expectEqual(cluster.call("KEYS *", "SELECT 1", "DBSIZE", "FLUSHDB", on: 1), "*3 b c a +OK :0 +OK")
+        expectEqual(cluster.call("KEYS *", on: 1, to: .cluster), "*1 c")
         #expect(cluster.call("SCAN x").hasPrefix("-ERR invalid cursor"))
         cluster.send("SSUBSCRIBE a\r\n", cluster.connect(cluster.machines[1]), cluster.machines[1])
         cluster.run(milliseconds: 5)
-        #expect(cluster.call("PUBSUB SHARDNUMSUB a b", "PUBSUB SHARDCHANNELS") == "*4 a :1 b :0 *1 a")
-        #expect(cluster.call("FLUSHALL", "DBSIZE", on: 2) == "+OK :0")
+        expectEqual(cluster.call("PUBSUB SHARDNUMSUB a b", "PUBSUB SHARDCHANNELS"), "*4 a :1 b :0 *1 a")
+        expectEqual(cluster.call("FLUSHALL", "DBSIZE", on: 2), "+OK :0")
     }
 
     @Test func scanReturnsEveryKeyOnceThroughAnyNode() throws {
         let cluster: MiniCluster = try .serving(shards: 3)
         // Shard 0 is much larger than shard 2, and shard 1 is empty.
         let groups: [[String]] = [(0..<400).map { "{b}\($0)" }, (0..<30).map { "{a}\($0)" }]
-        for keys in groups { #expect(cluster.call("MSET " + keys.map { $0 + " 1" }.joined(separator: " ")) == "+OK") }
+        for keys in groups { expectEqual(cluster.call("MSET " + keys.map { $0 + " 1" }.joined(separator: " ")), "+OK") }
         var (cursor, found, pages): (Substring, [String], Int) = ("0", [], 0)
         repeat {
             let words: [Substring] = cluster.call("SCAN \(cursor) COUNT 20", on: pages % 3).split(separator: " ")
@@ -67,6 +67,6 @@ import Testing
             found += words.dropFirst(3).map(String.init)
         } while cursor != "0"
         #expect(pages > 3)
-        #expect(found.sorted() == groups.joined().sorted())
+        expectEqual(found.sorted(), groups.joined().sorted())
     }
 }

@@ -14,7 +14,7 @@ import Testing
         ShardedClient(cluster)("BLPOP b 0")
         try cluster.moveSlot(of: "b", from: 0, to: 1)
         try #require(cluster.machines[0].node?.context.statistics.commandsResent != 0)
-        #expect(cluster.call("CONFIG RESETSTAT") == "+OK")
-        #expect(counters() == ["shard_commands_bounced:0", "shard_commands_resent:0"])
+        expectEqual(cluster.call("CONFIG RESETSTAT"), "+OK")
+        expectEqual(counters(), ["shard_commands_bounced:0", "shard_commands_resent:0"])
     }
 }

@@ -18,7 +18,7 @@ import Testing
         bench.remote.peer.address = "old:1"
         for expected in ["old:1", "10.0.1.1:7000"] {
             bench.sharding.directory.beforeProposing()
-            #expect(bench.remote.peer.address == expected)
+            expectEqual(bench.remote.peer.address, expected)
             bench.links.noteChange()
         }
     }
@@ -38,7 +38,7 @@ import Testing
             bench.report { $0.members = ShardMembers(shard: stored.shard, identity: identity, index: index, members: members) }
             bench.links.noteChange()
             bench.sharding.directory.beforeProposing()
-            #expect(bench.components.proposer.lastNumber - before == total)
+            expectEqual(bench.components.proposer.lastNumber - before, total)
         }
     }
 
@@ -54,10 +54,10 @@ import Testing
         bench.link.heardAt = Instant(nanoseconds: bench.now.nanoseconds - UInt64(numbers[1]) * 1_000_000)
         bench.link.output.buffer.append(GuestBench.filler(numbers[2]))
         directory.afterProposing()
-        #expect(directory.keepalives == rounds)
-        #expect((bench.remote.link != nil) == staysOpen)
+        expectEqual(directory.keepalives, rounds)
+        expectEqual(bench.remote.link != nil, staysOpen)
         if numbers[0] == 1_500 {
-            #expect(bench.takeLog().first == "closed the link with node 10001: received nothing for 3001 ms")
+            expectEqual(bench.takeLog().first, "closed the link with node 10001: received nothing for 3001 ms")
         }
     }
 
@@ -70,13 +70,13 @@ import Testing
             let status: ShardStatus? = bench.sent(.shardStatus).last?.withView { ShardStatus($0) }
             return try #require(status)
         }
-        #expect(try nextStatus().diskError == "")
+        try expectEqual(nextStatus().diskError, "")
         #expect(bench.context.isTurnWanted)
-        #expect(directory.keepalives == 1)
+        expectEqual(directory.keepalives, 1)
         bench.context.lifecycle.isStopping = true
         bench.components.replica.machine.execution.budget.workBytes = 7
-        #expect(try nextStatus().workBytes == 7)
-        #expect([directory.role.serves, bench.context.isTurnWanted, bench.remote.attachment == nil] == [false, false, false])
+        try expectEqual(nextStatus().workBytes, 7)
+        expectEqual([directory.role.serves, bench.context.isTurnWanted, bench.remote.attachment == nil], [false, false, false])
         bench.components.replica.beginResync()
         #expect(try nextStatus().members == nil)
         #expect(bench.remote.attachment == nil)
@@ -90,14 +90,14 @@ import Testing
             bench.context.topology.learn(
                 bench.links.slots.assigning(SlotSet([slot..<slot + 1]), to: ShardID(1), epoch: epoch), at: bench.now)
             bench.sharding.directory.afterProposing()
-            #expect(bench.sent(.slotMap).count == frames)
-            #expect(bench.context.isTurnWanted == (frames > 0))
+            expectEqual(bench.sent(.slotMap).count, frames)
+            expectEqual(bench.context.isTurnWanted, frames > 0)
         }
     }
 
     @Test func topologyFollowsEachStateOnceAndCountsOnlyRealChanges() throws {
         let (bench, blank, plain): (GuestBench, Bench, MiniCluster) = (try GuestBench(), try Bench(), try MiniCluster(1))
-        #expect(plain.call("SET k v", on: plain.elect()) == "+OK")
+        expectEqual(plain.call("SET k v", on: plain.elect()), "+OK")
         let (sharded, unsharded): (StateMachine, StateMachine) = (
             bench.components.replica.machine, plain.machines[0].node!.components.replica.machine
         )
@@ -110,10 +110,10 @@ import Testing
         ]
         for (machine, generation, changes, shards) in steps {
             topology.follow(machine, generation: generation)
-            #expect(topology.changes == changes)
-            #expect(topology.slots.shardCount == shards)
+            expectEqual(topology.changes, changes)
+            expectEqual(topology.slots.shardCount, shards)
         }
-        #expect(calls == [false, true, true])
+        expectEqual(calls, [false, true, true])
         #expect(topology.hasLinks)
     }
 
@@ -127,17 +127,18 @@ import Testing
             var status: ShardStatus = ShardStatus()
             edit(&status.role)
             let bytes: [UInt8] = ByteBuffer.bytes(status.encode)
-            #expect(bytes[0] == flags)
-            for part in [bytes[1..<43], bytes[51..<67], bytes.suffix(17)] { #expect(part.max() == 0) }
-            #expect(decoded(status) == status)
+            expectEqual(bytes[0], flags)
+            for part in [bytes[1..<43], bytes[51..<67], bytes.suffix(17)] { expectEqual(part.max(), 0) }
+            expectEqual(decoded(status), status)
         }
         var large: ShardStatus = ShardStatus()
         (large.role.quorumReplicas, large.diskError) = (16, String(repeating: "E", count: 5_000))
-        #expect(decoded(large)?.role.quorumReplicas == 15)
-        #expect(decoded(large)?.diskError.count == 4_096)
-        #expect(ByteBuffer.bytes(KillOutcome.refused(large.diskError).encode).count == 4_096)
-        #expect(ByteBuffer.bytes(FeedHeader(attachID: 0, through: .zero, appliedNumber: 0, appliedMessages: 0).encode).max() == 0)
+        expectEqual(decoded(large)?.role.quorumReplicas, 15)
+        expectEqual(decoded(large)?.diskError.count, 4_096)
+        expectEqual(ByteBuffer.bytes(KillOutcome.refused(large.diskError).encode).count, 4_096)
+        expectEqual(
+            ByteBuffer.bytes(FeedHeader(attachID: 0, through: .zero, appliedNumber: 0, appliedMessages: 0).encode).max(), 0)
         let options: [GuestReadOptions] = [.noTouch, .ownSubscribers, .stamped, .stampOnly, .covered, .probe]
-        #expect(options.map(\.rawValue) == [1, 2, 4, 8, 16, 32])
+        expectEqual(options.map(\.rawValue), [1, 2, 4, 8, 16, 32])
     }
 }

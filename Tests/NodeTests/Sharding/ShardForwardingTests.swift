@@ -23,7 +23,7 @@ import Testing
         for (machine, start) in zip(cluster.machines, [0, 2]) {
             let replies = cluster.ask("INCR a\r\nINCR b\r\nGET a\r\nINCR a\r\nPING\r\nINCR b\r\nDBSIZE", machine)
             let (first, second) = (start + 1, start + 2)
-            #expect(replies == ":\(first)\r\n:\(first)\r\n$1\r\n\(first)\r\n:\(second)\r\n+PONG\r\n:\(second)\r\n:2\r\n")
+            expectEqual(replies, ":\(first)\r\n:\(first)\r\n$1\r\n\(first)\r\n:\(second)\r\n+PONG\r\n:\(second)\r\n:2\r\n")
         }
     }
 
@@ -42,12 +42,12 @@ import Testing
         cluster.send("INCR a\r\nINCR a\r\n", client, origin)
         cluster.paused = Set((3..<6).filter { $0 != leader })
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(client, origin) == "")
+        expectEqual(cluster.take(client, origin), "")
         cluster.crash(leader)
         cluster.paused = []
         cluster.send("GET a\r\n", client, origin)
         cluster.run(milliseconds: 3_000)
-        #expect(cluster.take(client, origin) == ":1\r\n:2\r\n$1\r\n2\r\n")
+        expectEqual(cluster.take(client, origin), ":1\r\n:2\r\n$1\r\n2\r\n")
     }
 
     @Test func outageRefusesReadsAndClosesWriters() throws {
@@ -59,10 +59,10 @@ import Testing
         cluster.send("SET a 1\r\n", writer, origin)
         cluster.run(milliseconds: 5_100)
         #expect(cluster.take(reader, origin).hasPrefix("-CLUSTERDOWN shard 1 has no known leader"))
-        #expect(cluster.take(writer, origin) == "")
-        #expect(origin.closed == [writer.rawValue])
+        expectEqual(cluster.take(writer, origin), "")
+        expectEqual(origin.closed, [writer.rawValue])
         #expect(cluster.ask("SET a 1", origin).hasPrefix("-CLUSTERDOWN shard 1"))
-        #expect(cluster.ask("SET b 1", origin) == "+OK\r\n")
+        expectEqual(cluster.ask("SET b 1", origin), "+OK\r\n")
     }
 
     @Test func fullQueueRefusesCommandsWhileShardHasNoLeader() throws {
@@ -78,7 +78,7 @@ import Testing
         let cluster = try MiniCluster(1, shards: 2) { if $0.id.shard != .first { $0.slots = SlotMap(shardCount: 3) } }
         cluster.run(milliseconds: 1_500)
         #expect(cluster.machines[0].lines.contains { $0.hasPrefix("shard 1 was created with --shards 3, but shard 0 with 2") })
-        #expect(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards == false)
+        expectEqual(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards, false)
     }
 
     @Test func emptyNodeTakesTheNumberOfShardsFromTheLog() throws {
@@ -90,12 +90,12 @@ import Testing
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
         #expect(machine.exit == nil && machine.node?.shardCount == 2)
-        #expect(cluster.call("MSET a 1 b 2", "DBSIZE", on: 5) == "+OK :2")
+        expectEqual(cluster.call("MSET a 1 b 2", "DBSIZE", on: 5), "+OK :2")
     }
 
     @Test func shardThatReturnsEmptyServesNoClients() throws {
         let cluster = try start(nodes: 3)
-        #expect(cluster.ask("SET a 1", cluster.machines[0]) == "+OK\r\n")
+        expectEqual(cluster.ask("SET a 1", cluster.machines[0]), "+OK\r\n")
         for index in 3..<6 { cluster.crash(index) }
         for machine in cluster.machines[3...] {
             machine.disk.files = [:]
@@ -107,7 +107,7 @@ import Testing
         cluster.severed = []
         cluster.run(milliseconds: 3_000)
         let emptied = cluster.machines[3]
-        #expect(emptied.node?.components.replica.machine.shard?.knowsAllShards == false)
+        expectEqual(emptied.node?.components.replica.machine.shard?.knowsAllShards, false)
         #expect(cluster.ask("GET a", emptied) != "$-1\r\n")
         #expect(emptied.lines.contains { $0.hasPrefix("shard 1 has lost its data") })
     }
@@ -115,30 +115,30 @@ import Testing
     @Test func settingIsAnsweredWithoutWaitingForHeartbeat() throws {
         let cluster = try start(nodes: 3)
         for machine in cluster.machines {
-            #expect(cluster.ask("SCRIPT FLUSH", machine, milliseconds: 5) == "+OK\r\n", "node \(machine.id)")
+            expectEqual(cluster.ask("SCRIPT FLUSH", machine, milliseconds: 5), "+OK\r\n", "node \(machine.id)")
         }
     }
 
     @Test func refusedScriptFlushKeepsTheScriptsOfEval() throws {
         let cluster = try start(nodes: 3)
         let (origin, hash) = (cluster.machines[0], "bc70ae583496ef68242126e5f723b4224435af02")
-        #expect(cluster.ask("EVAL return(7) 1 a", origin) == ":7\r\n")
+        expectEqual(cluster.ask("EVAL return(7) 1 a", origin), ":7\r\n")
         #expect(cluster.ask("SCRIPT FLUSH later", origin).hasPrefix("-ERR"))
-        for key in ["b", "c"] { #expect(cluster.ask("EVALSHA \(hash) 1 \(key)", origin) == ":7\r\n") }
-        #expect(cluster.ask("SCRIPT FLUSH", origin) == "+OK\r\n")
+        for key in ["b", "c"] { expectEqual(cluster.ask("EVALSHA \(hash) 1 \(key)", origin), ":7\r\n") }
+        expectEqual(cluster.ask("SCRIPT FLUSH", origin), "+OK\r\n")
         for key in ["a", "b", "c"] { #expect(cluster.ask("EVALSHA \(hash) 1 \(key)", origin).hasPrefix("-NOSCRIPT")) }
     }
 
     @Test func slowLogHasArgumentsOfForwardedCommands() throws {
         let cluster = try start { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentBytesMax) = (1_000, 1_000) }
         let origin = cluster.machines[0]
-        #expect(cluster.ask("CONFIG SET slowlog-log-slower-than 0", origin) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET slowlog-log-slower-than 0", origin), "+OK\r\n")
         let small = ["SET a 1", "INCRBY a 2", "GET a", "BLPOP {a}list 0.01", "STRLEN a", "GETRANGE a 0 1"]
         let large = "SET a " + String(repeating: "x", count: 2_000)
         _ = cluster.ask((small + [large, "DEL a"]).joined(separator: "\r\n"), origin, milliseconds: 50)
         let log = try #require(origin.node?.components.recorder.slowLog.items)
         let logged = (0..<log.count).map { log[$0].commandArguments.map { String(decoding: $0, as: UTF8.self) } }
-        #expect(logged.suffix(8).map { $0.joined(separator: " ") } == small + ["set", "DEL a"])
+        expectEqual(logged.suffix(8).map { $0.joined(separator: " ") }, small + ["set", "DEL a"])
     }
 
     @Test func settingWithMostArgumentsIsRefused() throws {
@@ -151,18 +151,18 @@ import Testing
     @Test(arguments: [0, 1]) func clientThatDeletesItsUserGetsTheReply(index: Int) throws {
         let cluster = try start()
         let origin = cluster.machines[index]
-        #expect(cluster.ask("ACL SETUSER u on >p ~* &* +@all", origin) == "+OK\r\n")
+        expectEqual(cluster.ask("ACL SETUSER u on >p ~* &* +@all", origin), "+OK\r\n")
         let client = cluster.connect(origin)
         cluster.send("AUTH u p\r\nACL DELUSER u\r\nPING\r\n", client, origin)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, origin) == "+OK\r\n:1\r\n")
+        expectEqual(cluster.take(client, origin), "+OK\r\n:1\r\n")
         #expect(origin.closed.contains(client.rawValue))
     }
 
     @Test func revokedChannelClosesClientWhoseSubscribeIsInFlight() throws {
         let cluster = try start()
         let origin = cluster.machines[0]
-        #expect(cluster.ask("ACL SETUSER u on >p &a +@all", origin) == "+OK\r\n")
+        expectEqual(cluster.ask("ACL SETUSER u on >p &a +@all", origin), "+OK\r\n")
         let client = cluster.connect(origin)
         cluster.send("AUTH u p\r\n", client, origin)
         cluster.run(milliseconds: 20)
@@ -185,7 +185,7 @@ import Testing
         cluster.run(milliseconds: 5)
         cluster.send("GET a\r\n", waiter, origin)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(waiter, origin) == "")
+        expectEqual(cluster.take(waiter, origin), "")
         // The origin's first turn without the shard comes after the grace period, and empties the queue.
         cluster.crash(1)
         cluster.now.instant = cluster.now.instant + .milliseconds(6_000)

@@ -87,10 +87,10 @@ import Testing
         let client = sender.cluster.client(on: 0)
         #expect(client("HELLO 3", "SSUBSCRIBE a").hasSuffix("ssubscribe a :1"))
         sender.cluster.paused = [1]
-        #expect(client("INCR a", "SET a 5") == "")
+        expectEqual(client("INCR a", "SET a 5"), "")
         let second: UInt64 = sender.session.writes[1].number
         sender.send(sender.feed(Self.record(.reply, second, 0, Self.ok), applied: second) { $0.followsGap = true })
-        #expect(client() == "closed")
+        expectEqual(client(), "closed")
     }
 
     @Test func malformedFrameClosesTheLinkAndLosesNoCommand() throws {
@@ -127,9 +127,9 @@ import Testing
             #expect(!sender.send(frame()), "frame \(index)")
             sender.cluster.paused = []
             for _ in 0..<300 where !sender.session.isIdle { sender.cluster.skip(milliseconds: 10) }
-            #expect(sender.cluster.take(client, sender.receiver) == ":\(index + 1)\r\n", "frame \(index)")
+            expectEqual(sender.cluster.take(client, sender.receiver), ":\(index + 1)\r\n", "frame \(index)")
         }
-        #expect(sender.cluster.call("GET b") == "$-1")
+        expectEqual(sender.cluster.call("GET b"), "$-1")
     }
 
     @Test(arguments: ["MSET a 1 b 2", "INCR a\r\nINCR a"]) func impossibleBlockingClosesTheClient(commands: String) throws {
@@ -143,7 +143,7 @@ import Testing
         sender.send(sender.feed(Self.record(.unblocked, client.rawValue, 0, Self.ok)))
         sender.cluster.run(milliseconds: 1)
         #expect(sender.receiver.closed == [client.rawValue] && sender.cluster.take(client, sender.receiver) == "")
-        #expect(sender.receiver.node?.components.blocked.count == 0)
+        expectEqual(sender.receiver.node?.components.blocked.count, 0)
     }
 
     // MARK: fuzzing
@@ -223,7 +223,7 @@ import Testing
             for _ in 0..<600 where components.replica.machine.shard?.transactions.isIdle == false {
                 sender.cluster.skip(milliseconds: 100)
             }
-            #expect(sender.cluster.call("SET b 1") == "+OK")
+            expectEqual(sender.cluster.call("SET b 1"), "+OK")
         }
     }
 }

@@ -12,7 +12,7 @@ import Testing
     @Test func elementPoppedForAClosingConnectionIsPutBack() throws {
         let cluster: MiniCluster = try .serving(shards: 2)
         let origin: MiniCluster.Machine = cluster.machines[0]
-        #expect(cluster.call("RPUSH a job") == ":1")
+        expectEqual(cluster.call("RPUSH a job"), ":1")
         let client: ConnectionID = cluster.connect(origin)
         cluster.paused = [1]
         cluster.send("BLPOP a 0\r\n", client, origin)
@@ -25,8 +25,8 @@ import Testing
         #expect(origin.sharding.forwarder.sessions[0].writes.isEmpty)
         cluster.paused = []
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(client, origin) == "")
-        #expect(cluster.call("LRANGE a 0 -1") == "*1 job")
+        expectEqual(cluster.take(client, origin), "")
+        expectEqual(cluster.call("LRANGE a 0 -1"), "*1 job")
     }
 
     @Test func leaderWithAStuckDiskStopsTakingOtherShardsCommands() throws {
@@ -54,7 +54,7 @@ import Testing
         #expect(cluster.call("EXISTS a").hasPrefix("-CLUSTERDOWN shard 1 has no known leader"))
         cluster.holds = { _, _ in false }
         pass(milliseconds: 2_000, free: 1 << 33)
-        #expect(cluster.call("EXISTS a") == ":1")
+        expectEqual(cluster.call("EXISTS a"), ":1")
     }
 
     @Test func stoppingNodeWithAStalledClientDoesNotSpin() throws {
@@ -70,11 +70,11 @@ import Testing
         cluster.paused = [2]
         cluster.run(milliseconds: 5)
         let node: Node = try #require(origin.node)
-        #expect(cluster.take(stalled, origin) == ":1\r\n")
+        expectEqual(cluster.take(stalled, origin), ":1\r\n")
         #expect(origin.exit == nil && node.nextDeadline > cluster.now.instant)
         cluster.paused = []
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(waiting, origin) == ":1\r\n")
-        #expect(origin.exit == 0)
+        expectEqual(cluster.take(waiting, origin), ":1\r\n")
+        expectEqual(origin.exit, 0)
     }
 }

@@ -31,40 +31,40 @@ import Testing
             ({ $0.receiverIdentity = 0 }, 1),
         ]
         for (edit, expected) in cases {
-            #expect(changes { bench.report(edit) } == expected)
+            expectEqual(changes { bench.report(edit) }, expected)
             bench.report { _ in }
         }
-        #expect(changes { bench.feed() } == 0)
-        #expect(changes { bench.sharding.frames.closed(PeerLinkID(99)) } == 0)
-        #expect(changes(links.followTopology) == 1)
-        #expect(links.shards.count == 3)
+        expectEqual(changes { bench.feed() }, 0)
+        expectEqual(changes { bench.sharding.frames.closed(PeerLinkID(99)) }, 0)
+        expectEqual(changes(links.followTopology), 1)
+        expectEqual(links.shards.count, 3)
     }
 
     @Test func leaderWithTheHighestTermWinsAndItsNumbersOutliveIt() {
         let (unknown, term): (ShardLinks.Shard, UInt64) = (links[ShardID(3)], shard.term.rawValue)
-        #expect(unknown.quorumReplicas == 0)
-        #expect(unknown.settingsVersion == 0)
+        expectEqual(unknown.quorumReplicas, 0)
+        expectEqual(unknown.settingsVersion, 0)
         let other: RemoteNode = links.add(NodeID(10_002))
         bench.report { $0.resources.replyBytes = 7 }
-        #expect(links.sum(\.replyBytes) == 7)
+        expectEqual(links.sum(\.replyBytes), 7)
         bench.report(from: other) { ($0.role.term, $0.role.quorumReplicas) = (Term(term + 1), 2) }
         #expect(shard.leader === other)
         bench.forwarder.noteChange(of: ShardID(1))
         #expect(bench.session.attachment == nil)
         let client: ClientConnection = bench.client("INCR a")
-        #expect(client.routing?.replicasMax == 2)
+        expectEqual(client.routing?.replicasMax, 2)
         bench.report { ($0.role.term, $0.role.settingsVersion) = (Term(term + 2), 5) }
         #expect(shard.leader === bench.remote)
         bench.report { $0.role.leads = false }
-        #expect(shard.term == Term(term + 2))
-        #expect(shard.settingsVersion == 5)
+        expectEqual(shard.term, Term(term + 2))
+        expectEqual(shard.settingsVersion, 5)
     }
 
     @Test func problemStaysUntilALeaderIsAccepted() {
         let other: RemoteNode = links.add(NodeID(10_002))
         bench.report { ($0.shardCount, $0.role.settingsVersion) = (3, 5) }
         #expect(bench.remote.attachment == nil)
-        #expect(shard.settingsVersion == 0)
+        expectEqual(shard.settingsVersion, 0)
         bench.report(from: other) { $0.role.leads = false }
         #expect(bench.session.refusal.contains("was created with --shards 3"))
         bench.report(from: other) { _ in }
@@ -72,23 +72,23 @@ import Testing
     }
 
     @Test func nodeIsListedOnceWhileItIsDetached() throws {
-        #expect(changes { links.add(NodeID(30_001)) } == 1)
+        expectEqual(changes { links.add(NodeID(30_001)) }, 1)
         let node: RemoteNode = try #require(links.detached.first)
         links.attach(node, RemoteNode.Attachment(id: 1, link: bench.link, position: .zero))
         #expect(links.detached.isEmpty)
-        #expect(node.attachment?.appliedMessages == 0)
+        expectEqual(node.attachment?.appliedMessages, 0)
         for index: UInt64 in [900, 800] { node.noteFeedSent(through: LogIndex(index), appliedMessages: 0) }
-        #expect(node.mayKnowThrough == LogIndex(900))
+        expectEqual(node.mayKnowThrough, LogIndex(900))
         bench.pass(milliseconds: 1)
         for _ in 0..<2 { links.followTopology() }
-        #expect(links.detached.map(\.id) == [node.id])
-        #expect(node.detachedAt == bench.now)
-        #expect(changes { links.remove(node) } == 1)
+        expectEqual(links.detached.map(\.id), [node.id])
+        expectEqual(node.detachedAt, bench.now)
+        expectEqual(changes { links.remove(node) }, 1)
         #expect(links.detached.isEmpty)
         #expect(links.transport[node.id] == nil)
         #expect(links[node.id] == nil)
-        #expect(changes { links.dialled(PeerLinkID(99), to: node.id) } == 1)
-        #expect(bench.context.effects.closePeers == [PeerLinkID(99)])
+        expectEqual(changes { links.dialled(PeerLinkID(99), to: node.id) }, 1)
+        expectEqual(bench.context.effects.closePeers, [PeerLinkID(99)])
         #expect(!links.isInCluster(links.add(NodeID(20_001))))
     }
 
@@ -96,21 +96,21 @@ import Testing
         let node: RemoteNode = links.add(NodeID(10_002))
         let frames: UInt64 = bench.context.statistics.peerFramesOut + 1
         links.dialled(PeerLinkID(99), to: node.id)
-        #expect(bench.context.statistics.peerFramesOut == frames)
+        expectEqual(bench.context.statistics.peerFramesOut, frames)
         links.beforeProposing()
         bench.pass(milliseconds: 5_000)
-        #expect(links.activeDeadline == bench.now)
+        expectEqual(links.activeDeadline, bench.now)
         links.beforeProposing()
-        #expect(bench.takeLog().last?.hasSuffix("no hello within 5 seconds") == true)
+        expectEqual(bench.takeLog().last?.hasSuffix("no hello within 5 seconds"), true)
         for (type, lines): (PeerFrameType, Int) in [(.refusal, 1), (.refusal, 0), (.hello, 1), (.shardStatus, 1)] {
             links.dialled(PeerLinkID(99), to: node.id)
             let frame: [UInt8] = ByteBuffer.bytes { PeerFrame.encode(type, payload: ByteView("no"), into: $0) }
-            #expect(changes { frame.withView { bench.sharding.frames.bytesArrived(PeerLinkID(99), $0) } } == 1)
-            #expect(bench.takeLog().count == lines)
+            expectEqual(changes { frame.withView { bench.sharding.frames.bytesArrived(PeerLinkID(99), $0) } }, 1)
+            expectEqual(bench.takeLog().count, lines)
             #expect(node.peer.link == nil)
         }
         links.dialled(PeerLinkID(99), to: node.id)
-        #expect(changes { bench.sharding.frames.closed(PeerLinkID(99)) } == 1)
+        expectEqual(changes { bench.sharding.frames.closed(PeerLinkID(99)) }, 1)
     }
 
     @Test func helloMustComeFromTheExpectedAndAuthenticatedNode() {
@@ -120,8 +120,8 @@ import Testing
         ] {
             let link: PeerLink = PeerLink(id: PeerLinkID(99), isDialled: true, address: "h", peer: peer, openedAt: bench.now)
             link.authenticatedPeer = (NodeID(proven), .secret)
-            #expect(changes { _ = links.take(hello(from: 10_002, to: bench.context), on: link) } == 1)
-            #expect(bench.takeLog() == ["refused the peer at h: \(reason)"])
+            expectEqual(changes { _ = links.take(hello(from: 10_002, to: bench.context), on: link) }, 1)
+            expectEqual(bench.takeLog(), ["refused the peer at h: \(reason)"])
         }
     }
 
@@ -139,8 +139,8 @@ import Testing
             for id in isOpen ? [dialled, accepted] : [accepted] {
                 _ = links.take(hello(from: sender, to: node.context), on: links.transport.links[id]!)
             }
-            #expect(remote.peer.link == PeerLinkID(keepsDialled ? dialled : accepted))
-            #expect(node.context.effects.closePeers.last == PeerLinkID(keepsDialled ? accepted : dialled))
+            expectEqual(remote.peer.link, PeerLinkID(keepsDialled ? dialled : accepted))
+            expectEqual(node.context.effects.closePeers.last, PeerLinkID(keepsDialled ? accepted : dialled))
             #expect(remote.peer.listeners.isEmpty != keepsDialled)
         }
     }
@@ -149,11 +149,11 @@ import Testing
         var listeners: ListenerAddresses = ListenerAddresses()
         listeners.announced.peer = ClientAddress(text: "h:1")
         bench.receive(.listeners, Array(listeners.text.utf8))
-        #expect(bench.remote.peer.address == "h:1")
+        expectEqual(bench.remote.peer.address, "h:1")
         links.setAddress("", of: bench.remote)
         links.noteChange()
         bench.sharding.directory.beforeProposing()
-        #expect(bench.context.effects.addresses.map(\.address) == ["h:1"])
+        expectEqual(bench.context.effects.addresses.map(\.address), ["h:1"])
     }
 
     @Test func onlyAMemberTeachesNewOwners() {
@@ -162,8 +162,8 @@ import Testing
         for (status, total): (ShardRecord.Status, UInt64) in [(.leaving, before), (.member, before + 1), (.member, before + 1)] {
             bench.report { $0.role.status = status }
             bench.receive(.slotMap, map.encoded)
-            #expect(bench.context.topology.changes == total)
+            expectEqual(bench.context.topology.changes, total)
         }
-        #expect(links.slots == map)
+        expectEqual(links.slots, map)
     }
 }

@@ -52,8 +52,8 @@ import Testing
         let (first, second) = (try replace(0, peers: [10001]), try replace(1, peers: [2]))
         cluster.severed = []
         cluster.run(milliseconds: 4_000)
-        #expect(cluster.ask("GET a", first) == "$1\r\n1\r\n")
-        #expect(cluster.ask("GET b", second) == "$1\r\n2\r\n")
+        expectEqual(cluster.ask("GET a", first), "$1\r\n1\r\n")
+        expectEqual(cluster.ask("GET b", second), "$1\r\n2\r\n")
     }
 
     @Test func followerIntroducesLeadersThatDoNotKnowEachOther() throws {
@@ -63,9 +63,9 @@ import Testing
         cluster.run(milliseconds: 4_000)
         let third = try add(3, beside: first, peers: [10002])
         cluster.run(milliseconds: 9_000)
-        #expect(third.node?.raft.role == .follower)
-        #expect(cluster.ask("GET a", first) == "$1\r\n1\r\n")
-        #expect(cluster.ask("GET b", second) == "$1\r\n2\r\n")
+        expectEqual(third.node?.raft.role, .follower)
+        expectEqual(cluster.ask("GET a", first), "$1\r\n1\r\n")
+        expectEqual(cluster.ask("GET b", second), "$1\r\n2\r\n")
     }
 
     @Test func feedOfRemovedGuestIsFreed() throws {
@@ -79,6 +79,6 @@ import Testing
         #expect(host.node?.machine.feeds?.byteCount ?? 0 > 0)
         let leader = try #require([successor, third].first { $0.node?.raft.role == .leader })
         try #require(cluster.ask("KV.MEMBER REMOVE 1", leader, milliseconds: 3_000) == "+OK\r\n")
-        #expect(host.node?.machine.feeds?.byteCount == 0)
+        expectEqual(host.node?.machine.feeds?.byteCount, 0)
     }
 }

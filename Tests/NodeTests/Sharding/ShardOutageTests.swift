@@ -40,27 +40,27 @@ import Testing
     }
 
     @Test func watchesAndSubscriptionsCanBeReleasedWithoutTheirShard() {
-        #expect(ask("WATCH a") == "+OK\r\n")
+        expectEqual(ask("WATCH a"), "+OK\r\n")
         crashShard()
         cluster.run(milliseconds: 5_100)
-        #expect(ask("UNWATCH", "WATCH b", "MULTI", "INCR b", "EXEC") == "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+        expectEqual(ask("UNWATCH", "WATCH b", "MULTI", "INCR b", "EXEC"), "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
         #expect(ask("SSUBSCRIBE a").hasPrefix("-CLUSTERDOWN"))
         #expect(ask("SUNSUBSCRIBE").hasPrefix("*3\r\n$12\r\nsunsubscribe"))
     }
 
     @Test func flushIsRefusedEverywhereIfAShardStaysDown() {
-        #expect(ask("SET b 1") == "+OK\r\n")
+        expectEqual(ask("SET b 1"), "+OK\r\n")
         crashShard()
         #expect(ask("FLUSHALL", for: 5_100).hasPrefix("-CLUSTERDOWN shard 1"))
-        #expect(ask("GET b") == "$1\r\n1\r\n")
+        expectEqual(ask("GET b"), "$1\r\n1\r\n")
     }
 
     @Test func flushWaitsForAShardThatReturns() throws {
-        #expect(ask("SET a 1", "SET b 1") == "+OK\r\n+OK\r\n")
+        expectEqual(ask("SET a 1", "SET b 1"), "+OK\r\n+OK\r\n")
         crashShard()
-        #expect(ask("FLUSHALL", "DBSIZE") == "")
+        expectEqual(ask("FLUSHALL", "DBSIZE"), "")
         for machine in cluster.machines[3...] { try cluster.start(machine) }
-        #expect(ask(for: 3_000) == "+OK\r\n:0\r\n")
+        expectEqual(ask(for: 3_000), "+OK\r\n:0\r\n")
     }
 
     @Test func shardWithoutAQuorumIsNotReportedAsOnline() {
@@ -79,6 +79,6 @@ import Testing
     @Test(arguments: ["'get', 'b'", "'keys', '*'", "'sort', '{a}l', 'by', 'w*'"])
     func scriptThatFailsAfterAWriteAnswersERR(call: String) {
         #expect(ask("EVAL \"redis.call('incr', KEYS[1]); return redis.call(\(call))\" 1 a").hasPrefix("-ERR"))
-        #expect(ask("GET a") == "$1\r\n1\r\n")
+        expectEqual(ask("GET a"), "$1\r\n1\r\n")
     }
 }

@@ -24,7 +24,7 @@ import Testing
         GuestBench.filler(1 << 20).withView { bytes in
             let (keys, large): (Command, Arguments) = (bench.command("KEYS *").0, arguments(64, over: bytes))
             for expected in [nil, "ERR a command for all shards has at most 67108864 bytes; it was not executed"] {
-                #expect(bench.sharding.clusterWide.refusal(ofRead: keys, large) == expected)
+                expectEqual(bench.sharding.clusterWide.refusal(ofRead: keys, large), expected)
                 large.append(offset: 0, count: 1)
             }
         }
@@ -34,7 +34,7 @@ import Testing
     @Test(arguments: [true, false]) func repliesOfAllShardsShareTheMemoryLimit(listsKeys: Bool) {
         let long: String = String(repeating: "x", count: 30_000)
         for key in ["{a}", "{b}"] {
-            #expect(bench.cluster.call(listsKeys ? "SET \(key)\(long) 1" : "SET \(key) \(long)") == "+OK")
+            expectEqual(bench.cluster.call(listsKeys ? "SET \(key)\(long) 1" : "SET \(key) \(long)"), "+OK")
         }
         for (share, start) in [(100_000, "*2"), (50_000, "-OOM")] {
             bench.context.account.limitBytes = bench.context.account.usedBytes + 2 * share
@@ -49,13 +49,13 @@ import Testing
             bench.report { ($0.role.refusedWrites, $0.diskError) = (refused, "FULL") }
             let client: ClientConnection = bench.client("MGET a b")
             bench.answerRead([])
-            #expect(bench.replies(client) == reply)
+            expectEqual(bench.replies(client), reply)
         }
-        #expect(bench.context.statistics.crossShardReadFallbacks == 1)
+        expectEqual(bench.context.statistics.crossShardReadFallbacks, 1)
         let client: ClientConnection = bench.client("MGET a b")
         bench.answerRead("-NO\r\n".utf8)
-        #expect(bench.replies(client) == "-NO")
-        #expect(client.answeredCount == 1)
+        expectEqual(bench.replies(client), "-NO")
+        expectEqual(client.answeredCount, 1)
     }
 
     @Test func replacedStateEndsOnlyTheRequestsThatItHasApplied() {
@@ -66,7 +66,7 @@ import Testing
         let pending: ClientConnection = bench.client("SCRIPT FLUSH")
         replica.replaceMachine(with: replica.machine)
         bench.sharding.requests.beforeProposing()
-        #expect([applied.isClosing, pending.isClosing] == [true, false])
+        expectEqual([applied.isClosing, pending.isClosing], [true, false])
     }
 
     @Test func anOutageEndsOwnWritesInOrder() {
@@ -78,11 +78,11 @@ import Testing
         bench.components.disk.noteLog(isBlocked: true)
         bench.pass(milliseconds: 60_000)
         bench.sharding.requests.afterProposing()
-        #expect(ended == [0, 1, 2])
+        expectEqual(ended, [0, 1, 2])
     }
 
     @Test func transactionLimitsWaitToTheQuorumOfEveryShard() {
-        #expect(bench.client("MSET b 1 a 1").routing?.replicasMax == 0)
+        expectEqual(bench.client("MSET b 1 a 1").routing?.replicasMax, 0)
     }
 
     @Test func refusalWaitsForEarlierCommandsAndCountsAsActivity() {
@@ -90,8 +90,8 @@ import Testing
         let (busy, idle): (ClientConnection, ClientConnection) = (bench.client("GET a"), bench.client())
         bench.pass(milliseconds: 1)
         for client in [busy, idle] { _ = bench.sharding.router.take(command, arguments, from: client) }
-        #expect(idle.lastCommandAt == bench.now)
-        #expect(bench.context.statistics.commandCounts[command.index].rejected == 1)
+        expectEqual(idle.lastCommandAt, bench.now)
+        expectEqual(bench.context.statistics.commandCounts[command.index].rejected, 1)
     }
 
     @Test func watchesSurviveTheStartOfShardingAndUnwatchKeepsItsOrder() {
@@ -101,10 +101,10 @@ import Testing
         #expect(!client.hasReplicatedState)
         bench.sharding.router.followTopology(hasBecomeSharded: true, hasLostShard: false)
         #expect(client.hasReplicatedState)
-        #expect(client.watchedShards == [.first])
+        expectEqual(client.watchedShards, [.first])
         for line in ["WATCH a", "UNWATCH"] { bench.send(line, client) }
         #expect(client.isWatching)
-        #expect(bench.client("WATCH a", "WATCH a", "UNWATCH").proposalsInFlight == 3)
+        expectEqual(bench.client("WATCH a", "WATCH a", "UNWATCH").proposalsInFlight, 3)
     }
 
     @Test func brokenWatchIsStateOfItsShard() {
@@ -114,10 +114,10 @@ import Testing
         for (shard, isOwn) in [(0, true), (1, false)] {
             let client: ClientConnection = bench.client()
             watches.breakWatch(in: ShardID(shard), of: client)
-            #expect(client.hasReplicatedState == isOwn)
+            expectEqual(client.hasReplicatedState, isOwn)
             #expect(client.shardRouting.hasHosts != isOwn)
         }
-        #expect(watches.replacingRemoved([0, 1, 2].map(ShardID.init), of: bench.client()) == [ShardID(1), .first])
+        expectEqual(watches.replacingRemoved([0, 1, 2].map(ShardID.init), of: bench.client()), [ShardID(1), .first])
     }
 
     @Test func blockCollectsItsNeedsAndKeepsItsFirstError() {
@@ -130,18 +130,18 @@ import Testing
             destinations.add(command, arguments, to: &needs, from: client)
         }
         for line in ["UNWATCH", "DEBUG DIGEST", "SCRIPT FLUSH"] { add(line) }
-        #expect(needs.error?.contains("DEBUG DIGEST") == true)
-        #expect([needs.shards.isEmpty, needs.publishes, needs.subscribes] == [true, false, false])
+        expectEqual(needs.error?.contains("DEBUG DIGEST"), true)
+        expectEqual([needs.shards.isEmpty, needs.publishes, needs.subscribes], [true, false, false])
         for digit in ["2", "1", "33"] { add("EVALSHA \(String(repeating: digit, count: 40)) 0") }
-        #expect(needs.orderedScripts.map { $0[0] } == Array("12".utf8))
+        expectEqual(needs.orderedScripts.map { $0[0] }, Array("12".utf8))
         // The only shard with slots may lose some before EXEC.
         bench.context.topology.learn(bench.links.slots.assigning(.all, to: .first, epoch: 1), at: bench.now)
         add("DBSIZE")
         #expect(needs.isAcrossShards)
-        #expect([1, 2].map { destinations.exists(ShardID($0)) } == [true, false])
+        expectEqual([1, 2].map { destinations.exists(ShardID($0)) }, [true, false])
         let changes: UInt64 = bench.context.topology.changes
-        #expect(destinations.needs(of: Arguments(), [], from: client).mapChanges == changes)
-        #expect(bench.client("MULTI", "INCR b").transaction?.sharding.mapChanges == changes)
+        expectEqual(destinations.needs(of: Arguments(), [], from: client).mapChanges, changes)
+        expectEqual(bench.client("MULTI", "INCR b").transaction?.sharding.mapChanges, changes)
     }
 
     @Test func sourceIsNotSuppliedToAShardThatIsDown() {

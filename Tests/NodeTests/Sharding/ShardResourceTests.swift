@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func ownerBuildsNoReplyThatTheOriginHasNoMemoryFor() throws {
-        #expect(cluster.ask("SETRANGE a 3000000 x", origin) == ":3000001\r\n")
+        expectEqual(cluster.ask("SETRANGE a 3000000 x", origin), ":3000001\r\n")
         limitOrigin()
         let link = try #require(cluster.machines[1].node?.components.sharding.links[origin.id]?.link)
         let sent = link.output.buffer.passed
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test func unreadRepliesStayWithinTheOriginsMemory() throws {
-        #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
+        expectEqual(cluster.ask("SETRANGE a 500000 x", origin), ":500001\r\n")
         limitOrigin()
         let client = cluster.connect(origin)
         cluster.deaf = [client.rawValue]
@@ -57,13 +57,13 @@ import Testing
     }
 
     @Test func ownerServesLargeReadsAsItsLinkDrains() throws {
-        #expect(cluster.ask("SETRANGE a 1999999 x", origin) == ":2000000\r\n")
+        expectEqual(cluster.ask("SETRANGE a 1999999 x", origin), ":2000000\r\n")
         let owner = try #require(cluster.machines[1].node)
         let client = cluster.connect(origin)
         cluster.send(String(repeating: "GET a\r\n", count: 8) + "STRLEN a\r\n", client, origin)
         let before = owner.context.statistics.reads
         for _ in 0..<10 where owner.context.statistics.reads == before { cluster.settle(rounds: 1) }
-        #expect(owner.context.statistics.reads - before == 3)
+        expectEqual(owner.context.statistics.reads - before, 3)
         cluster.run(milliseconds: 50)
         let replies = cluster.take(client, origin).utf8
         #expect(replies.count == 8 * 2_000_012 + 10 && replies.suffix(10).elementsEqual(":2000000\r\n".utf8))
@@ -79,13 +79,13 @@ import Testing
                 rounds.insert(connection.proposalsInFlight)
                 cluster.settle(rounds: 1)
             }
-            #expect(rounds == [16, 32, 64, 128, 4, 0])
-            #expect(cluster.take(client, origin) == String(repeating: "$-1\r\n", count: 500))
+            expectEqual(rounds, [16, 32, 64, 128, 4, 0])
+            expectEqual(cluster.take(client, origin), String(repeating: "$-1\r\n", count: 500))
         }
     }
 
     @Test func repliesOfOneEntryShareTheWorkingMemory() throws {
-        #expect(cluster.ask("SETRANGE a 500000 x", origin) == ":500001\r\n")
+        expectEqual(cluster.ask("SETRANGE a 500000 x", origin), ":500001\r\n")
         var sample = MemorySample()
         sample.privateFreeBytes = 8 << 20
         report(.memory(sample), to: [cluster.machines[1]])
@@ -97,7 +97,7 @@ import Testing
     @Test func keysOfAllShardsTogetherAreLimited() throws {
         for tag in ["a", "b"] {
             let script = "redis.call('set', KEYS[1] .. string.rep('k', 1000000), 1)"
-            #expect(cluster.ask("EVAL \"\(script)\" 1 {\(tag)}", origin) == "$-1\r\n")
+            expectEqual(cluster.ask("EVAL \"\(script)\" 1 {\(tag)}", origin), "$-1\r\n")
         }
         #expect(cluster.ask("KEYS *", origin).utf8.count > 2_000_000)
         limitOrigin()
@@ -109,7 +109,7 @@ import Testing
         var sample = MemorySample()
         (sample.sharedFreeBytes, sample.pool) = (1 << 30, 7)
         report(.memory(sample), to: cluster.machines)
-        #expect(origin.node?.components.memory.report.limitBytes == 1 << 29)
+        expectEqual(origin.node?.components.memory.report.limitBytes, 1 << 29)
     }
 
     @Test func nodesOfDifferentShardsAddTheirDiskReserves() throws {

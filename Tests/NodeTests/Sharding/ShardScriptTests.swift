@@ -61,31 +61,31 @@ import Testing
         let killer = send("SCRIPT KILL\r\nINCR a")
         #expect(reply(to: client).hasPrefix("-ERR Script killed by user with SCRIPT KILL"))
         run(milliseconds: 20)
-        #expect(cluster.take(killer, origin) == "+OK\r\n:1\r\n")
+        expectEqual(cluster.take(killer, origin), "+OK\r\n:1\r\n")
     }
 
     @Test func killReachesForwardedFunction() throws {
         let library = "#!lua name=l\\nredis.register_function('f', function() while true do end end)"
-        #expect(ask("FUNCTION LOAD \"\(library)\"") == "$1\r\nl\r\n")
+        expectEqual(ask("FUNCTION LOAD \"\(library)\""), "$1\r\nl\r\n")
         // Loading uses up a slice too, and must not be mistaken for the call.
         run(milliseconds: 20)
         try #require(!isRunning)
         let client = try begin("FCALL f 1 a")
-        #expect(ask("FUNCTION KILL") == "+OK\r\n")
+        expectEqual(ask("FUNCTION KILL"), "+OK\r\n")
         #expect(reply(to: client).hasPrefix("-ERR Script killed by user"))
     }
 
     @Test func killReachesReadOnlyScriptOnLeader() throws {
         let leader = cluster.machines[try #require(remoteLeader)]
         let client = try begin("EVAL_RO \"while true do end\" 1 a", on: leader)
-        #expect(ask("SCRIPT KILL") == "+OK\r\n")
+        expectEqual(ask("SCRIPT KILL"), "+OK\r\n")
         #expect(reply(to: client, of: leader).hasPrefix("-ERR Script killed by user"))
     }
 
     @Test func killSparesScriptThatEndsBeforeBusyThreshold() throws {
         let client = try begin("EVAL \"for i = 1, 20000 do end return 7\" 1 a")
         #expect(ask("SCRIPT KILL").hasPrefix("-NOTBUSY "))
-        #expect(reply(to: client) == ":7\r\n")
+        expectEqual(reply(to: client), ":7\r\n")
     }
 
     @Test func scriptThatHasWrittenIsUnkillable() throws {
@@ -99,9 +99,9 @@ import Testing
         for command in ["GET a", "INCR a", "EVAL_RO \"return 1\" 1 a", "FLUSHALL"] {
             #expect(ask(command).hasPrefix("-BUSY "), "\(command)")
         }
-        #expect(ask("INCR b") == ":1\r\n")
-        #expect(ask("SCRIPT KILL") == "+OK\r\n")
-        #expect(ask("INCR a") == ":1\r\n")
+        expectEqual(ask("INCR b"), ":1\r\n")
+        expectEqual(ask("SCRIPT KILL"), "+OK\r\n")
+        expectEqual(ask("INCR a"), ":1\r\n")
     }
 
     @Test func busyNodeServesKeysOfOtherShards() throws {
@@ -111,12 +111,12 @@ import Testing
             cluster.send(command + "\r\n", client, busy)
             return reply(to: client, of: busy)
         }
-        for client in [plain, redirected] { #expect(ask("GET a", client) == "$-1\r\n") }
+        for client in [plain, redirected] { expectEqual(ask("GET a", client), "$-1\r\n") }
         _ = try begin(ShardScriptTests.endless)
         run(milliseconds: 110)
         #expect(ask("GET a", plain).hasPrefix("-BUSY "))
-        #expect(ask("INCR b", plain) == ":1\r\n")
-        #expect(ask("MULTI\r\nINCR b", plain) + ask("EXEC", plain) == "+OK\r\n+QUEUED\r\n*1\r\n:2\r\n")
+        expectEqual(ask("INCR b", plain), ":1\r\n")
+        expectEqual(ask("MULTI\r\nINCR b", plain) + ask("EXEC", plain), "+OK\r\n+QUEUED\r\n*1\r\n:2\r\n")
         // These nodes announce no cluster ports, so there is no address for MOVED.
         #expect(ask("GET b", redirected).hasPrefix("-CLUSTERDOWN shard 0 has no reachable node with a cluster port"))
         // The node can't confirm a new connection's permissions.
@@ -131,7 +131,7 @@ import Testing
         cluster.crash(try #require(remoteLeader))
         run(milliseconds: 3_000) { remoteLeader != nil }
         run(milliseconds: 100)
-        #expect(ask("SCRIPT KILL") == "+OK\r\n")
+        expectEqual(ask("SCRIPT KILL"), "+OK\r\n")
         #expect(reply(to: client).hasPrefix("-ERR Script killed by user"))
     }
 
@@ -150,7 +150,7 @@ import Testing
         let first = send("SCRIPT KILL")
         run(milliseconds: 10)
         let later = [send("FUNCTION KILL"), send("SCRIPT KILL")]
-        #expect(reply(to: first) == "+OK\r\n")
+        expectEqual(reply(to: first), "+OK\r\n")
         for client in later { #expect(reply(to: client).hasPrefix("-NOTBUSY ")) }
     }
 }

@@ -16,20 +16,20 @@ import Testing
         let new: ShardSession = ShardSession(bench.context, bench.links, shard: session.shard)
         var flushes: Int = 0
         new.wantsFlush = { flushes += 1 }
-        #expect([new.isBusy, new.holdsDeliveryLease] == [false, false])
-        #expect([new.appliedMessages, new.messages.attachID, new.messages.sentThrough, new.messages.proposal].max() == 0)
+        expectEqual([new.isBusy, new.holdsDeliveryLease], [false, false])
+        expectEqual([new.appliedMessages, new.messages.attachID, new.messages.sentThrough, new.messages.proposal].max(), 0)
         new.identity = session.identity
         new.followLeader(from: nil)
         let (get, arguments): (Command, Arguments) = bench.command("GET a")
         bench.forwarder.read(get, arguments, from: bench.client(), in: new)
-        #expect(new.attachment?.id == 1)
-        #expect(new.reads[0].number == 1)
-        #expect(flushes == 1)
+        expectEqual(new.attachment?.id, 1)
+        expectEqual(new.reads[0].number, 1)
+        expectEqual(flushes, 1)
         new.flush()
         let header: FeedHeader = FeedHeader(attachID: 1, through: .zero, appliedNumber: 0, appliedMessages: 0)
         for (bytes, expected) in [(65_535, 1), (1, 2)] {
             new.noteFeed(header, recordBytes: bytes)
-            #expect(flushes == expected)
+            expectEqual(flushes, expected)
         }
     }
 
@@ -39,7 +39,7 @@ import Testing
             header.followsGap = gap
             session.noteFeed(header, recordBytes: bytes)
             let expected: Instant = isDue ? bench.now + .milliseconds(1_000) : .never
-            #expect(session.confirmationDue == expected)
+            expectEqual(session.confirmationDue, expected)
             session.confirmFeed()
         }
     }
@@ -48,23 +48,23 @@ import Testing
         for bytes in [1_048_576, 1_048_575, 50, 50] { bench.addRead(bytes: bytes) }
         session.flush()
         let sizes: [Int] = bench.sent(.guestReads).map { $0.count - 8 }
-        #expect(sizes == [1_048_576, 1_048_625, 50])
+        expectEqual(sizes, [1_048_576, 1_048_625, 50])
     }
 
     @Test func fullBatchIsSealedAndWaitsForTheWindow() {
         // An item with one short argument has four more bytes.
         for (bytes, isSealed) in [(96, true), (95, false)] {
             session.propose([GuestBench.filler(bytes)])
-            #expect(session.isSealed(bench.last) == isSealed)
+            expectEqual(session.isSealed(bench.last), isSealed)
         }
         session.flush()
         var flushes: Int = 0
         session.wantsFlush = { flushes += 1 }
         for (unapplied, frames): (UInt64, Int) in [(1, 1), (1, 1), (0, 0)] {
-            #expect(bench.sent(.proposals).count == frames)
+            expectEqual(bench.sent(.proposals).count, frames)
             session.noteApplied(through: bench.last - unapplied)
             session.flush()
-            #expect(flushes == 1)
+            expectEqual(flushes, 1)
         }
     }
 
@@ -91,7 +91,7 @@ import Testing
             for (known, attaches) in [(identity, true), (0, attachesIfUnknown)] {
                 bench.report { $0.receiverIdentity = known }
                 session.followLeader(from: own)
-                #expect((session.attachment != nil) == attaches)
+                expectEqual(session.attachment != nil, attaches)
             }
         }
     }
@@ -99,17 +99,17 @@ import Testing
     @Test func newTermOnTheSameLinkNeedsANewAttachment() {
         bench.report { $0.role.term = Term(8) }
         session.followLeader(from: nil)
-        #expect(session.attachment?.term == Term(8))
-        #expect(session.unavailableSince == bench.now)
-        #expect(bench.proposed() == [.nodeReturned])
+        expectEqual(session.attachment?.term, Term(8))
+        expectEqual(session.unavailableSince, bench.now)
+        expectEqual(bench.proposed(), [.nodeReturned])
         bench.report { $0.role.term = Term(9) }
         bench.receive(.shardStatus, ByteBuffer.bytes(bench.remote.status!.encode))
         #expect(session.attachment == nil)
         // A stopping node resends, but does not announce its return again.
         bench.context.lifecycle.hasEndedIncarnation = true
         bench.forwarder.afterProposing()
-        #expect(bench.sent(.proposals).count == 1)
-        #expect(session.queue.batches.count == 1)
+        expectEqual(bench.sent(.proposals).count, 1)
+        expectEqual(session.queue.batches.count, 1)
         bench.sharding.frames.closed(bench.link.id)
         #expect(session.attachment == nil)
     }
@@ -117,7 +117,7 @@ import Testing
     @Test func slowLogGetsReadsUpToTheSizeOfAnUnfragmentedWrite() {
         for (bytes, copied) in [(1_048_576, 1_048_576), (1_048_577, 0)] {
             bench.addRead(bytes: bytes)
-            #expect(ByteBuffer.bytes(session.copyItemOfNextRead).count == copied)
+            expectEqual(ByteBuffer.bytes(session.copyItemOfNextRead).count, copied)
             _ = session.takeRead()
         }
     }
@@ -130,7 +130,7 @@ import Testing
             var count: Int = 0
             CommandBatch.Item(kind: kind, database: 0, connection: 1, version: .two, user: 0)
                 .append(bench.command("DEL a", padding: 230).1, limits: limits, to: { output }, didAppend: { count += 1 })
-            #expect(count == expected)
+            expectEqual(count, expected)
         }
     }
 }

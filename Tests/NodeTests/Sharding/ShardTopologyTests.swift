@@ -26,16 +26,16 @@ import Testing
         }
         for index in 0..<3 {
             for listener in [ClientListener.cluster, .ordinary] {
-                #expect(cluster.call("CLUSTER SLOTS", on: index, to: listener) == "*3 " + slots.joined(separator: " "))
+                expectEqual(cluster.call("CLUSTER SLOTS", on: index, to: listener), "*3 " + slots.joined(separator: " "))
             }
             let shards: String = cluster.call("CLUSTER SHARDS", on: index, to: .cluster)
             for (shard, range) in ranges.enumerated() {
                 let node: String = name(UInt32(shard) * 10_000 + 1)
                 #expect(shards.contains("slots *2 :\(range.first) :\(range.last) nodes *1 *14 id \(node) ip 10.0.\(shard).1 "))
             }
-            #expect(cluster.call("CLUSTER MYSHARDID", on: index, to: .cluster) == name(UInt32(index) * 10_000))
+            expectEqual(cluster.call("CLUSTER MYSHARDID", on: index, to: .cluster), name(UInt32(index) * 10_000))
         }
-        #expect(cluster.call("GET a", "GET b", to: .cluster) == "-MOVED 15495 10.0.2.1:7200 $-1")
+        expectEqual(cluster.call("GET a", "GET b", to: .cluster), "-MOVED 15495 10.0.2.1:7200 $-1")
     }
 
     @Test func leadersAreTheMastersAndFollowAFailover() throws {
@@ -48,24 +48,24 @@ import Testing
         func leaderNames() -> [String] { leaders().map { name(cluster.machines[$0].id.rawValue) } }
         let before: [[Substring]] = masters()
         try #require(before.map { String($0[0]) } == leaderNames() && before.count == 2)
-        #expect(before.map(\.last) == ["0-8191", "8192-16383"])
-        #expect(lines().filter { $0[2].hasSuffix("slave") }.map { $0[3] } == [0, 0, 1, 1].map { before[$0][0] })
-        #expect(lines().filter { $0[2].hasPrefix("myself") }.map { String($0[0]) } == [name(1)])
+        expectEqual(before.map(\.last), ["0-8191", "8192-16383"])
+        expectEqual(lines().filter { $0[2].hasSuffix("slave") }.map { $0[3] }, [0, 0, 1, 1].map { before[$0][0] })
+        expectEqual(lines().filter { $0[2].hasPrefix("myself") }.map { String($0[0]) }, [name(1)])
 
         cluster.crash(leaders()[1])
         cluster.skip(milliseconds: 2_000)
         let after: [[Substring]] = masters()
         try #require(after.map { String($0[0]) } == leaderNames() && after.count == 2)
-        #expect(lines().count == 5)
+        expectEqual(lines().count, 5)
         #expect(Int(after[1][6]) ?? 0 > Int(before[1][6]) ?? .max, "the epoch grows")
     }
 
     @Test func shardThatIsDownKeepsItsSlotsAndIsListedLast() throws {
         let cluster: MiniCluster = try .serving(shards: 3)
-        #expect(cluster.call("ACL SETUSER one", on: 1) == "+OK")
+        expectEqual(cluster.call("ACL SETUSER one", on: 1), "+OK")
         #expect(info(cluster, on: 1).starts(with: ["#", "Sharding", "shard_id:1", "shards:3", "shards_available:3"]))
         cluster.crash(0)
-        #expect(cluster.call("INCR a", "INCR c", "EVAL \"return redis.call('publish', 'n', 1)\" 1 c", on: 1) == ":1 :1 :0")
+        expectEqual(cluster.call("INCR a", "INCR c", "EVAL \"return redis.call('publish', 'n', 1)\" 1 c", on: 1), ":1 :1 :0")
         cluster.skip(milliseconds: 5_100)
         let lines: [Substring] = cluster.call("CLUSTER NODES", on: 1, to: .cluster).split(separator: "\n")
         try #require(lines.count == 3)
@@ -104,8 +104,8 @@ import Testing
             }
             return cluster.take(client, machine).replacing("\r\n", with: " ")
         }
-        #expect(wait(after: "INCR b") == ":1 :2 *2 :1 :2 ")
-        #expect(wait(after: "EXISTS a") == ":0 :2 *2 :1 :2 ")
-        #expect(wait(after: "INCR a") == ":1 :1 *2 :1 :1 ")
+        expectEqual(wait(after: "INCR b"), ":1 :2 *2 :1 :2 ")
+        expectEqual(wait(after: "EXISTS a"), ":0 :2 *2 :1 :2 ")
+        expectEqual(wait(after: "INCR a"), ":1 :1 *2 :1 :1 ")
     }
 }

@@ -11,8 +11,8 @@ import Testing
         let cluster = try MiniCluster.serving(shards: 2, nodes: 3)
         let leader = try #require(cluster.indexOfLeader(in: 1))
         let client = ShardedClient(cluster, on: try #require((3..<6).first { $0 != leader }))
-        #expect(client("KV.CONSISTENCY LOCAL", "SET a old") == "+OK +OK")
-        #expect(client("GET a") == "old")
+        expectEqual(client("KV.CONSISTENCY LOCAL", "SET a old"), "+OK +OK")
+        expectEqual(client("GET a"), "old")
         let node = try #require(client.machine.node)
         cluster.disconnect(leader, try #require(cluster.machines.firstIndex { $0 === client.machine }))
         let commands = ["MSET b new a new"] + between + ["KV.CONSISTENCY LOCAL", "GET a"]
@@ -20,8 +20,8 @@ import Testing
         cluster.run(milliseconds: 200)
         #expect(client().hasSuffix("+OK new"))
         let before = node.context.statistics.localReadBatches
-        #expect(client("GET a") == "new")
-        #expect(node.context.statistics.localReadBatches == before + 1)
+        expectEqual(client("GET a"), "new")
+        expectEqual(node.context.statistics.localReadBatches, before + 1)
     }
 
     /// The client's node learns of both moves from shard 0, while its own state has the slot all along.
@@ -30,18 +30,18 @@ import Testing
         let leader = try #require(cluster.indexOfLeader(in: 1))
         let index = try #require((3..<6).first { $0 != leader })
         let client = ShardedClient(cluster, on: index)
-        #expect(client("KV.CONSISTENCY LOCAL 60000", "SET a old") == "+OK +OK")
-        #expect(client("GET a") == "old")
+        expectEqual(client("KV.CONSISTENCY LOCAL 60000", "SET a old"), "+OK +OK")
+        expectEqual(client("GET a"), "old")
         for other in 3..<6 where other != index {
             cluster.severed.append((min(index, other), max(index, other)))
             cluster.disconnect(index, other)
         }
         try cluster.moveSlot(of: "a", from: 1, to: 0)
-        #expect(client("SET a new") == "+OK")
+        expectEqual(client("SET a new"), "+OK")
         try cluster.moveSlot(of: "a", from: 0, to: 1)
-        #expect(client("GET a") == "")
+        expectEqual(client("GET a"), "")
         cluster.severed = []
         cluster.skip(milliseconds: 1000)
-        #expect(client() == "new")
+        expectEqual(client(), "new")
     }
 }

@@ -85,7 +85,7 @@ import Testing
         cluster.paused = []
         cluster.run(milliseconds: 5)
         origin.expect("=> \(reply)…")
-        #expect(origin.machine.exit == 0)
+        expectEqual(origin.machine.exit, 0)
         Console(cluster, on: 1).expect("RPUSH {a}q 1 => :1\nLLEN {a}q => :1")
     }
 

@@ -34,7 +34,7 @@ import Testing
         cluster.run(milliseconds: 100)
         let bytes: [UInt8] = try #require(machine.received[client.rawValue])
         try #require(bytes.starts(with: "+OK\r\n+OK\r\n$EOF:".utf8) && machine.closed.contains(client.rawValue))
-        #expect(bytes[15..<55] == bytes.suffix(40))
+        expectEqual(bytes[15..<55], bytes.suffix(40))
         let file = ByteBuffer()
         file.append(Array(bytes.dropFirst(57).dropLast(40)))
         defer { withExtendedLifetime(file) {} }
@@ -66,14 +66,14 @@ import Testing
         let quick: ConnectionID = cluster.connect(machine)
         cluster.send(RDBDownloadTests.request, quick, machine)
         let expected: [String: Digest] = try keys(quick)
-        #expect(expected.count == 14)
+        expectEqual(expected.count, 14)
         #expect(try #require(machine.node?.output(of: slow)).count < 700 << 10)
 
         for number in 0..<8 { ask("APPEND long\(number) y") }
         ask("SELECT 5\r\nLPOP RPUSH\r\nHPERSIST HSET FIELDS 1 7\r\nINCR small\r\nXACK log g 1-1\r\nSET new 1\r\nSWAPDB 5 6")
-        #expect(ask("FLUSHALL") == "+OK\r\n")
+        expectEqual(ask("FLUSHALL"), "+OK\r\n")
         cluster.hear(slow, machine)
-        #expect(try keys(slow) == expected)
+        try expectEqual(keys(slow), expected)
     }
 
     @Test func downloadsAreLimitedAndEndWithTheirClient() {
@@ -111,7 +111,7 @@ import Testing
         ("+@all -sync ~*", "-NOPERM User reader has no permissions to run the 'sync' command"), ("+sync +replconf %R~*", "$EOF:"),
     ])
     func permissionsAreChecked(rules: String, reply: String) {
-        #expect(ask("ACL SETUSER reader on >secret \(rules)") == "+OK\r\n")
+        expectEqual(ask("ACL SETUSER reader on >secret \(rules)"), "+OK\r\n")
         #expect(cluster.ask("AUTH reader secret\r\n" + RDBDownloadTests.request, machine).contains(reply))
     }
 
@@ -133,7 +133,7 @@ import Testing
             cluster.run(milliseconds: 3)
             #expect(cluster.take(client, machine).hasSuffix("+OK\r\n"))
             ask("XGROUP CREATE log group\(number) 0")
-            #expect(cluster.take(client, machine).contains("invalidate") == !options.isEmpty)
+            expectEqual(cluster.take(client, machine).contains("invalidate"), !options.isEmpty)
         }
     }
 }

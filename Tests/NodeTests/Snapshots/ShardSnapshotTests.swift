@@ -69,9 +69,9 @@ import Testing
         #expect(restorations.map { $0.machine.users.all.count } == [3, 2] && problems(restorations) == [])
 
         let new = try start(restorations, nodes: nodes)
-        #expect(new.ask("ACL SETUSER third", new.machines[0]) == "+OK\r\n")
+        expectEqual(new.ask("ACL SETUSER third", new.machines[0]), "+OK\r\n")
         for machine in new.machines {
-            #expect(new.ask("GET a", machine) + new.ask("GET b", machine) == "$1\r\n1\r\n$1\r\n2\r\n")
+            expectEqual(new.ask("GET a", machine) + new.ask("GET b", machine), "$1\r\n1\r\n$1\r\n2\r\n")
             #expect(machine.node?.machine.shard?.record.settingsVersion == 3 && machine.node?.machine.users.all.count == 4)
             #expect(!machine.lines.contains { $0.contains("log is missing") })
         }
@@ -83,7 +83,7 @@ import Testing
         machine.resetMembersOfOtherShards(nodeCount: 3)
         let other = try #require(machine.shard?.members(of: ShardID(1)))
         #expect(other.members.map(\.id.rawValue) == [10001, 10002, 10003] && other.index == .zero)
-        #expect(other.identity == old.machines[1].node?.machine.shard?.record.identity)
+        expectEqual(other.identity, old.machines[1].node?.machine.shard?.record.identity)
     }
 
     @Test func nothingCommitsUntilAllShardsHaveRecorded() throws {
@@ -96,14 +96,14 @@ import Testing
         #expect(raft.commitIndex < raft.lastIndex)
         cluster.paused = []
         cluster.settle()
-        #expect(first.node?.raft.commitIndex == raft.lastIndex)
+        expectEqual(first.node?.raft.commitIndex, raft.lastIndex)
     }
 
     @Test func commitsResumeAtTheLimitOfTheHold() throws {
         let cluster = try start(nodes: 1)
         cluster.paused = [1]
         begin(cluster)
-        #expect(cluster.ask("SET b 3", cluster.machines[0], milliseconds: 201) == "+OK\r\n")
+        expectEqual(cluster.ask("SET b 3", cluster.machines[0], milliseconds: 201), "+OK\r\n")
         cluster.paused = []
         #expect(try !finish(cluster).isStrict)
     }
@@ -133,7 +133,7 @@ import Testing
         begin(cluster)
         // The other two nodes of its shard wait for its markers.
         cluster.skip(milliseconds: 700)
-        #expect(try finish(cluster).missing == [.init(node: NodeID(10003), reason: .recordFailed)])
+        try expectEqual(finish(cluster).missing, [.init(node: NodeID(10003), reason: .recordFailed)])
     }
 
     @Test func shardsOfDifferentSnapshotsDoNotFit() throws {
@@ -144,12 +144,14 @@ import Testing
         try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
         cluster.skip(milliseconds: 200)
         let later = try take(cluster)
-        #expect(
-            problems([try restore(0, earlier, cluster), try restore(1, later, cluster)]) == [
+        expectEqual(
+            problems([try restore(0, earlier, cluster), try restore(1, later, cluster)]),
+            [
                 "shard 0 has sent 1 messages to shard 1 and removed 1 of them, but shard 1 has received 2, so message 2 was never sent"
             ])
-        #expect(
-            problems([try restore(0, later, cluster), try restore(1, earlier, cluster)]) == [
+        expectEqual(
+            problems([try restore(0, later, cluster), try restore(1, earlier, cluster)]),
+            [
                 "shard 0 has sent 2 messages to shard 1 and removed 2 of them, but shard 1 has received 1, so message 2 was lost"
             ])
     }
@@ -160,10 +162,10 @@ import Testing
         cluster.machines[1].disk.files = [:]
         try cluster.start(cluster.machines[1])
         cluster.skip(milliseconds: 1_500)
-        #expect(try take(cluster).missing == [.init(node: NodeID(10001), reason: .unreachable)])
+        try expectEqual(take(cluster).missing, [.init(node: NodeID(10001), reason: .unreachable)])
         var verification = CrossShardVerification()
         for machine in cluster.machines { verification.add(try #require(machine.node).machine) }
-        #expect(verification.checks.flatMap(\.problems).first?.contains("it had lost its data and started again empty") == true)
+        expectEqual(verification.checks.flatMap(\.problems).first?.contains("it had lost its data and started again empty"), true)
     }
 
     @Test func onlyShard0StartsSnapshots() throws {

@@ -69,7 +69,7 @@ import Testing
         state.durableIndex = min(state.durableIndex, state.lastIndex)
         let whole = ByteBuffer()
         state.encode(into: whole)
-        #expect(LocalState(decoding: whole.view) == state)
+        expectEqual(LocalState(decoding: whole.view), state)
         let sliced = ByteBuffer()
         let slice = ByteBuffer()
         var encoder = LocalState.Encoder(state)
@@ -82,7 +82,7 @@ import Testing
             #expect(!slice.isEmpty)
             sliced.append(slice.view)
         }
-        #expect(sliced.view.array == whole.view.array)
+        expectEqual(sliced.view.array, whole.view.array)
         #expect(!state.tail.isEmpty && LocalState(decoding: sliced.view) == state)
     }
 
@@ -116,7 +116,7 @@ import Testing
         cluster.run(milliseconds: 300)
         let id = try #require(node.components.archive.items.last?.id)
         let file = try load(try #require(machine.disk.files[SnapshotFile.part(id).name]), cluster)
-        #expect(file.state.tail == state.tail)
+        expectEqual(file.state.tail, state.tail)
     }
 
     /// Channel contents are also written in slices, with any slice boundary.
@@ -166,8 +166,8 @@ import Testing
         let id = try take(cluster, machine)
         var part = try #require(machine.disk.files[SnapshotFile.part(id).name])
         var cut = try #require(machine.disk.files[SnapshotFile.manifest(id).name])
-        #expect(try load(part, cluster).machine.keyCount(0) == 2)
-        #expect(try manifest(cut, cluster)?.outcome == .complete)
+        try expectEqual(load(part, cluster).machine.keyCount(0), 2)
+        try expectEqual(manifest(cut, cluster)?.outcome, .complete)
         for position in part.indices where part[position] != 0 || position % 4096 < 200 || position % 16 == 5 {
             part[position] ^= 1 << UInt8(position % 8)
             #expect(throws: StorageError.self, "a flip of byte \(position) of the part is not detected") {
@@ -306,10 +306,10 @@ import Testing
         let user = cluster.connect(full)
         cluster.send("SET key0 new\r\nGET key0\r\n", user, full)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(user, full) == "+OK\r\n$3\r\nnew\r\n")
+        expectEqual(cluster.take(user, full), "+OK\r\n$3\r\nnew\r\n")
         full.roomForGrowing = .max
         let third = try take(cluster, machine)
-        #expect(machine.node?.components.archive[third]?.outcome == .complete)
+        expectEqual(machine.node?.components.archive[third]?.outcome, .complete)
         // The same for the initiator's disk.
         machine.roomForGrowing = 30_000
         let last = try take(cluster, machine)

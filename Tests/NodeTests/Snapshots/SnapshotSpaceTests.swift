@@ -17,7 +17,7 @@ import Testing
         try #require(cluster.elect() == 0)
         machine = cluster.machines[0]
         node = try #require(machine.node)
-        #expect(cluster.ask("SETRANGE large 300000 x", machine) == ":300001\r\n")
+        expectEqual(cluster.ask("SETRANGE large 300000 x", machine), ":300001\r\n")
         measure(free: 1 << 30)
         measure(free: 1 << 30)
     }
@@ -39,7 +39,7 @@ import Testing
         try #require(ids.allSatisfy(hasPart))
         measure(free: node.components.space.own.needed - 1)
         #expect(!hasPart(ids[0]) && hasPart(ids[5]))
-        #expect(cluster.ask("SET k v", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SET k v", machine), "+OK\r\n")
         #expect(!machine.lines.contains { $0.contains("refused") })
     }
 
@@ -50,7 +50,7 @@ import Testing
         for _ in 0..<3 { measure(free: free) }
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 10)
-        #expect(ids.map(hasPart) == [false, true, true])
+        expectEqual(ids.map(hasPart), [false, true, true])
     }
 
     @Test func newPartReplacesAnOldOneWhenSpaceIsShort() throws {
@@ -66,12 +66,12 @@ import Testing
         _ = try take()
         #expect(!machine.disk.files.keys.contains { $0.text.hasPrefix("part-") })
         #expect(machine.lines.contains { $0.contains("the part does not fit") })
-        #expect(cluster.ask("SET k v", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SET k v", machine), "+OK\r\n")
     }
 
     @Test func partThatFailsAfterAWriteBurstSuggestsARetry() throws {
         let free = node.components.space.deniedToSnapshots + 500_000
-        for _ in 0..<25 { #expect(cluster.ask("SET k v", machine) == "+OK\r\n") }
+        for _ in 0..<25 { expectEqual(cluster.ask("SET k v", machine), "+OK\r\n") }
         measure(free: free)
         #expect(try !hasPart(take()))
         #expect(machine.lines.contains { $0.contains("the part does not fit") && $0.contains("retry") })

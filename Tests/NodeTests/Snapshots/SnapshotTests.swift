@@ -38,29 +38,29 @@ import Testing
         try #require(leader >= 0)
         for machine in cluster.machines {
             let client = cluster.connect(machine)
-            #expect(call("SET key \(machine.id)", cluster, machine, client) == "+OK\r\n")
+            expectEqual(call("SET key \(machine.id)", cluster, machine, client), "+OK\r\n")
             let id = try take(cluster, machine, client)
-            #expect(id.initiator == machine.id)
+            expectEqual(id.initiator, machine.id)
             let item = try #require(machine.node?.components.archive[id])
             #expect(item.outcome == .complete && item.manifest?.isStrict == true && item.manifest?.parts.count == 3)
-            #expect(item.manifest?.channels.count == 6)
+            expectEqual(item.manifest?.channels.count, 6)
             let status = call("KV.SNAPSHOT STATUS \(id)", cluster, machine, client)
             #expect(
                 status.hasPrefix("*28\r\n$2\r\nid\r\n$\("\(id)".utf8.count)\r\n\(id)\r\n$9\r\ninitiator\r\n:\(machine.id)\r\n"))
             #expect(status.contains("$5\r\nstate\r\n$8\r\ncomplete\r\n$6\r\nstrict\r\n:1\r\n"))
             for other in cluster.machines {
-                #expect(other.node?.components.archive[id]?.outcome == .complete)
+                expectEqual(other.node?.components.archive[id]?.outcome, .complete)
                 #expect(other.node?.components.archive[id]?.partBytes != nil && other.node?.components.gate.isHolding == false)
             }
         }
         let any = cluster.machines[0]
         let client = cluster.connect(any)
         #expect(call("KV.SNAPSHOT LIST", cluster, any, client).hasPrefix("*3\r\n"))
-        #expect(call("KV.SNAPSHOT STATUS 7", cluster, any, client) == "-ERR no such snapshot is known to this node\r\n")
-        #expect(call("KV.SNAPSHOT TAKE LOUDLY", cluster, any, client) == "-ERR syntax error\r\n")
-        #expect(
-            call("KV.SNAPSHOT TAKE TIMEOUT 0", cluster, any, client)
-                == "-ERR the timeout of a snapshot is 1 to 3600000 milliseconds\r\n")
+        expectEqual(call("KV.SNAPSHOT STATUS 7", cluster, any, client), "-ERR no such snapshot is known to this node\r\n")
+        expectEqual(call("KV.SNAPSHOT TAKE LOUDLY", cluster, any, client), "-ERR syntax error\r\n")
+        expectEqual(
+            call("KV.SNAPSHOT TAKE TIMEOUT 0", cluster, any, client),
+            "-ERR the timeout of a snapshot is 1 to 3600000 milliseconds\r\n")
     }
 
     @Test func aPartialSnapshotListsTheMissingNodes() throws {
@@ -76,7 +76,7 @@ import Testing
         cluster.run(milliseconds: 110)
         let manifest = try #require(machine.node?.components.archive[id]?.manifest)
         #expect(manifest.outcome == .partial && !manifest.isStrict)
-        #expect(manifest.missing.map(\.node) == [NodeID(2), NodeID(3)])
+        expectEqual(manifest.missing.map(\.node), [NodeID(2), NodeID(3)])
         #expect(manifest.missing.allSatisfy { $0.reason == .noAnswer })
         let whole = try self.id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 100 WHOLE", cluster, machine, client))
         cluster.run(milliseconds: 110)
@@ -84,8 +84,8 @@ import Testing
             machine.node?.components.archive[whole]?.outcome == .aborted
                 && machine.node?.components.archive[whole]?.partBytes == nil)
         let given = try self.id(call("KV.SNAPSHOT TAKE CAUSAL", cluster, machine, client))
-        #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "+OK\r\n")
-        #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "-ERR the snapshot has finished\r\n")
+        expectEqual(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client), "+OK\r\n")
+        expectEqual(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client), "-ERR the snapshot has finished\r\n")
     }
 
     /// TAKE serves the confirmed reads before it records the state.
@@ -94,7 +94,7 @@ import Testing
         let leader = cluster.elect()
         try #require(leader >= 0)
         let machine = cluster.machines[leader]
-        #expect(cluster.ask("SET text 1", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("SET text 1", machine), "+OK\r\n")
         let (reader, taker) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("LLEN text\r\n", reader, machine)
         for paused in [Set(0..<3).subtracting([leader]), [leader]] {
@@ -106,7 +106,7 @@ import Testing
         cluster.run(milliseconds: 20)
         #expect(cluster.take(reader, machine).hasPrefix("-WRONGTYPE"))
         let rows = cluster.ask("INFO commandstats", machine).components(separatedBy: "\r\n")
-        #expect(rows.filter { $0.hasPrefix("cmdstat_kv.snapshot") }.map { $0.hasSuffix("failed_calls=0") } == [true])
+        expectEqual(rows.filter { $0.hasPrefix("cmdstat_kv.snapshot") }.map { $0.hasSuffix("failed_calls=0") }, [true])
     }
 
     /// A restore assumes that a part's log contains every entry that its node acknowledged.
@@ -144,9 +144,9 @@ import Testing
         cluster.send("KV.SNAPSHOT TAKE\r\nPING\r\nQUIT\r\n", client, machine)
         cluster.settle()
         #expect(cluster.take(client, machine) == "" && machine.closed.isEmpty && machine.node?.components.gate.isHolding == true)
-        #expect(machine.node?.output(of: client)?.isEmpty == true)
+        expectEqual(machine.node?.output(of: client)?.isEmpty, true)
         cluster.run(milliseconds: 199)
-        #expect(cluster.take(client, machine) == "")
+        expectEqual(cluster.take(client, machine), "")
         cluster.run(milliseconds: 2)
         #expect(cluster.take(client, machine).hasSuffix("+PONG\r\n+OK\r\n") && machine.closed == [client.rawValue])
         cluster.paused = []
@@ -164,11 +164,11 @@ import Testing
         cluster.paused = [(leader + 1) % 3]
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(client, machine) == "")
+        expectEqual(cluster.take(client, machine), "")
         cluster.paused = []
         cluster.run(milliseconds: 10)
         let id = try id(cluster.take(client, machine))
-        #expect(machine.node?.components.archive[id]?.manifest?.isStrict == true)
+        expectEqual(machine.node?.components.archive[id]?.manifest?.isStrict, true)
     }
 
     @Test func aLocalStateRoundTrips() throws {
@@ -187,7 +187,7 @@ import Testing
         #expect(state.role == .leader && state.tail.count == 1 && state.progress.count == 2 && state.proposals.waitingBytes > 0)
         let buffer = ByteBuffer()
         state.encode(into: buffer)
-        #expect(LocalState(decoding: buffer.view) == state)
+        expectEqual(LocalState(decoding: buffer.view), state)
         for count in 0..<buffer.count { #expect(LocalState(decoding: buffer.view.slice(0, count)) == nil) }
     }
 
@@ -240,7 +240,7 @@ import Testing
             let bytes = fetch(id, "PART", cluster, other, reader)
             let file = try load(bytes, of: other.id, cluster)
             #expect(file.machine.keyCount(0) == 300 && file.state.nodeIncarnation.node == other.id && file.part.id == id)
-            if other === machine { #expect(file.machine.digest() == expected) }
+            if other === machine { expectEqual(file.machine.digest(), expected) }
             // Changing any byte makes the file invalid.
             for offset in stride(from: 0, to: bytes.count, by: 97) {
                 var damaged = bytes
@@ -264,7 +264,7 @@ import Testing
         func expectBackup(at milliseconds: UInt64) {
             #expect(cluster.ask("INFO coracle", machine).contains("last_backup_timestamp_seconds:\(milliseconds / 1000)\r\n"))
         }
-        #expect(cluster.ask("SETRANGE large 10000 x", machine) == ":10001\r\n")
+        expectEqual(cluster.ask("SETRANGE large 10000 x", machine), ":10001\r\n")
         let older = try take(cluster, machine, client)
         cluster.run(milliseconds: 2000)
         let newer = try take(cluster, machine, client)
@@ -288,13 +288,13 @@ import Testing
         for machine in cluster.machines { try cluster.start(machine) }
         try #require(cluster.elect() >= 0)
         let again = cluster.connect(machine)
-        #expect(fetch(id, "PART", cluster, machine, again) == before)
-        #expect(machine.node?.components.archive[id]?.outcome == .complete)
-        #expect(cluster.machines[1].node?.components.archive[id]?.isFromEarlierIncarnation == true)
-        #expect(call("KV.SNAPSHOT REMOVE \(id)", cluster, machine, again) == "+OK\r\n")
+        expectEqual(fetch(id, "PART", cluster, machine, again), before)
+        expectEqual(machine.node?.components.archive[id]?.outcome, .complete)
+        expectEqual(cluster.machines[1].node?.components.archive[id]?.isFromEarlierIncarnation, true)
+        expectEqual(call("KV.SNAPSHOT REMOVE \(id)", cluster, machine, again), "+OK\r\n")
         cluster.settle()
         #expect(!machine.disk.files.keys.contains { SnapshotFile($0) != nil })
-        #expect(call("KV.SNAPSHOT STATUS \(id)", cluster, machine, again) == "-ERR no such snapshot is known to this node\r\n")
+        expectEqual(call("KV.SNAPSHOT STATUS \(id)", cluster, machine, again), "-ERR no such snapshot is known to this node\r\n")
     }
 
     @Test func oldPartsAreRemoved() throws {
@@ -322,15 +322,15 @@ import Testing
         cluster.run(milliseconds: 20)
         for other in cluster.machines[1...] { #expect(other.node?.components.archive[id]?.partBytes != nil) }
         cluster.runAlone(0) { $0.components.archive[id]?.manifestBytes != nil }
-        #expect(machine.node?.components.archive[id]?.manifest?.outcome == .complete)
+        expectEqual(machine.node?.components.archive[id]?.manifest?.outcome, .complete)
         for other in cluster.machines[1...] { #expect(other.node?.components.archive[id]?.outcome == nil) }
         cluster.crash(0)
         cluster.paused = []
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
-        #expect(machine.node?.components.archive[id]?.manifest?.parts.count == 3)
+        expectEqual(machine.node?.components.archive[id]?.manifest?.parts.count, 3)
         for other in cluster.machines[1...] {
-            #expect(other.node?.components.archive[id]?.outcome == .unknown)
+            expectEqual(other.node?.components.archive[id]?.outcome, .unknown)
             let reader = cluster.connect(other)
             let reply = call("KV.SNAPSHOT FETCH \(id) PART 0 4096", cluster, other, reader)
             #expect(reply.hasPrefix("*2\r\n:\(other.disk.files[SnapshotFile.part(id).name]?.count ?? 0)\r\n$4096\r\nCORACLSF"))
@@ -414,9 +414,9 @@ import Testing
             return found.indices.filter { !found[$0].problems.isEmpty }
         }
         let follower = (leader + 1) % 3
-        #expect(broken { _, parts in parts.remove(at: 0) } == [0])
-        #expect(broken { _, parts in parts[0].part.summary.incoming[0].delivered += 1000 } == [0, 1])
-        #expect(broken { _, parts in parts[follower].state.role = .leader } == [2])
+        expectEqual(broken { _, parts in parts.remove(at: 0) }, [0])
+        expectEqual(broken { _, parts in parts[0].part.summary.incoming[0].delivered += 1000 }, [0, 1])
+        expectEqual(broken { _, parts in parts[follower].state.role = .leader }, [2])
         #expect(
             broken { _, parts in
                 parts[follower].state.termRuns[0].term = Term(parts[follower].state.termRuns[0].term.rawValue - 1)

@@ -126,7 +126,7 @@ import Testing
         #expect(
             text.fits(
                 #"…"snapshots":[{"id":"\#(id)",…"state":"partial",…"initiator":\#(own),"nodes":[{"id":1,…{"id":2,…{"id":3,…"#))
-        #expect(text.ranges(of: #""problem":"""#).count == 2)
+        expectEqual(text.ranges(of: #""problem":"""#).count, 2)
         #expect(text.hasSuffix(#""inFlight":[{"from":\#(other),"to":\#(own),"frames":\#(frames)}]}]}"#))
         // Another node knows only its incoming channels.
         let participant: MiniCluster.Machine = cluster.machines[other - 1]
@@ -184,7 +184,7 @@ import Testing
         if stops { bench.components.shutdown.begin() } else { bench.components.installer.markDiverged("a test") }
         bench.components.rdbDownloads.afterProposing()
         let reason: String = stops ? "shutting down" : "resyncing from the leader"
-        #expect(bench.takeOutput(of: try #require(bench.clients[1])) == "-ERR can't send an RDB file: this node is \(reason)")
+        expectEqual(bench.takeOutput(of: try #require(bench.clients[1])), "-ERR can't send an RDB file: this node is \(reason)")
     }
 
     @Test func eightReadsOfTheLogMayBeInProgress() throws {
@@ -217,12 +217,12 @@ import Testing
         for id: UInt64 in 2...9 { add(id) }
         add(10, outcome: .aborted)
         expectEqual(archive.takeDiscarded(), [part(10)])
-        #expect(archive.partBytes == 900)
+        expectEqual(archive.partBytes, 900)
         add(11)
         expectEqual(archive.takeDiscarded(), [part(2)])
         for id: UInt64 in 12...129 { add(id, bytes: nil) }
         expectEqual(archive.items.map(\.id.rawValue), [1] + Array(3...129))
-        #expect(archive.dropOldestPart()?.id == SnapshotID(3))
+        expectEqual(archive.dropOldestPart()?.id, SnapshotID(3))
         expectEqual(archive.takeDiscarded(), [part(3)])
     }
 
@@ -251,7 +251,7 @@ import Testing
         expectEqual(archive.takeDiscarded(), [part(2)])
         #expect(archive.items.allSatisfy { $0.hasEnded })
         for id: UInt64 in [5, 1] { archive.noteFetched(part: SnapshotID(id)) }
-        #expect(archive.newestFetched == SnapshotID(5))
+        expectEqual(archive.newestFetched, SnapshotID(5))
     }
 
     @Test func theDashboardListsTheTenNewestSnapshots() throws {
@@ -281,7 +281,7 @@ import Testing
             }
         }
         #expect(read(bytes) == "\(console.cluster.clusterID)" && read(bytes.dropLast()).hasPrefix("f is damaged"))
-        #expect(read(Array(bytes.prefix(20))) == "f is damaged at offset 20: it ends inside its header")
+        expectEqual(read(Array(bytes.prefix(20))), "f is damaged at offset 20: it ends inside its header")
         #expect(read(console.machine.disk.files[SnapshotFile.part(id).name] ?? []).hasSuffix("it holds no manifest"))
     }
 
@@ -300,6 +300,6 @@ import Testing
             { $0.baseIndex = $0.appliedIndex.next }, { $0.commitIndex = .zero }, { $0.commitIndex = $0.lastIndex.next },
             { $0.durableIndex = $0.lastIndex.next }, { $0.tail = [] }, { $0.tail += $0.tail },
         ]
-        #expect(contradictions.map { decodes($0) } == Array(repeating: false, count: 6))
+        expectEqual(contradictions.map { decodes($0) }, Array(repeating: false, count: 6))
     }
 }

@@ -16,8 +16,8 @@ import Testing
     }
 
     @Test func linesOfBlanksAreLeftOut() {
-        #expect(SecretLine.split(Array(" \r\na \r\n\t\n".utf8)[...]) == [Array("a ".utf8)])
-        #expect(SecretLine.split(Array(" \n".utf8)[...]) == [Array(" ".utf8)])
+        expectEqual(SecretLine.split(Array(" \r\na \r\n\t\n".utf8)[...]), [Array("a ".utf8)])
+        expectEqual(SecretLine.split(Array(" \n".utf8)[...]), [Array(" ".utf8)])
     }
 
     private func credentials(_ text: String) throws -> Credentials {
@@ -32,13 +32,13 @@ import Testing
         let secret: String = String(repeating: "s", count: 32)
         let (clean, marked): (Credentials, Credentials) = (try credentials(secret), try credentials("\u{FEFF}\(secret)\r\n"))
         // A node of an earlier release with the same file accepts only this.
-        #expect(marked.secrets[0] == SecretLine.byteOrderMark + secret.utf8)
+        expectEqual(marked.secrets[0], SecretLine.byteOrderMark + secret.utf8)
         #expect(clean.secrets.contains(marked.secrets[0]) && marked.secrets.contains(clean.secrets[0]))
         #expect(clean.warnings.isEmpty && marked.warnings.count == 1 && marked.problems.isEmpty)
     }
 
     @Test func paddingDoesNotMakeAShortSecretAcceptable() throws {
         let padded: String = "short" + String(repeating: " ", count: 32)
-        #expect(try credentials(padded).secrets == [Array(padded.utf8)])
+        try expectEqual(credentials(padded).secrets, [Array(padded.utf8)])
     }
 }

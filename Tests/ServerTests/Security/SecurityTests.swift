@@ -85,7 +85,7 @@ import Testing
 
     @Test func bytesCountAsSentWhenTheirWholeRecordIsSent() {
         for room in [0, record - 1, record, 3 * record, 7 * record - 1, 7 * record + 1] {
-            #expect(send(replies, room: room) == .blocked)
+            expectEqual(send(replies, room: room), .blocked)
             #expect(replies.passed == room / record * tlsRecordBytesMax && wire.taken == room)
         }
     }
@@ -100,7 +100,7 @@ import Testing
 
     @Test func pendingRecordsAreNotSentWhileRepliesAreHeldOrAtClose() {
         _ = send(replies, room: 10)
-        #expect(send(ByteBuffer(), room: .max) == .sent)
+        expectEqual(send(ByteBuffer(), room: .max), .sent)
         layer.closeGracefully(socket, deadline: .never)
         #expect(wire.taken == 10 && replies.passed == 0)
     }
@@ -109,7 +109,7 @@ import Testing
         _ = send(replies, room: 10)
         replies.removeAll()
         replies.append("+OK\r\n")
-        #expect(send(replies, room: .max) == .broken(reason: "its output was dropped"))
+        expectEqual(send(replies, room: .max), .broken(reason: "its output was dropped"))
     }
 
     @Test func outputPerTurnIsLimitedForAFastReader() {
@@ -138,8 +138,8 @@ import Testing
             try there.turns(1)
             return !here.handler.events.isEmpty
         }
-        #expect(here.handler.events == ["dialled 1", "node 1 proven by secret"])
-        #expect(there.handler.events == ["accepted 1", "node 2 proven by secret"])
+        expectEqual(here.handler.events, ["dialled 1", "node 1 proven by secret"])
+        expectEqual(there.handler.events, ["accepted 1", "node 2 proven by secret"])
     }
 
     @Test func aHandshakeTimesOut() throws {
@@ -182,7 +182,7 @@ import Testing
             let error = #expect(throws: SecurityError.self) {
                 _ = try TLSFiles(certificate: "a", key: "b", authorities: nil).load()
             }
-            #expect(error?.description.contains("--traits TLS") == true)
+            expectEqual(error?.description.contains("--traits TLS"), true)
         }
     #endif
 }

@@ -95,9 +95,12 @@ extension LogDriver {
         LogDriver.lines(apply(kind, words, of: LogDriver.client(client).owner, connection: client))
     }
 
-    /// Runs each row's command through the log and checks its reply.
-    func expect(_ rows: KeyValuePairs<String, String>, sourceLocation: SourceLocation = #_sourceLocation) {
-        for (command, reply) in rows { #expect(run(command) == reply, "\(command)", sourceLocation: sourceLocation) }
+    /// Plays a `Transcript` whose replies are exact, with `|` for CRLF. Commands take the path of `call`, or else that of `run`.
+    func expect(_ transcript: String, throughLog: Bool = false, sourceLocation: SourceLocation = #_sourceLocation) {
+        Transcript(transcript, at: sourceLocation).play(wait: { advance(milliseconds: Int64($0)) }) { line in
+            throughLog ? run(line.command, client: UInt64(line.client)) : Self.lines(call(bytes: Self.words(line.command)))
+        }
+        checkInvariants()
     }
 
     // MARK: nodes
@@ -151,13 +154,4 @@ extension LogDriver {
             }
         }
     }
-}
-
-/// Calls each row's command and checks its reply, written with `|` for CRLF.
-func expect(_ driver: LogDriver, _ rows: [(String, String)], sourceLocation: SourceLocation = #_sourceLocation) {
-    for (command, expected) in rows {
-        let reply: String = LogDriver.lines(driver.call(bytes: LogDriver.words(command)))
-        #expect(reply == expected, "\(command)", sourceLocation: sourceLocation)
-    }
-    driver.checkInvariants()
 }

@@ -72,21 +72,10 @@ final class Console {
         return machine.answers.removeValue(forKey: HTTPRequestID(1))?.body ?? ""
     }
 
-    /// Runs a transcript. A line is `COMMAND => REPLY` or `wait MILLISECONDS`. The prefix `2> ` selects client 2, an empty command only
-    /// reads, and `…` in a reply stands for any text.
+    /// Plays a `Transcript` whose replies are written as `rendered` shows them.
     func expect(_ transcript: String, sourceLocation: SourceLocation = #_sourceLocation) {
-        for var line in transcript.split(separator: "\n") {
-            if line.hasPrefix("wait "), let milliseconds = UInt64(line.dropFirst(5)) {
-                wait(milliseconds)
-                continue
-            }
-            var number: Int = 1
-            if line.dropFirst().hasPrefix(">"), let prefix = Int(line.prefix(1)) { (number, line) = (prefix, line.dropFirst(3)) }
-            let sides: [Substring] = line.split(separator: "=>", maxSplits: 1, omittingEmptySubsequences: false)
-            let (command, expected) = (String(sides[0].dropLast()), String(sides[1].dropFirst()))
-            let reply: String = ask(command, as: number, expectsReply: !expected.isEmpty && expected != "(closed)")
-            if reply.fits(expected) { continue }
-            Issue.record("\(command.prefix(200)) answers \(reply), not \(expected)", sourceLocation: sourceLocation)
+        Transcript(transcript, at: sourceLocation).play(wait: wait) { line in
+            ask(line.command, as: line.client, expectsReply: !line.reply.isEmpty && line.reply != "(closed)")
         }
     }
 }

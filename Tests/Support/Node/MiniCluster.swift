@@ -189,9 +189,11 @@ final class MiniCluster {
     func settle(rounds: Int = 200) { settle(rounds: rounds, wakingAll: true) }
 
     private func settle(rounds: Int = 200, wakingAll: Bool) {
-        for _ in 0..<rounds {
+        for round in 0..<rounds {
             var moved = false
-            for index in machines.indices where wakingAll || isAwake(machines[index]) { if step(index) { moved = true } }
+            for index in machines.indices where wakingAll && round == 0 || isAwake(machines[index]) {
+                if step(index) { moved = true }
+            }
             if !moved { return }
         }
     }

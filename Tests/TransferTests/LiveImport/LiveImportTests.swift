@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Transfer
+@testable import TestSupport
 
 /// Runs a master's output through the parser and the translator.
 private struct Replica {
@@ -70,10 +71,10 @@ private func encoded(_ commands: String...) -> String {
             var replica: Replica = Replica()
             for start in stride(from: 0, to: bytes.count, by: size) { try replica.receive(Array(bytes[start...].prefix(size))) }
             #expect(replica.file == Array(Self.file.utf8) && replica.events.last == "end")
-            #expect(replica.commands == encoded("SELECT 1", "INCR n"))
-            #expect(
-                replica.translator?.position
-                    == SourcePosition(id: Replica.id, offset: 7 + Int64(Self.stream.utf8.count), database: 1))
+            expectEqual(replica.commands, encoded("SELECT 1", "INCR n"))
+            expectEqual(
+                replica.translator?.position,
+                SourcePosition(id: Replica.id, offset: 7 + Int64(Self.stream.utf8.count), database: 1))
         }
     }
 
@@ -81,18 +82,18 @@ private func encoded(_ commands: String...) -> String {
         var replica: Replica = Replica()
         let id: String = String(repeating: "b", count: 40)
         try replica.receive("+CONTINUE \(id)\r\n" + encoded("DEL a"))
-        #expect(replica.translator?.position == SourcePosition(id: id, offset: 120, database: 2))
-        #expect(replica.commands == encoded("SELECT 2", "DEL a"))
+        expectEqual(replica.translator?.position, SourcePosition(id: id, offset: 120, database: 2))
+        expectEqual(replica.commands, encoded("SELECT 2", "DEL a"))
     }
 
     @Test func aTransactionChangesNothingUntilItIsComplete() throws {
         var replica: Replica = Replica()
         try replica.receive("+CONTINUE\r\n" + encoded("DEL a", "MULTI", "DEL b", "SELECT 5", "DEL c"))
-        #expect(replica.translator?.position == SourcePosition(id: Replica.id, offset: 120, database: 2))
-        #expect(replica.commands == encoded("SELECT 2", "DEL a"))
+        expectEqual(replica.translator?.position, SourcePosition(id: Replica.id, offset: 120, database: 2))
+        expectEqual(replica.commands, encoded("SELECT 2", "DEL a"))
         replica.batch.removeAll()
         try replica.receive(encoded("EXEC", "DEL d", "SELECT 2", "DEL e"))
-        #expect(replica.commands == encoded("SELECT 2", "DEL b", "SELECT 5", "DEL c", "DEL d", "SELECT 2", "DEL e"))
+        expectEqual(replica.commands, encoded("SELECT 2", "DEL b", "SELECT 5", "DEL c", "DEL d", "SELECT 2", "DEL e"))
     }
 
     @Test(arguments: [
@@ -105,13 +106,13 @@ private func encoded(_ commands: String...) -> String {
     func commandsChangeOnlyWhereCoracleWouldRefuseTheirForm(command: String, expected: String) throws {
         var replica: Replica = Replica()
         try replica.receive("+CONTINUE\r\n" + encoded(command))
-        #expect(replica.commands == encoded("SELECT 2", expected))
+        expectEqual(replica.commands, encoded("SELECT 2", expected))
     }
 
     @Test func sentinelsOwnMessagesAreLeftOut() throws {
         var replica: Replica = Replica()
         try replica.receive("+CONTINUE\r\n" + encoded("PUBLISH __sentinel__:hello a", "PUBLISH news b"))
-        #expect(replica.commands == encoded("SELECT 2", "PUBLISH news b"))
+        expectEqual(replica.commands, encoded("SELECT 2", "PUBLISH news b"))
     }
 
     @Test func aShardNeverFlushesTheWholeCluster() throws {
@@ -154,15 +155,15 @@ private func encoded(_ commands: String...) -> String {
                 return
                     "\(problem) \(replica.events) \(replica.file) \(replica.commands) \(replica.translator?.position.offset ?? -1)"
             }
-            #expect(outcomes[0] == outcomes[1], "\(ReplyText.quoted(bytes))")
+            expectEqual(outcomes[0], outcomes[1], "\(ReplyText.quoted(bytes))")
         }
         #expect(failures > 500 && failures < 5500, "the inputs include valid and invalid ones")
     }
 
     @Test func positionsSurviveEncoding() {
         let position: SourcePosition = SourcePosition(id: Replica.id, offset: 12, database: 3)
-        #expect(SourcePosition.encode([("all", position)]) == "1 all:\(Replica.id):12:3")
-        #expect(SourcePosition.decode("1 all:\(Replica.id):12:3") == ["all": position])
+        expectEqual(SourcePosition.encode([("all", position)]), "1 all:\(Replica.id):12:3")
+        expectEqual(SourcePosition.decode("1 all:\(Replica.id):12:3"), ["all": position])
         #expect(
             SourcePosition.decode("") == [:] && SourcePosition.decode("2") == nil && SourcePosition.decode("1 all:x:1:1") == nil)
     }
@@ -172,6 +173,6 @@ private func encoded(_ commands: String...) -> String {
         let bytes: [UInt8] = Array(key.utf8)
         let name: [UInt8] = bytes.withView { StagedValue.temporaryName(for: $0) }
         #expect(name != bytes && name.starts(with: bytes.prefix(100)))
-        #expect(name.withView { KeySlot.of($0) } == bytes.withView { KeySlot.of($0) })
+        expectEqual(name.withView { KeySlot.of($0) }, bytes.withView { KeySlot.of($0) })
     }
 }

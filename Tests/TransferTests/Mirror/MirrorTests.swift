@@ -3,6 +3,8 @@ import Database
 import Testing
 import Transfer
 
+@testable import TestSupport
+
 /// The parts of `kvctl export --follow` that need no server. test_rollback.py tests the rest.
 @Suite struct MirrorTests {
     private func key(_ type: RDBType, expiryTime: Int64? = nil, _ body: (RDBWriter) -> Void) -> DumpedKey {
@@ -84,10 +86,10 @@ import Transfer
         for milliseconds: UInt64 in [100, 1999] {
             changes.add([1])
             changes.add([2])
-            #expect(changes.take(since: time(milliseconds - 10), now: time(milliseconds)) == [[2]])
-            #expect(changes.oldestHeldBack == time(90))
+            expectEqual(changes.take(since: time(milliseconds - 10), now: time(milliseconds)), [[2]])
+            expectEqual(changes.oldestHeldBack, time(90))
         }
-        #expect(changes.take(since: time(1999), now: isFinishing ? .never : time(2000)) == [[1]])
+        expectEqual(changes.take(since: time(1999), now: isFinishing ? .never : time(2000)), [[1]])
         #expect(changes.oldestHeldBack == nil)
     }
 }

@@ -34,13 +34,13 @@ import Testing
     }
 
     @Test func aNodeThatListensOnANameAnnouncesThatName() throws {
-        #expect(try addresses(start(on: "dbN.test")) == ["db1.test:7000", "db2.test:7000", "db3.test:7000"])
+        try expectEqual(addresses(start(on: "dbN.test")), ["db1.test:7000", "db2.test:7000", "db3.test:7000"])
     }
 
     @Test(arguments: ["0.0.0.0", "::", "*"]) func aNodeOnAllAddressesAnnouncesTheNameThatItsPeersUse(host: String) throws {
         let cluster: MiniCluster = try start(on: host)
-        #expect(try addresses(cluster) == ["node1:7000", "node2:7000", "node3:7000"])
-        #expect(try addresses(cluster, local: "127.0.0.1:7000")[0] == "127.0.0.1:7000")
+        try expectEqual(addresses(cluster), ["node1:7000", "node2:7000", "node3:7000"])
+        try expectEqual(addresses(cluster, local: "127.0.0.1:7000")[0], "127.0.0.1:7000")
     }
 
     @Test func announcedAddressesArePassedOnUnchanged() throws {
@@ -50,9 +50,9 @@ import Testing
             options.server.listeners.announced.client = ClientAddress(text: "127.0.0.1:800\(options.id)")
             options.server.listeners.announced.cluster = ClientAddress(text: "edge.test:840\(options.id)")
         }
-        #expect(try addresses(cluster) == ["127.0.0.1:8001", "127.0.0.1:8002", "127.0.0.1:8003"])
-        #expect(try addresses(cluster, on: .cluster) == ["edge.test:8401", "edge.test:8402", "edge.test:8403"])
-        #expect(try addresses(cluster, on: .sentinel) == ["node1:7301", "node2:7301", "node3:7301"])
+        try expectEqual(addresses(cluster), ["127.0.0.1:8001", "127.0.0.1:8002", "127.0.0.1:8003"])
+        try expectEqual(addresses(cluster, on: .cluster), ["edge.test:8401", "edge.test:8402", "edge.test:8403"])
+        try expectEqual(addresses(cluster, on: .sentinel), ["node1:7301", "node2:7301", "node3:7301"])
         let leader: Int = try #require(cluster.leader) + 1
         for machine in cluster.machines {
             #expect(cluster.ask("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", machine).hasSuffix("\r\n800\(leader)\r\n"))
@@ -64,15 +64,15 @@ import Testing
             options.server.plainAddresses = [ClientAddress(text: plain)].compactMap { $0 }
             options.server.listeners.announced.client = ClientAddress(text: "edge.test:800\(options.id)")
         }
-        #expect(try addresses(cluster, local: "172.17.0.2:6379")[0] == "172.17.0.2:6379")
-        #expect(try addresses(cluster)[0] == "edge.test:8001")
+        try expectEqual(addresses(cluster, local: "172.17.0.2:6379")[0], "172.17.0.2:6379")
+        try expectEqual(addresses(cluster)[0], "edge.test:8001")
     }
 
     @Test func anAnnouncedPeerAddressAppliesUntilTheNodeStopsAnnouncingIt() throws {
         var announced: ClientAddress? = ClientAddress(text: "moved.test:7109")
         let cluster: MiniCluster = try start { if $0.id == NodeID(3) { $0.server.listeners.announced.peer = announced } }
         for machine in cluster.machines { #expect(cluster.ask("KV.MEMBER LIST", machine).contains("moved.test:7109")) }
-        #expect(try addresses(cluster)[2] == "moved.test:7000")
+        try expectEqual(addresses(cluster)[2], "moved.test:7000")
         announced = nil
         cluster.crash(2)
         try cluster.start(cluster.machines[2])
@@ -87,7 +87,7 @@ import Testing
         let cluster: MiniCluster = try start { options in
             if options.id.rawValue < 4 { options.laterMembers = [NodeOptions.Member(id: NodeID(4), address: "new.test:7101")] }
         }
-        #expect(cluster.ask("KV.MEMBER ADD old.test:7101", cluster.machines[try #require(cluster.leader)]) == ":4\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD old.test:7101", cluster.machines[try #require(cluster.leader)]), ":4\r\n")
         cluster.run(milliseconds: 200)
         for machine in cluster.machines {
             let list: String = cluster.ask("KV.MEMBER LIST", machine)
@@ -99,13 +99,13 @@ import Testing
         let text: String =
             "cluster=*:1,sentinel=[::]:2,http=a:3,announced-client=b:4,announced-cluster=c:5,announced-sentinel=d:6,"
             + "announced-http=e:7,announced-peer=[fd00::1]:8"
-        #expect(Array(text.utf8).withView { ListenerAddresses($0).text } == text)
+        expectEqual(Array(text.utf8).withView { ListenerAddresses($0).text }, text)
         for position in 0..<text.utf8.count {
             for byte in ",=:[] \n0".utf8 {
                 var bytes: [UInt8] = Array(text.utf8)
                 bytes[position] = byte
                 let parsed: ListenerAddresses = bytes.withView { ListenerAddresses($0) }
-                #expect(Array(parsed.text.utf8).withView { ListenerAddresses($0) } == parsed)
+                expectEqual(Array(parsed.text.utf8).withView { ListenerAddresses($0) }, parsed)
             }
         }
     }

@@ -57,7 +57,7 @@ import Testing
     @Test func theClusterPortIsAlwaysAClusterNode() throws {
         let (cluster, leader, follower) = try start()
         let client = Session(cluster, follower, .cluster)
-        #expect(client("CONFIG GET cluster-enabled") == "*2 cluster-enabled yes ")
+        expectEqual(client("CONFIG GET cluster-enabled"), "*2 cluster-enabled yes ")
         #expect(client("SENTINEL MASTERS").hasPrefix("-ERR unknown command 'SENTINEL'"))
         let info = client("INFO server cluster sentinel")
         #expect(info.contains("redis_mode:cluster ") && info.contains("cluster_enabled:1 ") && !info.contains("# Sentinel"))
@@ -65,7 +65,7 @@ import Testing
         let nodes = client("CLUSTER NODES")
         for id in 1...3 { #expect(nodes.contains(" 127.0.0.1:720\(id)@710\(id) ")) }
         #expect(client("CLUSTER SLOTS").hasPrefix("*1 *5 :0 :16383 *4 127.0.0.1 :720\(leader.id) "))
-        #expect(client("SET a 1", "MGET a b") == "+OK *2 1 $-1 ")
+        expectEqual(client("SET a 1", "MGET a b"), "+OK *2 1 $-1 ")
         #expect(client("EVAL_RO \"return redis.call('info', 'cluster')\" 0").contains("cluster_enabled:1"))
         #expect(client("RESET", "INFO cluster").contains("cluster_enabled:1"))
         #expect(!Session(cluster, follower, .ordinary)("CLUSTER NODES").contains(":720"), "the ordinary port announces itself")
@@ -75,13 +75,13 @@ import Testing
         let (cluster, _, follower) = try start()
         let client = Session(cluster, follower, .cluster)
         let refusal = "-ERR SELECT is not allowed in cluster mode "
-        #expect(client("SELECT 0", "SET a 1", "SELECT 1", "GET a") == "+OK +OK " + refusal + "1 ")
+        expectEqual(client("SELECT 0", "SET a 1", "SELECT 1", "GET a"), "+OK +OK " + refusal + "1 ")
         #expect(client("MULTI", "SELECT 1", "EXEC").hasPrefix("+OK " + refusal + "-EXECABORT"))
-        #expect(client("MOVE a 1") == "-ERR MOVE is not allowed in cluster mode ")
-        #expect(client("SWAPDB 0 1") == "-ERR SWAPDB is not allowed in cluster mode ")
-        #expect(client("COPY a a REPLACE db 1") == "-ERR Copying to another database is not allowed in cluster mode ")
-        #expect(client("COPY a b DB 0", "COPY db 1") == ":1 :0 ")
-        #expect(Session(cluster, follower, .ordinary)("SELECT 1", "GET a") == "+OK $-1 ")
+        expectEqual(client("MOVE a 1"), "-ERR MOVE is not allowed in cluster mode ")
+        expectEqual(client("SWAPDB 0 1"), "-ERR SWAPDB is not allowed in cluster mode ")
+        expectEqual(client("COPY a a REPLACE db 1"), "-ERR Copying to another database is not allowed in cluster mode ")
+        expectEqual(client("COPY a b DB 0", "COPY db 1"), ":1 :0 ")
+        expectEqual(Session(cluster, follower, .ordinary)("SELECT 1", "GET a"), "+OK $-1 ")
     }
 
     @Test func followersAreReplicasOnlyOnTheClusterPort() throws {
@@ -105,14 +105,14 @@ import Testing
         Session(cluster, leader, .cluster)("SUBSCRIBE both there", "PSUBSCRIBE t*", "SSUBSCRIBE shard")
         Session(cluster, follower, .ordinary)("SUBSCRIBE both")
         let (here, there) = (Session(cluster, follower, .cluster), Session(cluster, leader, .cluster))
-        #expect(here("SET a 1", "PUBSUB NUMSUB both there", "PUBSUB NUMSUB") == "+OK *4 both :1 there :0 *0 ")
+        expectEqual(here("SET a 1", "PUBSUB NUMSUB both there", "PUBSUB NUMSUB"), "+OK *4 both :1 there :0 *0 ")
         let queries = "PUBSUB CHANNELS\r\nPUBSUB NUMPAT\r\nPUBSUB SHARDCHANNELS\r\nPUBSUB SHARDNUMSUB shard\r\nPUBSUB CHANNELS t*"
-        #expect(here(queries) == "*1 both :0 *0 *2 shard :0 *0 ")
-        #expect(there(queries) == "*2 both there :1 *1 shard *2 shard :1 *1 there ")
+        expectEqual(here(queries), "*1 both :0 *0 *2 shard :0 *0 ")
+        expectEqual(there(queries), "*2 both there :1 *1 shard *2 shard :1 *1 there ")
         #expect(here("PUBSUB CHANNELS a b").hasPrefix("-ERR "))
-        #expect(Session(cluster, follower, .ordinary)("PUBSUB NUMSUB both") == "*2 both :2 ")
+        expectEqual(Session(cluster, follower, .ordinary)("PUBSUB NUMSUB both"), "*2 both :2 ")
         cluster.send("SUBSCRIBE late\r\n", cluster.connect(follower), follower)
-        #expect(here("PUBSUB NUMSUB late") == "*2 late :1 ", "a SUBSCRIBE that is not applied yet counts")
+        expectEqual(here("PUBSUB NUMSUB late"), "*2 late :1 ", "a SUBSCRIBE that is not applied yet counts")
         #expect(here("SUBSCRIBE a", "PUBSUB NUMPAT").contains("-ERR Can't execute 'pubsub|numpat'"))
     }
 
@@ -146,7 +146,7 @@ import Testing
     @Test func listenerAddressesSkipUnknownAndInvalidFields() {
         let text = "later=a:1,cluster=[::1]:7201,sentinel=a b:1,,="
         let listeners = Array(text.utf8).withView { ListenerAddresses($0) }
-        #expect(listeners.text == "cluster=[::1]:7201")
+        expectEqual(listeners.text, "cluster=[::1]:7201")
     }
 
     // MARK: the Sentinel port
@@ -157,11 +157,11 @@ import Testing
         let info = client("INFO")
         #expect(info.contains("redis_mode:sentinel ") && !info.contains("# Keyspace") && !info.contains("role:"))
         #expect(info.contains("master0:name=mymaster,status=ok,address=127.0.0.1:700\(leader.id),slaves=2,sentinels=3"))
-        #expect(client("ROLE") == "*2 sentinel *1 mymaster ")
+        expectEqual(client("ROLE"), "*2 sentinel *1 mymaster ")
         #expect(client("HELLO 2").hasSuffix(" mode sentinel modules *0 "))
         for machine in cluster.machines {
             let address = Session(cluster, machine, .sentinel)("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
-            #expect(address == "*2 127.0.0.1 700\(leader.id) ")
+            expectEqual(address, "*2 127.0.0.1 700\(leader.id) ")
         }
         #expect(client("SENTINEL REPLICAS mymaster").contains(" port 700\(follower.id) "))
         let sentinels = client("SENTINEL SENTINELS mymaster")
@@ -182,19 +182,20 @@ import Testing
         let (cluster, _, follower) = try start()
         let client = Session(cluster, follower, .sentinel)
         client("HELLO 3")
-        #expect(client("CLIENT TRACKING ON OPTIN", "CLIENT NO-TOUCH ON", "CLIENT REPLY ON") == "+OK +OK +OK ")
+        expectEqual(client("CLIENT TRACKING ON OPTIN", "CLIENT NO-TOUCH ON", "CLIENT REPLY ON"), "+OK +OK +OK ")
         #expect(client("COMMAND LIST FILTERBY PATTERN ping").hasSuffix("1 ping "))
     }
 
     @Test func sentinelSubscribersGetOnlySentinelEvents() throws {
         let (cluster, old, follower) = try start()
         let (two, three) = (Session(cluster, follower, .sentinel), Session(cluster, follower, .sentinel))
-        #expect(two("SUBSCRIBE +switch-master other", "PING") == "*3 subscribe +switch-master :1 *3 subscribe other :2 *2 pong  ")
+        expectEqual(
+            two("SUBSCRIBE +switch-master other", "PING"), "*3 subscribe +switch-master :1 *3 subscribe other :2 *2 pong  ")
         #expect(two("ROLE").hasPrefix("-ERR Can't execute 'role'"))
         #expect(three("HELLO 3 SETNAME named", "PSUBSCRIBE *").hasSuffix(">3 psubscribe * :1 "))
         let data = Session(cluster, follower, .cluster)
         data("SUBSCRIBE +switch-master")
-        #expect(Session(cluster, old, .ordinary)("PUBLISH other text", "PUBSUB NUMPAT") == ":0 :0 ")
+        expectEqual(Session(cluster, old, .ordinary)("PUBLISH other text", "PUBSUB NUMPAT"), ":0 :0 ")
         #expect(two.received == "" && three.received == "")
 
         cluster.crash(Int(old.id.rawValue) - 1)
@@ -202,11 +203,11 @@ import Testing
         cluster.run(milliseconds: 100)
         let new = try #require(cluster.leader) + 1
         let event = "+switch-master mymaster 127.0.0.1 700\(old.id) 127.0.0.1 700\(new) "
-        #expect(two.received == "*3 message " + event)
-        #expect(three.received == ">4 pmessage * " + event)
-        #expect(data.received == "")
-        #expect(two("UNSUBSCRIBE", "PING") == "*3 unsubscribe +switch-master :1 *3 unsubscribe other :0 +PONG ")
-        #expect(three("RESET", "PUNSUBSCRIBE") == "+RESET *3 punsubscribe $-1 :0 ")
+        expectEqual(two.received, "*3 message " + event)
+        expectEqual(three.received, ">4 pmessage * " + event)
+        expectEqual(data.received, "")
+        expectEqual(two("UNSUBSCRIBE", "PING"), "*3 unsubscribe +switch-master :1 *3 unsubscribe other :0 +PONG ")
+        expectEqual(three("RESET", "PUNSUBSCRIBE"), "+RESET *3 punsubscribe $-1 :0 ")
     }
 
     @Test func sentinelSubscriptionsAreBounded() throws {
@@ -215,7 +216,7 @@ import Testing
         let refusal = "-ERR a client of the Sentinel port may have 128 subscriptions"
         #expect(client("SUBSCRIBE " + String(repeating: "x", count: 257)).hasPrefix(refusal))
         #expect(client("SUBSCRIBE " + (1...128).map { "c\($0)" }.joined(separator: " ")).hasSuffix("c128 :128 "))
-        #expect(client("SUBSCRIBE c1") == "*3 subscribe c1 :128 ")
+        expectEqual(client("SUBSCRIBE c1"), "*3 subscribe c1 :128 ")
         #expect(client("PSUBSCRIBE c1").hasPrefix(refusal))
     }
 
@@ -224,15 +225,15 @@ import Testing
     @Test func usersApplyOnEveryListener() throws {
         let (cluster, leader, follower) = try start()
         let admin = Session(cluster, leader, .ordinary)
-        #expect(admin("ACL SETUSER app on >pw +subscribe &+*", "CONFIG SET requirepass secret") == "+OK +OK ")
+        expectEqual(admin("ACL SETUSER app on >pw +subscribe &+*", "CONFIG SET requirepass secret"), "+OK +OK ")
         for listener in [ClientListener.cluster, .sentinel, .unix] {
             let client = Session(cluster, follower, listener)
             #expect(client("SUBSCRIBE +switch-master").hasPrefix("-NOAUTH"))
-            #expect(client("AUTH app pw") == "+OK ")
+            expectEqual(client("AUTH app pw"), "+OK ")
             for command in ["SENTINEL MASTERS", "PUBSUB NUMPAT", "SUBSCRIBE other"] {
                 #expect(client(command).hasPrefix("-NOPERM"))
             }
-            #expect(client("SUBSCRIBE +switch-master") == "*3 subscribe +switch-master :1 ")
+            expectEqual(client("SUBSCRIBE +switch-master"), "*3 subscribe +switch-master :1 ")
             admin("ACL SETUSER app &more")
             #expect(!follower.closed.contains(client.id.rawValue))
             admin("ACL SETUSER app resetchannels")
@@ -245,7 +246,7 @@ import Testing
         let (cluster, _, follower) = try start { $0.access.protectedMode = true }
         for listener in [ClientListener.cluster, .sentinel] {
             #expect(Session(cluster, follower, listener)("PING").hasPrefix("-DENIED"))
-            #expect(Session(cluster, follower, listener, from: "127.0.0.1")("PING") == "+PONG ")
+            expectEqual(Session(cluster, follower, listener, from: "127.0.0.1")("PING"), "+PONG ")
         }
         #expect(Session(cluster, follower, .unix, from: "/run/kvd.sock")("CLIENT INFO").contains(" flags=U "))
     }
@@ -256,7 +257,7 @@ import Testing
         let (cluster, leader, follower) = try start { $0.server.isStandaloneOnly = listener == .ordinary }
         let client = Session(cluster, follower, listener)
         #expect(client("SENTINEL MASTERS").hasPrefix("-ERR unknown command 'SENTINEL'"))
-        for command in ["SLOTS", "SHARDS", "NODES", "INFO"] { #expect(client("CLUSTER \(command)") == disabled + " ") }
+        for command in ["SLOTS", "SHARDS", "NODES", "INFO"] { expectEqual(client("CLUSTER \(command)"), disabled + " ") }
         #expect(!client("INFO sentinel").contains("master0"))
         #expect(client("INFO replication").contains("ip=127.0.0.1,port=700\(leader.id),"))
         #expect(Session(cluster, follower, .cluster)("CLUSTER INFO").contains("cluster_state:ok"))
@@ -278,7 +279,7 @@ import Testing
     @Test(arguments: ["", "-@dangerous", "-@dangerous +sentinel", "-config", "-sentinel"])
     func theOrdinaryPortIsStandaloneForAProbingClientOfAnyUser(rules: String) throws {
         let (cluster, leader, follower) = try start()
-        #expect(Session(cluster, leader, .ordinary)("ACL SETUSER probe on >pw ~* +@all \(rules)") == "+OK ")
+        expectEqual(Session(cluster, leader, .ordinary)("ACL SETUSER probe on >pw ~* +@all \(rules)"), "+OK ")
         let client = Session(cluster, follower, .ordinary)
         client("AUTH probe pw", "CONFIG GET databases")
         #expect(client("SENTINEL MASTERS").hasPrefix("-"))

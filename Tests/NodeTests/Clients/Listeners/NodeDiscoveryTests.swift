@@ -31,7 +31,7 @@ import Testing
         let leader = cluster.machines[try #require(cluster.leader)]
         for machine in cluster.machines {
             let port = port(leader, from: machine)
-            #expect(cluster.ask(question, machine) == address(port))
+            expectEqual(cluster.ask(question, machine), address(port))
             let masters = cluster.ask("SENTINEL MASTERS", machine)
             #expect(masters.contains("$4\r\nname\r\n$8\r\nmymaster\r\n") && masters.contains("$4\r\nport\r\n$4\r\n\(port)\r\n"))
             #expect(masters.contains("$5\r\nflags\r\n$6\r\nmaster\r\n"))
@@ -44,11 +44,11 @@ import Testing
             let slots = cluster.ask("CLUSTER SLOTS", machine)
             #expect(slots.hasPrefix("*1\r\n*5\r\n:0\r\n:16383\r\n*4\r\n$9\r\n127.0.0.1\r\n:\(port)\r\n$40\r\n"))
             let nodes = cluster.ask("CLUSTER NODES", machine).split(separator: "\n")
-            #expect(nodes.filter { $0.contains("master - ") && $0.hasSuffix("connected 0-16383") }.count == 1)
-            #expect(nodes.filter { $0.contains("slave ") }.count == 2)
+            expectEqual(nodes.filter { $0.contains("master - ") && $0.hasSuffix("connected 0-16383") }.count, 1)
+            expectEqual(nodes.filter { $0.contains("slave ") }.count, 2)
             #expect(cluster.ask("CLUSTER INFO", machine).contains("cluster_state:ok\r\n"))
             #expect(cluster.ask("CLUSTER LINKS", machine).hasPrefix("*2\r\n"))
-            #expect(cluster.ask("CLUSTER COUNTKEYSINSLOT 0", machine) == ":0\r\n")
+            expectEqual(cluster.ask("CLUSTER COUNTKEYSINSLOT 0", machine), ":0\r\n")
         }
     }
 
@@ -64,18 +64,18 @@ import Testing
         cluster.crash(dead)
         cluster.run(milliseconds: 5)
         for machine in machines {
-            #expect(cluster.ask(question, machine, milliseconds: 2) == address("7000"))
+            expectEqual(cluster.ask(question, machine, milliseconds: 2), address("7000"))
             #expect(cluster.ask("CLUSTER SLOTS", machine, milliseconds: 2).contains("*4\r\n$9\r\n127.0.0.1\r\n:7000\r\n"))
         }
         try #require(cluster.elect() >= 0)
         cluster.run(milliseconds: 100)
         let leader = cluster.machines[try #require(cluster.leader)]
-        for machine in machines { #expect(cluster.ask(question, machine) == address(port(leader, from: machine))) }
+        for machine in machines { expectEqual(cluster.ask(question, machine), address(port(leader, from: machine))) }
         let text =
             "mymaster 127.0.0.1 \(port(cluster.machines[dead], from: machines[0])) 127.0.0.1 \(port(leader, from: machines[0]))"
         let heard = cluster.take(listener, machines[0])
         #expect(heard.hasPrefix("*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n"))
-        #expect(heard.components(separatedBy: text).count == 3, "once for the channel, once for the pattern")
+        expectEqual(heard.components(separatedBy: text).count, 3, "once for the channel, once for the pattern")
     }
 
     @Test func aNodeWithoutAQuorumReportsNoMaster() throws {
@@ -83,7 +83,7 @@ import Testing
         let alone = cluster.machines[0]
         cluster.silent = [0]
         cluster.run(milliseconds: 8000)
-        #expect(cluster.ask(question, alone) == "*-1\r\n")
+        expectEqual(cluster.ask(question, alone), "*-1\r\n")
         #expect(cluster.ask("SENTINEL MASTERS", alone).contains("master,s_down,o_down"))
         #expect(cluster.ask("SENTINEL CKQUORUM mymaster", alone).hasPrefix("-NOQUORUM 1 usable"))
         #expect(cluster.ask("CLUSTER SLOTS", alone).hasPrefix("-CLUSTERDOWN"))
@@ -96,7 +96,7 @@ import Testing
         #expect(
             cluster.ask("SENTINEL MASTER orders", machine).hasPrefix(
                 "-ERR No such master with that name: this cluster is known as mymaster"))
-        #expect(cluster.ask("CONFIG SET sentinel-master-names \"orders stock\"", machine) == "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET sentinel-master-names \"orders stock\"", machine), "+OK\r\n")
         #expect(cluster.ask("CONFIG GET sentinel-master-names", cluster.machines[0]).hasSuffix("$12\r\norders stock\r\n"))
         #expect(cluster.ask("SENTINEL MASTERS", cluster.machines[2]).hasPrefix("*2\r\n"))
         #expect(cluster.ask("SENTINEL MASTER orders", machine).hasPrefix("*"))
@@ -121,7 +121,7 @@ import Testing
             #expect(call(command, client).hasPrefix("-ERR This instance has cluster support disabled"))
         }
         #expect(call("CLUSTER SLOTS", client).hasPrefix("*1\r\n"), "Cluster clients send CLUSTER SLOTS on any connection")
-        #expect(call("SELECT 1", client) == "+OK\r\n")
+        expectEqual(call("SELECT 1", client), "+OK\r\n")
         #expect(call("CLUSTER SLOTS", client).hasPrefix("-ERR This instance has cluster support disabled"))
         #expect(!call("INFO everything", client).contains("# Sentinel"))
         let other = cluster.connect(machine)

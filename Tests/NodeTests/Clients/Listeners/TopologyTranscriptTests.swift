@@ -16,10 +16,8 @@ import Testing
     }
 
     private func expect(_ transcript: String, sourceLocation: SourceLocation = #_sourceLocation) {
-        for line in transcript.split(separator: "\n") {
-            let sides: [String] = line.split(separator: " => ").map(String.init)
-            let reply: String = bench.ask(sides[0], on: bench.connect(UInt64(bench.clients.count + 1)))
-            #expect(reply.fits(sides[1]), "\(sides[0]): \(reply)", sourceLocation: sourceLocation)
+        Transcript(transcript, at: sourceLocation).play(wait: bench.pass) { line in
+            bench.ask(line.command, on: bench.connect(UInt64(bench.clients.count + 1)))
         }
     }
 
@@ -82,7 +80,7 @@ import Testing
 
     @Test func announcedHostsMustBeSafeToShow() {
         let longest: String = String(repeating: "a", count: 255)
-        for text in ["!~:1", "[::1]:65535", longest + ":1"] { #expect(ClientAddress(text: text)?.text == text) }
+        for text in ["!~:1", "[::1]:65535", longest + ":1"] { expectEqual(ClientAddress(text: text)?.text, text) }
         for text in [" :1", "\u{7F}:1", "[a:1", "a]:1", "a,b:1", "a:0", longest + "a:1"] {
             #expect(ClientAddress(text: text) == nil)
         }

@@ -132,7 +132,7 @@ import Testing
         }
         for _ in 0..<2 {
             bench.follow()
-            #expect(pushes(after: 5000) == "")
+            expectEqual(pushes(after: 5000), "")
             bench.loseLeader()
             expectEqual([999, 1, 5000].map(pushes), ["", ">[invalidate nil]", ""])
         }

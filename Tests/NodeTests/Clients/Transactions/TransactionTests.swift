@@ -32,9 +32,9 @@ import Testing
     @Test func anEmptyTransactionUsesItsIDLikeAnyOther() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
-        #expect(scene.each(["KV.ONCE a INCR n", "MULTI", "KV.ONCE a EXEC"], client).last?.hasPrefix("-") == true)
-        for _ in 0..<2 { #expect(scene.each(["MULTI", "KV.ONCE b EXEC"], client) == ["+OK", "*0"]) }
-        #expect(scene.each(["KV.ONCE b INCR n"], client).last?.hasPrefix("-") == true)
+        expectEqual(scene.each(["KV.ONCE a INCR n", "MULTI", "KV.ONCE a EXEC"], client).last?.hasPrefix("-"), true)
+        for _ in 0..<2 { expectEqual(scene.each(["MULTI", "KV.ONCE b EXEC"], client), ["+OK", "*0"]) }
+        expectEqual(scene.each(["KV.ONCE b INCR n"], client).last?.hasPrefix("-"), true)
     }
 
     /// Replies are the same whether the commands are pipelined or sent one at a time.
@@ -91,9 +91,9 @@ import Testing
         ),
     ]) func repliesAreTheSameWithAndWithoutPipelining(_ lines: [String], _ replies: [String]) throws {
         let pipelined = try start()
-        #expect(pipelined.call(lines, pipelined.cluster.connect(pipelined.machine)) == replies)
+        expectEqual(pipelined.call(lines, pipelined.cluster.connect(pipelined.machine)), replies)
         let single = try start()
-        #expect(single.each(lines, single.cluster.connect(single.machine)) == replies)
+        expectEqual(single.each(lines, single.cluster.connect(single.machine)), replies)
     }
 
     /// A rejected EXEC unwatches all keys, even outside a transaction.
@@ -119,8 +119,8 @@ import Testing
             expected += [":\(round * 2 + 1)", "+OK", "+QUEUED", "+QUEUED", "*2", "+OK", ":\(round * 2 + 2)"]
             expected += ["$\(String(round).utf8.count)", "\(round)"]
         }
-        #expect(replies == expected)
-        #expect(scene.machine.node?.machine.appliedIndex.rawValue == before.rawValue + 1)
+        expectEqual(replies, expected)
+        expectEqual(scene.machine.node?.machine.appliedIndex.rawValue, before.rawValue + 1)
     }
 
     /// No other client's command runs in the middle of a transaction, whichever node that client uses.
@@ -134,11 +134,11 @@ import Testing
             scene.cluster.run(milliseconds: 5)
             for (client, machine) in zip(clients, scene.cluster.machines) {
                 let lines = scene.cluster.take(client, machine).components(separatedBy: "\r\n").dropLast()
-                #expect(lines.count == 11)
-                #expect(lines[4] == lines[5])
-                #expect(lines[8] == lines[10])
+                expectEqual(lines.count, 11)
+                expectEqual(lines[4], lines[5])
+                expectEqual(lines[8], lines[10])
             }
-            #expect(scene.call(["GET a"], clients[0]).last == "\(round * 3)")
+            expectEqual(scene.call(["GET a"], clients[0]).last, "\(round * 3)")
         }
     }
 
@@ -154,37 +154,39 @@ import Testing
             return "*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
         }
         scene.cluster.send(commands.joined() + "*1\r\n$4\r\nEXEC\r\nSTRLEN k4\r\n", client, scene.machine)
-        #expect(scene.call(["INCR m"], other) == [":1"])
+        expectEqual(scene.call(["INCR m"], other), [":1"])
         scene.cluster.run(milliseconds: 50)
         let expected = [":1", "+OK"] + Array(repeating: "+QUEUED", count: 5) + ["*5"] + Array(repeating: "+OK", count: 5)
-        #expect(scene.cluster.take(client, scene.machine).components(separatedBy: "\r\n").dropLast() == expected + [":700000"])
-        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
+        expectEqual(scene.cluster.take(client, scene.machine).components(separatedBy: "\r\n").dropLast(), expected + [":700000"])
+        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
     }
 
     @Test func queuedCommandsHaveANodeWideSizeLimit() throws {
         let scene = try start { $0.limits.queuedBytesMax = 100 }
         let first = scene.cluster.connect(scene.machine)
         let second = scene.cluster.connect(scene.machine)
-        #expect(scene.call(["MULTI", "SET a " + String(repeating: "x", count: 60)], first) == ["+OK", "+QUEUED"])
+        expectEqual(scene.call(["MULTI", "SET a " + String(repeating: "x", count: 60)], first), ["+OK", "+QUEUED"])
         let refused = scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second)
         #expect(refused[1].hasPrefix("-ERR the transactions queued on this node use 64 bytes"))
         #expect(refused[2].hasPrefix("-EXECABORT"))
         scene.cluster.disconnect(first, scene.machine)
-        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
-        #expect(scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second).last == "+OK")
-        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
+        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
+        expectEqual(scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second).last, "+OK")
+        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
     }
 
     @Test func clientReplyOffAndSkipApplyToTransactions() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
-        #expect(
-            scene.call(["CLIENT REPLY OFF", "MULTI", "INCR n", "PING", "EXEC", "CLIENT REPLY ON", "GET n"], client) == [
+        expectEqual(
+            scene.call(["CLIENT REPLY OFF", "MULTI", "INCR n", "PING", "EXEC", "CLIENT REPLY ON", "GET n"], client),
+            [
                 "+OK", "$1", "1",
             ])
-        #expect(scene.call(["INCR n", "CLIENT REPLY SKIP", "MULTI", "INCR n", "EXEC"], client) == [":2", "+QUEUED", "*1", ":3"])
-        #expect(scene.call(["MULTI", "INCR n", "PING"], client) == ["+OK", "+QUEUED", "+QUEUED"])
-        #expect(scene.call(["EXEC", "PING"], client) == ["*2", ":4", "+PONG", "+PONG"])
+        expectEqual(
+            scene.call(["INCR n", "CLIENT REPLY SKIP", "MULTI", "INCR n", "EXEC"], client), [":2", "+QUEUED", "*1", ":3"])
+        expectEqual(scene.call(["MULTI", "INCR n", "PING"], client), ["+OK", "+QUEUED", "+QUEUED"])
+        expectEqual(scene.call(["EXEC", "PING"], client), ["*2", ":4", "+PONG", "+PONG"])
     }
 
     @Test func monitorsSeeATransactionWhenItExecutes() throws {
@@ -194,7 +196,7 @@ import Testing
         _ = scene.call(["MONITOR"], monitor)
         _ = scene.call(["MULTI", "SET a 1", "PING", "EXEC"], client)
         let shown = scene.call([], monitor).map { $0.components(separatedBy: "] ").last ?? "" }
-        #expect(shown == ["\"MULTI\"", "\"SET\" \"a\" \"1\"", "\"PING\"", "\"exec\""])
+        expectEqual(shown, ["\"MULTI\"", "\"SET\" \"a\" \"1\"", "\"PING\"", "\"exec\""])
     }
 
     /// CLIENT LIST shows which clients are in a transaction.

@@ -51,9 +51,9 @@ import Testing
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
         write(100, machine, cluster)
-        #expect(call("SAVE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SAVE", machine, cluster), "+OK\r\n")
         write(100, machine, cluster)
-        #expect(call("SAVE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SAVE", machine, cluster), "+OK\r\n")
         let node = try #require(machine.node)
         let (files, base) = (machine.stateFiles, node.raft.baseIndex)
         try #require(files.count == 2 && base > .zero)
@@ -64,7 +64,7 @@ import Testing
             let reply = call("SAVE", machine, cluster)
             #expect(reply.contains("could not be written") && reply.contains("checksum"), "\(number): \(reply)")
             #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log are kept")
-            #expect(node.components.store.files.map(\.name) == files)
+            expectEqual(node.components.store.files.map(\.name), files)
         }
         #expect(machine.lines.contains { $0.contains("failed verification") })
         let info = call("INFO persistence", machine, cluster)
@@ -73,14 +73,14 @@ import Testing
         )
         #expect(call("KV.STATUS", machine, cluster).contains("writing the last state file failed"))
         // The node is still running, and can restart from its files.
-        #expect(call("SET key1 new", machine, cluster) == "+OK\r\n")
-        #expect(call("SAVE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SET key1 new", machine, cluster), "+OK\r\n")
+        expectEqual(call("SAVE", machine, cluster), "+OK\r\n")
         #expect(call("INFO persistence", machine, cluster).contains("storage_warning:\r\n"))
         #expect(machine.stateFiles.count == 2 && machine.stateFiles[0] == files[1] && node.raft.baseIndex > base)
         cluster.crash(0)
         try cluster.start(machine)
         cluster.run(milliseconds: 600)
-        #expect(call("GET key1", machine, cluster) == "$3\r\nnew\r\n")
+        expectEqual(call("GET key1", machine, cluster), "$3\r\nnew\r\n")
     }
 
     /// Crashes a single node after three state files in a row were corrupted on disk.
@@ -103,7 +103,7 @@ import Testing
         let machine = cluster.machines[0]
         try cluster.start(machine)
         cluster.run(milliseconds: 600)
-        #expect(call("DBSIZE", machine, cluster) == ":90\r\n")
+        expectEqual(call("DBSIZE", machine, cluster), ":90\r\n")
     }
 
     @Test func aFileWithWrongContentsOrReadErrorsFailsVerification() throws {
@@ -111,19 +111,19 @@ import Testing
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
         write(100, machine, cluster)
-        #expect(call("SAVE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SAVE", machine, cluster), "+OK\r\n")
         let files = machine.stateFiles
         write(10, machine, cluster)
         // Substitute an older file, whose checksums are all valid.
         cluster.published = { machine, name in machine.disk.files[name] = machine.disk.files[files[0]] }
         #expect(call("SAVE", machine, cluster).hasPrefix("-ERR"))
-        #expect(machine.stateFiles == files)
+        expectEqual(machine.stateFiles, files)
         cluster.published = { _, _ in }
         cluster.refusesReads = { $0.text.hasPrefix("state-") }
         #expect(call("SAVE", machine, cluster).contains("Input/output error"))
         #expect(machine.stateFiles == files && machine.exit == nil)
         cluster.refusesReads = { _ in false }
-        #expect(call("SAVE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SAVE", machine, cluster), "+OK\r\n")
     }
 
     /// A fetched file is loaded from the receiver's disk. The receiver keeps its old files until the load succeeds.
@@ -147,7 +147,7 @@ import Testing
         #expect(before.allSatisfy { away.disk.files[$0] != nil }, "old files are kept until a valid replacement exists")
         cluster.run(milliseconds: 1_500)
         #expect(rotten == 2 && away.node?.stateFilesInstalled == 1)
-        #expect(away.node?.machine.digest() == machine.node?.machine.digest())
+        expectEqual(away.node?.machine.digest(), machine.node?.machine.digest())
     }
 
     /// The backoff after failed local state files can last minutes. It must not delay fetching the leader's file.
@@ -162,7 +162,7 @@ import Testing
         try cluster.start(away)
         away.node?.components.store.pause(for: .milliseconds(600_000))
         cluster.run(milliseconds: 1_500)
-        #expect(away.node?.stateFilesInstalled == 1)
+        expectEqual(away.node?.stateFilesInstalled, 1)
     }
 
     @Test func aPartThatFailsVerificationIsReportedMissing() throws {
@@ -176,7 +176,7 @@ import Testing
         cluster.run(milliseconds: 300)
         let manifest = try #require(machine.node?.components.archive.items.last?.manifest)
         #expect(manifest.outcome == .partial && manifest.missing.map(\.node) == [other.id])
-        #expect(manifest.missing.map(\.reason) == [.recordFailed])
+        expectEqual(manifest.missing.map(\.reason), [.recordFailed])
         #expect(!other.disk.files.keys.contains { $0.text.hasPrefix("part-") })
         // A manifest is verified too.
         corruptNextFile("cut-", on: machine, cluster)
@@ -195,7 +195,7 @@ import Testing
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster) == "+OK\r\n" && machine.stateFiles.isEmpty)
         #expect(call("DEBUG RELOAD", machine, cluster) == "+OK\r\n" && machine.stateFiles.count == 1)
         let node = try #require(machine.node)
-        #expect(node.components.store.newest?.index == node.machine.appliedIndex)
+        expectEqual(node.components.store.newest?.index, node.machine.appliedIndex)
         // The state is unchanged, so the same file is read again, now with a flipped bit.
         let name = machine.stateFiles[0]
         machine.disk.files[name]?[5_000] ^= 1
@@ -204,6 +204,6 @@ import Testing
         corruptNextFile("state-", on: machine, cluster)
         #expect(call("DEBUG RELOAD", machine, cluster).hasPrefix("-ERR Error trying to save the state"))
         #expect(call("DEBUG RELOAD NOW", machine, cluster).hasPrefix("-ERR DEBUG RELOAD only supports"))
-        #expect(call("DEBUG RELOAD NOFLUSH MERGE", machine, cluster) == "+OK\r\n")
+        expectEqual(call("DEBUG RELOAD NOFLUSH MERGE", machine, cluster), "+OK\r\n")
     }
 }

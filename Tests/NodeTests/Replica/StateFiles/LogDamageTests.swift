@@ -62,7 +62,7 @@ import Testing
         #expect(machine.exit == nil && machine.lines.contains { $0.contains("continues from its in-memory state") })
         #expect(!machine.lines.contains { $0.contains("empty directory") })
         #expect(call("KV.STATUS", machine, cluster).contains("a part of the log can't be read"))
-        #expect(call("SET new 1", machine, cluster) == "+OK\r\n")
+        expectEqual(call("SET new 1", machine, cluster), "+OK\r\n")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 50)
         #expect(!call("KV.STATUS", machine, cluster).contains("warning"))
@@ -95,7 +95,7 @@ import Testing
     /// Regression: the reload waited for compacted entries, and blocked log compaction until the node restarted.
     @Test func aReloadWaitsForAStateFileThatCoversTheCompactedLog() throws {
         let (cluster, machine) = try withoutStateFile()
-        #expect(cluster.ask("DEBUG RELOAD NOSAVE", machine, milliseconds: 200) == "+OK\r\n")
+        expectEqual(cluster.ask("DEBUG RELOAD NOSAVE", machine, milliseconds: 200), "+OK\r\n")
     }
 
     /// Regression: the retry came only after 64 MiB of new log. Until then the node could neither restart nor send its state.
@@ -105,11 +105,11 @@ import Testing
         #expect(call("KV.STATUS", machine, cluster).contains("that the log depends on is damaged"))
         if isStopped { machine.node?.handle(.shutdownRequested, now: cluster.now, into: &machine.effects) }
         cluster.run(milliseconds: 10_200)
-        #expect(machine.exit == (isStopped ? 0 : nil))
+        expectEqual(machine.exit, isStopped ? 0 : nil)
         cluster.crash(0)
         try cluster.start(machine)
         try #require(cluster.elect() == 0)
-        #expect(call("DBSIZE", machine, cluster) == ":301\r\n")
+        expectEqual(call("DBSIZE", machine, cluster), ":301\r\n")
     }
 
     /// Regression: the replacement had the same name, so its failure removed the original.
@@ -129,7 +129,7 @@ import Testing
         cluster.crash(0)
         try cluster.start(machine)
         try #require(cluster.elect() == 0)
-        #expect(call("DBSIZE", machine, cluster) == ":300\r\n")
+        expectEqual(call("DBSIZE", machine, cluster), ":300\r\n")
     }
 
     /// Without the state file, the next start would fail.
@@ -146,11 +146,11 @@ import Testing
         #expect(machine.exit == nil)
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 50)
-        #expect(machine.exit == 0)
+        expectEqual(machine.exit, 0)
         cluster.crash(0)
         try cluster.start(machine)
         try #require(cluster.elect() == 0)
-        #expect(call("DBSIZE", machine, cluster) == ":300\r\n")
+        expectEqual(call("DBSIZE", machine, cluster), ":300\r\n")
     }
 
     @Test(arguments: [false, true]) func aFollowerThatNeedsDamagedEntriesGetsAStateFile(isGone: Bool) throws {
@@ -168,13 +168,13 @@ import Testing
         cluster.run(milliseconds: 1_500)
         #expect(machine.exit == nil)
         #expect(machine.lines.contains { $0.contains("has replaced the unreadable part") }, "\(machine.lines.suffix(9))")
-        #expect(away.node?.stateFilesInstalled == 1)
-        #expect(away.node?.machine.digest() == machine.node?.machine.digest())
+        expectEqual(away.node?.stateFilesInstalled, 1)
+        expectEqual(away.node?.machine.digest(), machine.node?.machine.digest())
         cluster.refusesReads = { _ in false }
         for place in 0..<3 { cluster.crash(place) }
         for machine in cluster.machines { try cluster.start(machine) }
         let next = cluster.elect()
         try #require(next >= 0)
-        #expect(call("DBSIZE", cluster.machines[next], cluster) == ":400\r\n")
+        expectEqual(call("DBSIZE", cluster.machines[next], cluster), ":400\r\n")
     }
 }

@@ -88,7 +88,7 @@ import Testing
             let reader = cluster.connect(machine)
             cluster.send("GET n\r\n", reader, machine)
             cluster.run(milliseconds: 5)
-            #expect(cluster.take(reader, machine) == "$3\r\n600\r\n", "\(what)")
+            expectEqual(cluster.take(reader, machine), "$3\r\n600\r\n", "\(what)")
             #expect(machine.disk.files[unfinished] == nil, "unfinished files are removed")
             cluster.crash(0)
         }
@@ -123,7 +123,7 @@ import Testing
         try cluster.start(away)
         cluster.run(milliseconds: 600)
         let node = try #require(away.node)
-        #expect(node.stateFilesInstalled == 1)
+        expectEqual(node.stateFilesInstalled, 1)
         #expect(away.stateFiles == node.components.store.files.map(\.name) && !away.stateFiles.contains { before.contains($0) })
         #expect(!away.disk.files.keys.contains { StateFileFormat.isUnfinished($0) })
         #expect(
@@ -150,7 +150,7 @@ import Testing
         #expect(!machine.lines.contains { $0.contains("is damaged") } && away.node?.stateFilesInstalled == 0)
         machine.disk.files.merge(files.filter { machine.stateFiles.contains($0.key) }) { $1 }
         cluster.run(milliseconds: 1_000)
-        #expect(away.node?.stateFilesInstalled == 1)
+        expectEqual(away.node?.stateFilesInstalled, 1)
     }
 
     /// The leader doesn't know that its file is damaged until a follower fetches it.
@@ -171,9 +171,9 @@ import Testing
         write(901...910, machine, cluster)
         cluster.run(milliseconds: 1_500)
         #expect(machine.lines.contains { $0.contains("says that \(damaged[1].text) is damaged") }, "\(machine.lines.suffix(20))")
-        #expect(away.node?.stateFilesInstalled == 1)
+        expectEqual(away.node?.stateFilesInstalled, 1)
         // The replacement may have the same name.
         #expect(machine.disk.files[damaged[1]] != bytes, "a damaged file is removed once it has a replacement")
-        #expect(away.node?.machine.digest() == machine.node?.machine.digest())
+        expectEqual(away.node?.machine.digest(), machine.node?.machine.digest())
     }
 }

@@ -125,7 +125,7 @@ import Testing
             try save(leader, cluster)
         }
         #expect(node.components.sender.recentlySentIndex == served && node.components.store.files[0].index > served)
-        #expect(node.raft.baseIndex == served, "the entries after the file are kept")
+        expectEqual(node.raft.baseIndex, served, "the entries after the file are kept")
         // The fetch has been idle long enough to count as abandoned.
         cluster.run(milliseconds: 600)
         write(1, leader, cluster)
@@ -191,7 +191,7 @@ import Testing
             try save(machine, cluster)
         }
         #expect(node.components.store.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
-        #expect(node.raft.baseIndex == .zero, "the reload needs the log after its file")
+        expectEqual(node.raft.baseIndex, .zero, "the reload needs the log after its file")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
         #expect(cluster.take(client, machine) == "+OK\r\n" && machine.disk.files[first.name] == nil)
@@ -247,10 +247,10 @@ import Testing
         leader.reads = []
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 2_000)
-        #expect(away.node?.stateFilesInstalled == 1)
-        #expect(
-            leader.reads.filter { $0.name == file }.map(\.offset).min() == received, "received chunks are not requested again")
-        #expect(away.lines.count { $0.contains("fetching a state file") } == 1)
+        expectEqual(away.node?.stateFilesInstalled, 1)
+        expectEqual(
+            leader.reads.filter { $0.name == file }.map(\.offset).min(), received, "received chunks are not requested again")
+        expectEqual(away.lines.count { $0.contains("fetching a state file") }, 1)
     }
 
     @Test func aFailedFetchIsRetriedAfterADelay() throws {
@@ -273,7 +273,7 @@ import Testing
         #expect(away.node?.stateFilesInstalled == 0 && away.exit == nil)
         away.roomForGrowing = .max
         cluster.run(milliseconds: 1_500)
-        #expect(away.node?.stateFilesInstalled == 1)
+        expectEqual(away.node?.stateFilesInstalled, 1)
     }
 
     @Test func aFailedWriteIsRetriedAfterADelay() throws {
@@ -287,7 +287,7 @@ import Testing
         #expect(attempts >= 3 && attempts <= 4, "\(attempts) attempts in about three seconds")
         cluster.refusesGrowingFiles = false
         cluster.run(milliseconds: 1_100)
-        #expect(machine.node?.stateFilesWritten == 1)
+        expectEqual(machine.node?.stateFilesWritten, 1)
     }
 
     // MARK: a full disk
@@ -305,13 +305,13 @@ import Testing
         #expect(machine.disk.files[SnapshotFile.part(item.id).name] != nil)
         #expect(!machine.disk.files.keys.contains { $0.text.hasPrefix("cut-") })
         let said = machine.lines.filter { $0.contains("the manifest could not be written") }
-        #expect(said == ["snapshot \(item.id): the manifest could not be written: the disk is full"])
+        expectEqual(said, ["snapshot \(item.id): the manifest could not be written: the disk is full"])
         #expect(machine.exit == nil && machine.node?.components.parts.manifests.isEmpty == true)
-        for other in cluster.machines { #expect(other.node?.components.archive[item.id]?.outcome == .complete) }
+        for other in cluster.machines { expectEqual(other.node?.components.archive[item.id]?.outcome, .complete) }
         _ = cluster.take(client, machine)
         cluster.send("KV.SNAPSHOT FETCH \(item.id) MANIFEST 0 4096\r\nKV.SNAPSHOT REMOVE \(item.id)\r\n", client, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(client, machine) == "-ERR this node has no such file of the snapshot\r\n+OK\r\n")
+        expectEqual(cluster.take(client, machine), "-ERR this node has no such file of the snapshot\r\n+OK\r\n")
         cluster.refuses = { _ in false }
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)

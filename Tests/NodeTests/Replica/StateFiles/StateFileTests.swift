@@ -43,23 +43,23 @@ import Testing
         let node = try #require(machine.node)
         #expect(node.stateFilesWritten >= 10)
         #expect(node.raft.baseIndex > .zero)
-        #expect(machine.stateFiles.count == 2)
+        expectEqual(machine.stateFiles.count, 2)
         #expect(sizes[5] <= sizes[2] + 1 << 16, "the directory does not grow: \(sizes)")
         let digest = node.machine.digest()
         let lastIndex = node.raft.lastIndex
         cluster.crash(0)
         try cluster.start(machine)
-        #expect(cluster.elect() == 0)
+        expectEqual(cluster.elect(), 0)
         let again = try #require(machine.node)
         #expect(again.raft.lastIndex >= lastIndex && again.raft.baseIndex > .zero)
         let reader = cluster.connect(machine)
         cluster.send("GET n\r\n", reader, machine)
         cluster.run(milliseconds: 5)
-        #expect(cluster.take(reader, machine) == "$4\r\n1200\r\n")
+        expectEqual(cluster.take(reader, machine), "$4\r\n1200\r\n")
         #expect(again.machine.appliedIndex > lastIndex || again.machine.digest() == digest)
         cluster.send("DEBUG RELOAD\r\n", reader, machine)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(reader, machine) == "+OK\r\n")
+        expectEqual(cluster.take(reader, machine), "+OK\r\n")
     }
 
     @Test func startUpFallsBackToTheOlderFileIfTheNewestIsDamaged() throws {
@@ -89,7 +89,7 @@ import Testing
             let reader = cluster.connect(machine)
             cluster.send("GET n\r\n", reader, machine)
             cluster.run(milliseconds: 5)
-            #expect(cluster.take(reader, machine) == "$3\r\n600\r\n")
+            expectEqual(cluster.take(reader, machine), "$3\r\n600\r\n")
             cluster.crash(0)
         }
         // With both files damaged, the compacted log can't rebuild the state.
@@ -126,7 +126,7 @@ import Testing
         try cluster.start(cluster.machines[away])
         cluster.run(milliseconds: 600)
         let node = try #require(cluster.machines[away].node)
-        #expect(node.stateFilesInstalled == 1)
+        expectEqual(node.stateFilesInstalled, 1)
         #expect(cluster.machines[away].lines.contains { $0.contains("installed the state file of node") })
         let digests = cluster.machines.compactMap { $0.node?.machine.digest() }
         #expect(digests.count == 3 && digests.allSatisfy { $0 == digests[0] })
@@ -134,12 +134,12 @@ import Testing
         let reader = cluster.connect(cluster.machines[away])
         cluster.send("INCR n\r\nGET n\r\n", reader, cluster.machines[away])
         cluster.run(milliseconds: 50)
-        #expect(cluster.take(reader, cluster.machines[away]) == ":901\r\n$3\r\n901\r\n")
+        expectEqual(cluster.take(reader, cluster.machines[away]), ":901\r\n$3\r\n901\r\n")
         cluster.crash(away)
         try cluster.start(cluster.machines[away])
         cluster.run(milliseconds: 600)
-        #expect(cluster.machines[away].node?.stateFilesInstalled == 0)
-        #expect(cluster.machines[away].node?.machine.digest() == machine.node?.machine.digest())
+        expectEqual(cluster.machines[away].node?.stateFilesInstalled, 0)
+        expectEqual(cluster.machines[away].node?.machine.digest(), machine.node?.machine.digest())
     }
 
     /// The third node is down and needs entries that the leader has compacted.
@@ -194,11 +194,11 @@ import Testing
         #expect(node.stateFilesInstalled == 1 && node.raft.baseIndex == end && node.raft.lastIndex >= last)
 
         cluster.holds = { _, _ in false }
-        if !crashesBeforeTheirWrite { #expect(cluster.ask("GET n", behind, milliseconds: 2_000) == "$3\r\n900\r\n") }
+        if !crashesBeforeTheirWrite { expectEqual(cluster.ask("GET n", behind, milliseconds: 2_000), "$3\r\n900\r\n") }
         cluster.crash(away)
         try cluster.start(behind)
-        #expect(cluster.ask("INCR n", behind, milliseconds: 3_000) == ":901\r\n")
-        #expect(behind.node?.machine.digest() == successor.node?.machine.digest())
+        expectEqual(cluster.ask("INCR n", behind, milliseconds: 3_000), ":901\r\n")
+        expectEqual(behind.node?.machine.digest(), successor.node?.machine.digest())
     }
 
     @Test func aFetchIsCancelledWhenEntriesArriveBeforeItsFirstChunk() throws {
@@ -209,7 +209,7 @@ import Testing
         try #require(behind.lines.contains { $0.contains("fetching a state file") })
         cluster.crash(Int(leader.id.rawValue) - 1)
         cluster.run(milliseconds: 4_000)
-        #expect(behind.node?.machine.digest() == successor.node?.machine.digest())
+        expectEqual(behind.node?.machine.digest(), successor.node?.machine.digest())
         #expect(behind.node?.stateFilesInstalled == 0 && behind.node?.leak == nil)
     }
 
@@ -220,13 +220,13 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("SET a 1\r\nLASTSAVE\r\nSAVE\r\n", client, machine)
         cluster.run(milliseconds: 20)
-        #expect(
-            cluster.take(client, machine) == "+OK\r\n:1700000000\r\n+OK\r\n",
+        expectEqual(
+            cluster.take(client, machine), "+OK\r\n:1700000000\r\n+OK\r\n",
             "without a state file, LASTSAVE is the node's start time")
-        #expect(machine.stateFiles.count == 1)
+        expectEqual(machine.stateFiles.count, 1)
         cluster.send("LASTSAVE\r\nBGSAVE\r\n", client, machine)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, machine) == ":1700000000\r\n+Background saving started\r\n")
+        expectEqual(cluster.take(client, machine), ":1700000000\r\n+Background saving started\r\n")
         cluster.send("SET a 2\r\nBGSAVE\r\nBGSAVE\r\nSAVE\r\nBGSAVE SCHEDULE\r\nBGSAVE NOW\r\n", client, machine)
         cluster.run(milliseconds: 50)
         let replies = cluster.take(client, machine)
@@ -252,9 +252,7 @@ import Testing
         cluster.refusesGrowingFiles = true
         cluster.send("SAVE\r\nSET a 2\r\n", client, machine)
         cluster.run(milliseconds: 20)
-        #expect(
-            cluster.take(client, machine)
-                == "+OK\r\n-ERR the state file could not be written: the disk is full\r\n+OK\r\n")
+        expectEqual(cluster.take(client, machine), "+OK\r\n-ERR the state file could not be written: the disk is full\r\n+OK\r\n")
         #expect(machine.stateFiles.isEmpty)
         cluster.refusesGrowingFiles = false
         // The node retries automatically, and then clears the warning.
@@ -268,7 +266,7 @@ import Testing
         #expect(info.contains("storage_warning:\r\n") && info.contains("rdb_last_bgsave_status:ok"))
         cluster.send("SAVE\r\nGET a\r\n", client, machine)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, machine) == "+OK\r\n$1\r\n2\r\n")
-        #expect(machine.stateFiles.count == 1)
+        expectEqual(cluster.take(client, machine), "+OK\r\n$1\r\n2\r\n")
+        expectEqual(machine.stateFiles.count, 1)
     }
 }

@@ -160,28 +160,28 @@ import Testing
         expectLines(bench.takeLog(), "info: fetching a state file from node 1: its log starts after entry \(index)")
         #expect(bench.takeTurnRequest())
         expectEqual(requested(), [0])
-        #expect(requested() == [])
+        expectEqual(requested(), [])
         send(0, of: bytes)
         #expect(bench.takeTurnRequest())
         expectEqual(requested(), [1, 2, 3, 4])
         send(0, of: bytes)
         send(2, of: bytes)
         send(1, of: bytes, file: 8)
-        #expect(requested() == [])
+        expectEqual(requested(), [])
         for number in 1...5 { send(number, of: bytes) }
-        #expect(requested() == Array(5...(bytes.count - 1) / 4096))
+        expectEqual(requested(), Array(5...(bytes.count - 1) / 4096))
     }
 
     @Test func aFetchContinuesUnderANewLeaderWhileItsSourceIsReachable() {
         fetch(index: LogIndex(5))
         fetch(from: 3, index: LogIndex(5))
-        #expect(store.fetching?.from == NodeID(1))
+        expectEqual(store.fetching?.from, NodeID(1))
         fetch(from: 3, index: LogIndex(6))
-        #expect(store.fetching?.from == NodeID(3))
+        expectEqual(store.fetching?.from, NodeID(3))
         fetch(from: 3, index: LogIndex(4))
-        #expect(store.fetching?.index == LogIndex(6))
+        expectEqual(store.fetching?.index, LogIndex(6))
         fetch(index: LogIndex(4))
-        #expect(store.fetching?.from == NodeID(1))
+        expectEqual(store.fetching?.from, NodeID(1))
     }
 
     @Test func anUnusableFileIsReportedAndNotFetchedAgainForTenSeconds() throws {
@@ -208,7 +208,7 @@ import Testing
             (wireIntegers(7, 10, 8) + Array(repeating: 0, count: count)).withView {
                 bench.components.fetcher.receiveChunk($0, from: NodeID(1), on: link)
             }
-            #expect(bench.hasClosed(link) == (count == 3))
+            expectEqual(bench.hasClosed(link), count == 3)
         }
     }
 
@@ -251,7 +251,7 @@ import Testing
         let corrupt: (MiniCluster.Machine, FileName) -> Void = { machine, name in machine.disk.files[name]?[100] ^= 1 }
         console.cluster.published = corrupt
         expectEqual((0..<8).map { _ in delay() }, [10, 20, 40, 80, 160, 320, 640, 640])
-        #expect(console.takeLog().count { $0.hasPrefix("a state file failed verification: ") } == 8)
+        expectEqual(console.takeLog().count { $0.hasPrefix("a state file failed verification: ") }, 8)
         console.cluster.published = { _, _ in }
         console.expect("SAVE => +OK\nINCR n => :1")
         console.cluster.published = corrupt
@@ -279,7 +279,7 @@ import Testing
         let views = (0..<StateMachine.viewsMax).compactMap { _ in bench.replica.machine.openView() }
         store.requestFile()
         saver.afterProposing()
-        #expect(saver.activeDeadline == bench.context.now.instant + .milliseconds(100))
+        expectEqual(saver.activeDeadline, bench.context.now.instant + .milliseconds(100))
         for view in views { view.cancel() }
         bench.pass(milliseconds: 100)
         saver.afterProposing()

@@ -24,7 +24,7 @@ import Testing
         for _ in 0..<3 {
             let commands = (0..<100).map { "SET key\($0) \(String(repeating: "v", count: 500))" }
             for command in commands { _ = cluster.ask(command, machine, milliseconds: 1) }
-            #expect(cluster.ask("SAVE", machine, milliseconds: 100) == "+OK\r\n")
+            expectEqual(cluster.ask("SAVE", machine, milliseconds: 100), "+OK\r\n")
         }
     }
 
@@ -36,11 +36,11 @@ import Testing
         cluster.send("BRPOP jobs 0\r\n", worker, cluster.machines[lost])
         cluster.run(milliseconds: 20)
         cluster.silent = [lost]
-        #expect(cluster.ask("LPUSH jobs job", leader) == ":1\r\n")
+        expectEqual(cluster.ask("LPUSH jobs job", leader), ":1\r\n")
         cluster.crash(lost)
-        #expect(cluster.ask("KV.MEMBER REMOVE \(lost + 1)", leader, milliseconds: 100) == "+OK\r\n")
+        expectEqual(cluster.ask("KV.MEMBER REMOVE \(lost + 1)", leader, milliseconds: 100), "+OK\r\n")
         if installs { fill(leader, cluster) }
-        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader) == ":4\r\n")
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", leader), ":4\r\n")
         let configure = cluster.configure
         cluster.configure = { options in
             configure(&options)
@@ -51,9 +51,9 @@ import Testing
         try #require(fourth.node?.stateFilesInstalled == (installs ? 1 : 0))
         _ = cluster.ask("KV.TRANSFER-LEADER 4", leader, milliseconds: 200)
         try #require(cluster.leader == 3)
-        #expect(cluster.ask("LLEN jobs", fourth) == ":0\r\n")
+        expectEqual(cluster.ask("LLEN jobs", fourth), ":0\r\n")
         cluster.run(milliseconds: 5_000)
-        #expect(cluster.ask("LRANGE jobs 0 -1", fourth) == "*1\r\n$3\r\njob\r\n")
+        expectEqual(cluster.ask("LRANGE jobs 0 -1", fourth), "*1\r\n$3\r\njob\r\n")
     }
 
     /// A RESP2 client would take the invalidation for the reply to its SUBSCRIBE.
@@ -77,7 +77,7 @@ import Testing
         cluster.silent = []
         cluster.run(milliseconds: 3_000)
         try #require(follower.node?.stateFilesInstalled == 1 && follower.closed.contains(client.rawValue))
-        #expect(cluster.take(client, follower) == "")
+        expectEqual(cluster.take(client, follower), "")
     }
 
     @Test(.long, arguments: [false, true]) func oldKeysAreFreedBeforeStateFileIsLoaded(firstLoadFails: Bool) throws {
@@ -90,7 +90,7 @@ import Testing
         let (old, own) = (node.machine, node.machine.usedMemory)
         cluster.silent = [index]
         fill(leader, cluster)
-        #expect(cluster.ask("SET last 1", leader) == "+OK\r\n")
+        expectEqual(cluster.ask("SET last 1", leader), "+OK\r\n")
         var usedAtReads: [Int] = []
         cluster.refusesReads = { name in
             guard name == node.components.store.fetching?.readBack?.name else { return false }
@@ -103,16 +103,16 @@ import Testing
         cluster.run(milliseconds: 3_000)
         #expect(node.stateFilesInstalled == 1 && !node.isResyncing)
         #expect(usedAtReads.count > 3 && usedAtReads.allSatisfy { $0 <= own - 100 * 500 }, "\(usedAtReads) of \(own)")
-        #expect(cluster.take(reader, follower) == ":2\r\n")
+        expectEqual(cluster.take(reader, follower), ":2\r\n")
     }
 
     @Test(arguments: [1 << 16, 1 << 16 + 1, 1 << 17, 3_000_001]) func longStringIsLoadedInChunks(bytes: Int) throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let only = cluster.machines[0]
-        #expect(cluster.ask("SET long head EX 1000", only) == "+OK\r\n")
-        #expect(cluster.ask("SETRANGE long \(bytes - 4) tail", only) == ":\(bytes)\r\n")
-        #expect(cluster.ask("SAVE", only, milliseconds: 200) == "+OK\r\n")
+        expectEqual(cluster.ask("SET long head EX 1000", only), "+OK\r\n")
+        expectEqual(cluster.ask("SETRANGE long \(bytes - 4) tail", only), ":\(bytes)\r\n")
+        expectEqual(cluster.ask("SAVE", only, milliseconds: 200), "+OK\r\n")
         let digest = only.node?.machine.contentDigest()
         cluster.crash(0)
         try cluster.start(only)
@@ -124,8 +124,8 @@ import Testing
         try #require(cluster.elect() == 0)
         let only = cluster.machines[0]
         let keys = (0..<6_000).map { "k\($0) v" }.joined(separator: " ")
-        #expect(cluster.ask("MSET \(keys)", only) == "+OK\r\n")
-        #expect(cluster.ask("FLUSHALL ASYNC", only) == "+OK\r\n")
+        expectEqual(cluster.ask("MSET \(keys)", only), "+OK\r\n")
+        expectEqual(cluster.ask("FLUSHALL ASYNC", only), "+OK\r\n")
         cluster.run(milliseconds: 1_500)
         cluster.crash(0)
         try cluster.start(only)

@@ -35,24 +35,24 @@ import Testing
 
     @Test(arguments: [0, 1, 2]) func oneConnectionHasChannelsOfAllShards(origin: Int) {
         let client = cluster.client(on: origin)
-        #expect(client("SUNSUBSCRIBE") == "*3 sunsubscribe $-1 :0")
-        #expect(
-            client("SSUBSCRIBE a a b d", "SSUBSCRIBE b c", "PING")
-                == "*3 ssubscribe a :1 *3 ssubscribe a :1 *3 ssubscribe b :2 *3 ssubscribe d :3 *3 ssubscribe b :3 "
+        expectEqual(client("SUNSUBSCRIBE"), "*3 sunsubscribe $-1 :0")
+        expectEqual(
+            client("SSUBSCRIBE a a b d", "SSUBSCRIBE b c", "PING"),
+            "*3 ssubscribe a :1 *3 ssubscribe a :1 *3 ssubscribe b :2 *3 ssubscribe d :3 *3 ssubscribe b :3 "
                 + "*3 ssubscribe c :4 *2 pong")
         for channel in ["a", "b", "c"] {
             #expect(cluster.call("SPUBLISH \(channel) x") == ":1" && client() == "*3 smessage \(channel) x")
         }
         #expect(cluster.call("CLIENT LIST TYPE pubsub", on: origin).contains("ssub=4"))
-        #expect(client("SUNSUBSCRIBE other d") == "*3 sunsubscribe other :4 *3 sunsubscribe d :3")
-        #expect(client("SUNSUBSCRIBE", "GET a") == "*3 sunsubscribe b :2 *3 sunsubscribe c :1 *3 sunsubscribe a :0 $-1")
-        #expect(subscriptionCount == 0)
+        expectEqual(client("SUNSUBSCRIBE other d"), "*3 sunsubscribe other :4 *3 sunsubscribe d :3")
+        expectEqual(client("SUNSUBSCRIBE", "GET a"), "*3 sunsubscribe b :2 *3 sunsubscribe c :1 *3 sunsubscribe a :0 $-1")
+        expectEqual(subscriptionCount, 0)
     }
 
     @Test func aLongCommandIsConfirmedInOrder() {
         let (client, names) = (cluster.client(on: 0), (1...300).map { "{a}\($0)" })
         let expected = zip(names, 1...).map { "*3 ssubscribe \($0) :\($1)" }.joined(separator: " ")
-        #expect(client("SSUBSCRIBE " + names.joined(separator: " ")) == expected)
+        expectEqual(client("SSUBSCRIBE " + names.joined(separator: " ")), expected)
         move(from: 2, to: 1)
         #expect(client() == "" && cluster.machines[1].node?.machine.topicCounts.shards == 300)
     }
@@ -67,8 +67,8 @@ import Testing
         #expect(client(first, "SSUBSCRIBE a d").hasSuffix("*3 ssubscribe a :1 *3 ssubscribe d :2"))
         for (source, target) in [(2, 1), (1, 0), (0, 2), (2, 1)] {
             move(from: source, to: target)
-            #expect(cluster.call("SPUBLISH a \(target)", "SPUBLISH d x") == ":1 :1")
-            #expect(client() == "*3 smessage a \(target) *3 smessage d x")
+            expectEqual(cluster.call("SPUBLISH a \(target)", "SPUBLISH d x"), ":1 :1")
+            expectEqual(client(), "*3 smessage a \(target) *3 smessage d x")
         }
         #expect(client("QUIT") == "+OK closed" && subscriptionCount == 0)
     }
@@ -77,18 +77,18 @@ import Testing
         let client = cluster.client(on: 1)
         #expect(client("HELLO 3", "SSUBSCRIBE a", "BLPOP b 0").hasSuffix(">3 ssubscribe a :1"))
         whileNodeLags {
-            #expect(cluster.call("SPUBLISH a one") == ":1")
+            expectEqual(cluster.call("SPUBLISH a one"), ":1")
             move(from: 2, to: 0)
-            #expect(cluster.call("SPUBLISH a two") == ":0")
+            expectEqual(cluster.call("SPUBLISH a two"), ":0")
         }
-        #expect(client() == ">3 smessage a one >3 smessage a two")
+        expectEqual(client(), ">3 smessage a one >3 smessage a two")
         #expect(cluster.call("SPUBLISH a three", "RPUSH b job") == ":1 :1" && client() == ">3 smessage a three *2 b job")
     }
 
     @Test(arguments: [("SUNSUBSCRIBE", "*3 sunsubscribe a :0"), ("RESET", "+RESET"), ("QUIT", "+OK closed")])
     func subscriptionEndsDuringTheHandover(command: String, reply: String) {
         let client = cluster.client(on: 1)
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         interruptHandover()
         #expect(client("GET c").hasPrefix("-ERR Can't execute 'get'"))
         let early = client(command)
@@ -100,38 +100,38 @@ import Testing
 
     @Test func messagesOfTheNewOwnerPrecedeTheUnsubscription() {
         let client = cluster.client(on: 1)
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         whileNodeLags {
             move(from: 2, to: 0)
-            #expect(cluster.call("SPUBLISH a x") == ":0")
+            expectEqual(cluster.call("SPUBLISH a x"), ":0")
         }
-        #expect(client("SUNSUBSCRIBE a") == "*3 smessage a x *3 sunsubscribe a :0")
+        expectEqual(client("SUNSUBSCRIBE a"), "*3 smessage a x *3 sunsubscribe a :0")
     }
 
     @Test func subscriberIsClosedIfTheNewOwnerStaysAway() {
         let client = cluster.client(on: 1)
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         interruptHandover()
         cluster.skip(milliseconds: 10_000)
-        #expect(client() == "closed")
+        expectEqual(client(), "closed")
     }
 
     @Test func subscriberIsClosedIfItHasMissedAnOwner() {
         let client = cluster.client(on: 1)
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         whileNodeLags {
             move(from: 2, to: 0)
-            #expect(cluster.call("SPUBLISH a missed") == ":0")
+            expectEqual(cluster.call("SPUBLISH a missed"), ":0")
             move(from: 0, to: 2)
         }
-        #expect(client() == "closed")
+        expectEqual(client(), "closed")
     }
 
     @Test func subscriberIsClosedWithoutAHistory() {
         let client = cluster.client(on: 1)
         #expect(cluster.call("CONFIG SET pubsub-history-messages 0") == "+OK" && client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
         move(from: 2, to: 0)
-        #expect(client() == "closed")
+        expectEqual(client(), "closed")
     }
 
     @Test func subscriberIsToldOfMessagesBeyondTheHistory() {
@@ -139,14 +139,14 @@ import Testing
         #expect(cluster.call("CONFIG SET pubsub-history-messages 1") == "+OK" && client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
         whileNodeLags {
             move(from: 2, to: 0)
-            #expect(cluster.call("SPUBLISH a one", "SPUBLISH a two") == ":0 :0")
+            expectEqual(cluster.call("SPUBLISH a one", "SPUBLISH a two"), ":0 :0")
         }
-        #expect(client() == "*3 message __kv__:gap 2 a *3 smessage a two")
+        expectEqual(client(), "*3 message __kv__:gap 2 a *3 smessage a two")
     }
 
     @Test func randomRequestsAndEventsDoNotDisturbOtherClients() throws {
         let (client, machine) = (cluster.client(on: 2), cluster.machines[2])
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         let victim = cluster.connect(machine).rawValue
         var random = RandomGenerator(seed: 1)
         func pick<Value>(_ values: [Value]) -> Value { values[random.index(below: values.count)] }
@@ -158,17 +158,17 @@ import Testing
             if random.chance(1, in: 3) { words[1] = bytes(pick([0, 24, 25, 26])) }
             machine.node?.components.proposer.propose(words: words)
             let encoded = bytes(random.index(below: 40))
-            if let event = encoded.withView({ SubscriptionEvent($0) }) { #expect(ByteBuffer.bytes(event.append) == encoded) }
+            if let event = encoded.withView({ SubscriptionEvent($0) }) { expectEqual(ByteBuffer.bytes(event.append), encoded) }
             if (1...16).contains(encoded.count) { #expect(encoded.withView { SlotArrivals($0) == nil }) }
         }
         #expect(cluster.call("SPUBLISH a x", on: 2) == ":1" && client() == "*3 smessage a x")
     }
 
     @Test func onlyALostPermissionEndsTheSubscription() {
-        #expect(cluster.call("ACL SETUSER app on nopass +@all &a") == "+OK")
+        expectEqual(cluster.call("ACL SETUSER app on nopass +@all &a"), "+OK")
         let client = cluster.client(on: 1)
         #expect(client("AUTH app x", "SSUBSCRIBE a c").hasPrefix("+OK -NOPERM") && subscriptionCount == 0)
-        #expect(client("SSUBSCRIBE a") == "*3 ssubscribe a :1")
+        expectEqual(client("SSUBSCRIBE a"), "*3 ssubscribe a :1")
         #expect(cluster.call("ACL SETUSER app &b") == "+OK" && client() == "")
         #expect(cluster.call("ACL SETUSER app resetchannels &b") == "+OK" && client() == "closed")
     }

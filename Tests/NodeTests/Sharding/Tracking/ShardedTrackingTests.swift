@@ -29,7 +29,7 @@ import Testing
     @Test(arguments: 0..<3) func keyOfAnyShardIsInvalidatedOnce(origin: Int) {
         let client = tracking(on: origin)
         for key in ["a", "b", "c"] {
-            #expect(client("GET \(key)") == "_")
+            expectEqual(client("GET \(key)"), "_")
             #expect(writer("INCR \(key)") == ":1" && client() == invalidation(key))
             #expect(writer("INCR \(key)") == ":2" && client() == "")
         }
@@ -43,22 +43,22 @@ import Testing
     }
 
     @Test func transactionAcrossShardsIsNotCached() {
-        #expect(tracking()("SINTER a b") == "~0 >2 invalidate *2 a b")
+        expectEqual(tracking()("SINTER a b"), "~0 >2 invalidate *2 a b")
     }
 
     @Test func invalidationThatOvertakesAReplyIsRepeated() {
         let client = tracking()
-        #expect(client("GET a") == "_")
+        expectEqual(client("GET a"), "_")
         cluster.paused = [1]
-        #expect(client("MGET a c") == "")
+        expectEqual(client("MGET a c"), "")
         #expect(writer("SET a 1") == "+OK" && client() == invalidation("a"))
         cluster.paused = []
-        #expect(client() == "*2 1 _ " + invalidation("a"))
+        expectEqual(client(), "*2 1 _ " + invalidation("a"))
     }
 
     @Test func optInTracksOnlyTheChosenRead() {
         let client = tracking("OPTIN")
-        #expect(client("GET d", "CLIENT CACHING yes", "GET a", "GET c") == "_ +OK _ _")
+        expectEqual(client("GET d", "CLIENT CACHING yes", "GET a", "GET c"), "_ +OK _ _")
         #expect(writer("SET d 1", "SET c 1", "SET a 1") == "+OK +OK +OK" && client() == invalidation("a"))
     }
 
@@ -72,33 +72,33 @@ import Testing
     @Test func redirectReachesASubscriber() {
         let (client, subscriber) = (ShardedClient(cluster, on: 1), ShardedClient(cluster, on: 1))
         #expect(subscriber("SUBSCRIBE __redis__:invalidate").hasSuffix(":1"))
-        #expect(client("CLIENT TRACKING on REDIRECT \(subscriber.id.rawValue)", "GET a") == "+OK $-1")
+        expectEqual(client("CLIENT TRACKING on REDIRECT \(subscriber.id.rawValue)", "GET a"), "+OK $-1")
         #expect(writer("SET a 1") == "+OK" && subscriber() == "*3 message __redis__:invalidate *1 a")
     }
 
     @Test func flushOfAnotherShardInvalidatesEverything() {
         let client = tracking()
-        #expect(client("GET a") == "_")
-        #expect(ShardedClient(cluster, on: 2, to: .cluster)("FLUSHALL") == "+OK")
+        expectEqual(client("GET a"), "_")
+        expectEqual(ShardedClient(cluster, on: 2, to: .cluster)("FLUSHALL"), "+OK")
         #expect(client().hasPrefix(Self.flush))
     }
 
     @Test(arguments: 0..<3) func trackingFollowsAMove(origin: Int) throws {
         let client = tracking(on: origin)
-        #expect(client("GET f") == "_")
+        expectEqual(client("GET f"), "_")
         try cluster.moveSlot(of: "f", from: 0, to: 1)
         #expect(client().hasPrefix(Self.flush))
-        #expect(client("GET f") == "_")
+        expectEqual(client("GET f"), "_")
         #expect(writer("SET f 1") == "+OK" && client() == invalidation("f"))
     }
 
     @Test(arguments: ["", "BCAST"]) func failoverInvalidatesEverything(options: String) throws {
         let cluster = try MiniCluster.serving(shards: 2, nodes: 3)
         let client = tracking(options, in: cluster)
-        #expect(client("GET a") == "_")
+        expectEqual(client("GET a"), "_")
         try cluster.failOver(shard: 1)
         #expect(client().hasPrefix(Self.flush))
-        #expect(client("GET a") == "_")
+        expectEqual(client("GET a"), "_")
         #expect(ShardedClient(cluster)("SET a 1") == "+OK" && client() == invalidation("a"))
     }
 
@@ -106,9 +106,9 @@ import Testing
         let cluster = try MiniCluster(1)
         _ = cluster.elect()
         let (client, writer) = (tracking(in: cluster), ShardedClient(cluster))
-        #expect(writer("KV.SHARD ENABLE") == "+OK")
+        expectEqual(writer("KV.SHARD ENABLE"), "+OK")
         client()
-        #expect(client("GET a") == "_")
+        expectEqual(client("GET a"), "_")
         #expect(writer("SET a 1") == "+OK" && client() == invalidation("a"))
     }
 }
