@@ -32,6 +32,8 @@ let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
     .unsafeFlags(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
+    // Each compiler process reads its whole module and expands every @Test in it, so few large batches are faster than many small.
+    .unsafeFlags(["-driver-batch-size-limit", "200"], .when(configuration: .debug)),
     // Release builds skip work that debug builds, and so most tests, already do (docs/decisions/0055-release-builds.md).
     .unsafeFlags(
         [
@@ -90,9 +92,8 @@ func fuzzer() -> Target {
     return target
 }
 
-/// Tests compile faster with little debug information, and in few compiler processes: each one expands every @Test of its module.
-let testSettings: [SwiftSetting] =
-    settings + [.unsafeFlags(["-Xfrontend", "-gline-tables-only", "-driver-batch-size-limit", "200"])]
+/// Tests compile faster with little debug information.
+let testSettings: [SwiftSetting] = settings + [.unsafeFlags(["-Xfrontend", "-gline-tables-only"])]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
     .testTarget(
@@ -132,7 +133,7 @@ let package = Package(
         library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
 
         // Command line parsing, with an interface like swift-argument-parser's.
-        library("ArgumentParsing"),
+        library("ArgumentParsing", [], unoptimized),
 
         // The I/O layer and the server. The pure modules above do no I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),

@@ -78,13 +78,8 @@ package enum WorkerProcess {
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
         posix_spawn_file_actions_addclose(&actions, ends[1])
         var arguments: [UnsafeMutablePointer<CChar>?] = CommandLine.arguments.map { strdup($0) } + [nil]
-        // The backtracer would add minutes to a failed assertion. Simulated disks allocate and free megabytes, and returning
-        // those pages to the system each time costs 5% of the run time (mallopt(3)). Small blocks are allocated and freed by the
-        // hundred, but malloc's thread cache holds only seven by default. Huge pages save another 3%.
-        let settings = [
-            "SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(256 << 20)", "MALLOC_MMAP_THRESHOLD_=\(31 << 20)",
-            "GLIBC_TUNABLES=glibc.malloc.tcache_count=512:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=\(32 << 20)",
-        ]
+        // The backtracer would add minutes to a failed assertion.
+        let settings: [String] = ["SWIFT_BACKTRACE=enable=no"]
         // These select and record the mutants of Simulations/Scripts/mutation-test.
         let inherited: [String] = ["CORACLE_MUTANT", "CORACLE_MUTANT_REACH"].compactMap { name in
             getenv(name).map { name + "=" + String(cString: $0) }
