@@ -31,7 +31,7 @@ return redis.call('geosearchstore', 'distances', 'places', 'frommember', 1, 'byr
 """
 
 
-@pytest.mark.parametrize("program", ["kvd", "kvctl"])
+@pytest.mark.parametrize("program", ["kvd", "kvctl", "kvsim", "kvfuzz", "kvdiff"])
 def test_the_swift_runtime_is_linked_statically(program):
     libraries = [line.split()[0] for line in run("ldd", BIN / program).stdout.splitlines()]
     assert [name for name in libraries if re.search("swift|foundation|dispatch", name, re.IGNORECASE)] == []

@@ -50,7 +50,7 @@ def test_a_cluster_is_rebuilt_without_the_entry_that_crashes_it(new_cluster, lat
     def restart_and_find_reports():
         for node in old:
             if not node.is_running:
-                node.start().is_exit_expected = True
+                node.start().expect_exit()
         lines = [re.findall(f".*{CRASH_REPORT}.*", node.log()) for node in old]
         reports = [found[-1] for found in lines if found]
         return len(reports) >= 2 and reports
@@ -125,6 +125,7 @@ def test_log_inspect_detects_damage(new_cluster):
 def test_a_node_exits_when_its_directory_is_removed(new_cluster):
     """Otherwise it would keep writing to its open files."""
     cluster = new_cluster().up()
+    cluster[2].expect_exit()
     shutil.rmtree(cluster[2].data)
     until("node 2 has exited", lambda: cluster.status()[2]["state"] == "stopped")
     assert "the data directory was removed" in cluster[2].log()
@@ -150,6 +151,7 @@ def test_one_damaged_node_does_not_stop_the_cluster_and_data_loss_is_reported(ne
 
     damage_log(cluster[2], block=5)
     up = cluster.kvctl("cluster", "up", "--detach")
+    cluster[2].expect_exit()
     assert "leader" in up.stdout and "node 2 failed to start" in up.stderr and "move the directory away" in up.stderr
     assert cluster.kvctl("dbsize").stdout == "20\n" and cluster.status()[2]["state"] == "stopped"
     cluster[2].data.rename(tmp_path / "away")

@@ -1,5 +1,7 @@
 """Inputs that an earlier build handled wrongly, each sent to a three-node cluster."""
 
+import shutil
+
 import pytest
 from harness import Cluster
 
@@ -8,6 +10,9 @@ from harness import Cluster
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("regressions"), segment_bytes=None) as cluster:
         yield cluster.start()
+    # They hold 2 GB, which pytest would keep if any test of the run fails.
+    for node in cluster:
+        shutil.rmtree(node.data)
 
 
 @pytest.fixture

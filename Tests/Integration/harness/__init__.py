@@ -29,7 +29,7 @@ from .network import Namespaces, Proxy, ip, private_namespaces
 from .node import Node
 from .ports import Ports
 from .processes import Owner, Process, tail
-from .programs import BIN, ROOT, Result, kvctl, require, run
+from .programs import BIN, ROOT, Result, built, kvctl, require, run
 from .redis_server import RedisServer
 from .waiting import until
 
@@ -51,6 +51,7 @@ __all__ = [
     "SmallDisk",
     "WrongClock",
     "block",
+    "built",
     "ip",
     "kvctl",
     "packed",

@@ -2,6 +2,7 @@
 
 import binascii
 import contextlib
+import itertools
 import json
 import secrets
 import signal
@@ -70,8 +71,8 @@ class Cluster:
     def close(self):
         """Kills every node. The data stays."""
         for node in self._nodes.values():
+            node.expect_exit()
             if node.process:
-                node.is_exit_expected = True
                 node.process.close()
         self.owner.kill_all()
         self.ports.close()
@@ -172,7 +173,20 @@ class Cluster:
     def kvctl(self, *words, env=None, **options):
         """Takes the options of `run`, and returns its `Result`."""
         __tracebackhide__ = True
-        return run(*self.kvctl_command(*words), env=self.owner.environment(env), **options)
+        verb = dict(itertools.pairwise(words)).get("cluster")
+        if verb in ("up", "down", "start", "stop", "kill"):
+            for node in self._known_nodes():
+                node.check_no_crash()
+        result = None
+        try:
+            result = run(*self.kvctl_command(*words), env=self.owner.environment(env), **options)
+            return result
+        finally:
+            # kvctl has ended the nodes that are down now, or has reported that they don't start.
+            if verb in ("down", "kill") or (verb and (not result or result.code)):
+                for node in self._known_nodes():
+                    if not node.is_running:
+                        node.expect_exit()
 
     def status(self):
         """The nodes in `kvctl status --json`, by id."""
@@ -232,9 +246,15 @@ class Cluster:
             value = secrets.token_hex(8)
             assert (node.ask("SET", "serving", value), node.ask("GET", "serving")) == ("OK", value), node
 
+    def _known_nodes(self):
+        """With those that kvctl has created or removed. A test may have damaged cluster.json."""
+        with contextlib.suppress(ValueError, KeyError, OSError):
+            _ = self.nodes
+        return list(self._nodes.values())
+
     def check_no_crash(self):
         """Fails if a node has exited on its own, or has logged a failed check."""
-        for node in self._nodes.values():
+        for node in self._known_nodes():
             node.check_no_crash()
         for path in self.directory.glob("node-*.log"):
             with contextlib.suppress(FileNotFoundError):

@@ -98,6 +98,7 @@ class Connection:
         """Consumes so many bytes and the line ending after them."""
         while len(self.buffer) < count + 2:
             self._receive()
+        assert self.buffer[count : count + 2] == b"\r\n", f"no line ending after {count} bytes"
         data = bytes(self.buffer[:count])
         del self.buffer[: count + 2]
         return data

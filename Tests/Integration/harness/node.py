@@ -41,7 +41,9 @@ class Node(Endpoint):
         # The nodes that --peers lists.
         self.peers = []
         self.process = None
-        self.is_paused = self.is_exit_expected = False
+        self.is_paused = False
+        # The latest start whose exit is no crash.
+        self.ended_run = None
 
     def __repr__(self):
         return f"node {self.id}"
@@ -80,7 +82,8 @@ class Node(Endpoint):
     def start(self, *options):
         """Starts the process, with `options` for this start only. `Cluster.wait_until_ready` waits for it."""
         assert not self.is_running, f"{self} is already running"
-        self.is_paused = self.is_exit_expected = False
+        self.check_no_crash()
+        self.is_paused = False
         if self.cluster.is_run_by_kvctl:
             self.cluster.kvctl("cluster", "start", self.id, *options)
         else:
@@ -100,19 +103,34 @@ class Node(Endpoint):
         return None
 
     @property
+    def latest_run(self):
+        """Identifies the latest start; None before the first."""
+        with contextlib.suppress(FileNotFoundError):
+            return self.process or self.log_path.with_suffix(".pid").read_text()
+        return None
+
+    @property
+    def is_exit_expected(self):
+        return self.ended_run is not None and self.ended_run == self.latest_run
+
+    def expect_exit(self):
+        self.ended_run = self.latest_run
+
+    @property
     def is_running(self):
         return self.pid is not None
 
     def signal(self, number):
         pid = self.pid
         assert pid, f"{self} is not running:\n{tail(self.log_path)}"
-        self.is_exit_expected |= number in (signal.SIGKILL, signal.SIGTERM, signal.SIGINT)
+        if number in (signal.SIGKILL, signal.SIGTERM, signal.SIGINT):
+            self.expect_exit()
         os.kill(pid, number)
         return pid
 
     def wait(self, seconds=60, pid=None):
         """Waits until the process exits. Returns its exit code, unless kvctl started it."""
-        self.is_exit_expected = True
+        self.expect_exit()
         if self.process:
             return self.process.wait(seconds)
         pid = pid or self.pid
@@ -146,5 +164,10 @@ class Node(Endpoint):
         return {}
 
     def check_no_crash(self):
-        if self.process and not self.is_exit_expected:
-            assert self.process.poll() is None, f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
+        """A trap in a release build can end a node without a log line, so every exit must be expected."""
+        latest = self.latest_run
+        if not latest or latest == self.ended_run or self.is_running:
+            return
+        assert not self.process, f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
+        # The exit code of kvctl's nodes is not known.
+        assert self.log().endswith("stopped\n") or self.latest_run != latest, f"{self} has vanished:\n{tail(self.log_path)}"
