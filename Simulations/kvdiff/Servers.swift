@@ -9,7 +9,7 @@ final class Servers {
     private var supervisors: [(process: pid_t, pipe: Int32)] = []
     private var ports: [ReservedPort] = []
     private var directories: [String] = []
-    private static let range: ClosedRange<UInt16> = 7800...7849
+    private static let range: ClosedRange<UInt16> = 7800...7899
     /// The parent of the servers' directories. It is in RAM if there is space, because the comparison does not depend on the
     /// disk.
     private static let parentDirectory: String = {

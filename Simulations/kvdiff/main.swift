@@ -53,7 +53,7 @@ let sequencesPerCluster = 1000
 
 /// Starts the servers and runs all sequences.
 func compare(_ request: Request) -> Int32 {
-    // The range of ports is enough for two sharded clusters.
+    // A sharded cluster takes 19 ports, and other runs share the range.
     let jobsMax: Int = request.peer != nil ? 1 : request.mode == .sharded ? 2 : .max
     let jobs: Int = min(request.jobs, request.sequences, jobsMax)
     let end = request.first + request.sequences

@@ -16,11 +16,9 @@ import re
 import subprocess
 import sys
 
-from harness import BIN, Process, RedisServer, packed, run
+from harness import Process, RedisServer, built, packed, run
 from support import directory_on_disk
 from support.command_rows import ROUNDS_MAX, Row, rows
-
-PROGRAM = os.environ.get("KVAPPLY", BIN / "kvapply")
 
 
 class CoracleSide:
@@ -192,7 +190,9 @@ def main():
     arguments = parser.parse_args()
     with (
         directory_on_disk() as work,
-        Process(PROGRAM, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as kvapply,
+        Process(
+            os.environ.get("KVAPPLY") or built("kvapply"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        ) as kvapply,
         RedisServer(work) as redis,
     ):
         (memory if arguments.what == "memory" else measure)(arguments, CoracleSide(kvapply), RedisSide(redis), work)

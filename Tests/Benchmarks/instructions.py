@@ -16,6 +16,7 @@ import re
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from support import BENCHMARKS, COMPARE_AND_SET, stripped
@@ -39,7 +40,7 @@ def count(program, role, pipeline, words):
             "-q",
             "--tool=callgrind",
             "--toggle-collect=*countedWork*",
-            f"--callgrind-out-file={program}.out",
+            f"--callgrind-out-file={program}.{role}",
             program,
             role,
             str(pipeline),
@@ -49,7 +50,7 @@ def count(program, role, pipeline, words):
         check=True,
         env=os.environ | {"SWIFT_DETERMINISTIC_HASHING": "1"},
     )
-    total = int(re.search(r"^totals: (\d+)", Path(f"{program}.out").read_text(), re.MULTILINE)[1])
+    total = int(re.search(r"^totals: (\d+)", Path(f"{program}.{role}").read_text(), re.MULTILINE)[1])
     if total == 0:
         sys.exit("nothing was counted: kvexchange has no function countedWork")
     return round(total / COUNT)
@@ -62,11 +63,14 @@ def main():
     options = parser.parse_args()
     with open(BUDGETS) as file:
         budgets = json.load(file)
+    if options.check and platform.machine() != "x86_64":
+        print("optional: the budgets are checked only on x86-64", file=sys.stderr)
     grown = []
-    with tempfile.TemporaryDirectory() as work:
+    with tempfile.TemporaryDirectory() as work, ThreadPoolExecutor() as pool:
         program = stripped("kvexchange", work)
         for name, load in LOADS.items():
-            counts = {role: count(program, role, *load) for role in ("leader", "follower")}
+            runs = {role: pool.submit(count, program, role, *load) for role in ("leader", "follower")}
+            counts = {role: run.result() for role, run in runs.items()}
             print(
                 json.dumps({"load": name} | counts)
                 if options.json

@@ -13,10 +13,8 @@ import statistics
 import subprocess
 import sys
 
-from harness import BIN
+from harness import built
 from support import BENCHMARKS
-
-PROGRAM = os.environ.get("KVLUA", str(BIN / "kvlua"))
 
 
 def run(command):
@@ -42,7 +40,7 @@ def main():
         path = os.path.join(BENCHMARKS, "lua-programs", name + ".lua")
         mine, others = [], []
         for _ in range(options.rounds):
-            time, output = run([PROGRAM, path])
+            time, output = run([os.environ.get("KVLUA") or built("kvlua"), path])
             mine.append(time)
             time, expected = run(["lua5.1", path])
             others.append(time)

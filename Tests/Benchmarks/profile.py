@@ -139,6 +139,8 @@ def main() -> None:
     if given.check:
         if platform.machine() == "x86_64":
             check()
+        else:
+            print("optional: the profile is checked only on x86-64")
         return
     for program in (f"{BIN}/kvctl", "redis-benchmark"):
         if not shutil.which(program):

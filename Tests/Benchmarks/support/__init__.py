@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness import BIN, Cluster, RedisServer, kvctl, run
+from harness import Cluster, RedisServer, built, kvctl, run
 
 BENCHMARKS = Path(__file__).resolve().parents[1]
 COMPARE_AND_SET = (
@@ -44,7 +44,7 @@ def first_round(report):
 
 def stripped(name, work):
     """A copy of a program without debug information, whose newer formats older valgrinds can't read."""
-    run("strip", "-g", BIN / name, "-o", Path(work, name))
+    run("strip", "-g", built(name), "-o", Path(work, name))
     return Path(work, name)
 
 
