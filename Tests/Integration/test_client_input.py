@@ -40,9 +40,12 @@ def test_blocking_pops_are_requeued_for_closed_clients_and_delivered_to_half_clo
     """A closed connection looks like a half-closed one until the server sends to it."""
     for node in cluster:
         node.ask("RPUSH", "queue", *range(20))
+        # A reply that is sent before the client closes counts as delivered, so the node must not run until then.
+        node.pause()
         for _ in range(20):
             with node.connect() as client:
                 client.send(["BLPOP", "queue", 1])
+        node.resume()
         until("all have executed", lambda node=node: "cmdstat_blpop:calls=20," in node.ask("INFO", "commandstats"))
         # The pops are applied before this write.
         assert node.ask("SET", "key", "value") == "OK"
