@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -170,4 +171,5 @@ class Node(Endpoint):
             return
         assert not self.process, f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
         # The exit code of kvctl's nodes is not known.
-        assert self.log().endswith("stopped\n") or self.latest_run != latest, f"{self} has vanished:\n{tail(self.log_path)}"
+        has_stopped = re.search(r": stopped\b.*\n\Z", self.log())
+        assert has_stopped or self.latest_run != latest, f"{self} has vanished:\n{tail(self.log_path)}"
