@@ -15,6 +15,10 @@ def pytest_addoption(parser):
     parser.addoption("--redis-server", default="redis-server", help="the Redis or Valkey server that tests start")
 
 
+def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: item.get_closest_marker("first") is None)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     """Shows the end of every log with a failure."""

@@ -61,6 +61,7 @@ needs_shared = pytest.mark.skipif(not SHARED.is_dir(), reason="optional: there i
 
 
 @needs_shared
+@pytest.mark.first
 def test_shared_released_data_opens():
     # The script uses fixed ports.
     with private_namespaces("net"):
