@@ -21,7 +21,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
     private static let tool = ToolCommand<String>(
         "kv", abstract: "Talks to a store.",
         discussion:
-            "The first paragraph goes on and on until it is longer than a line of eighty columns, so it wraps.\n\n    kv get k",
+            "The first paragraph adds more text until it is longer than a line of eighty columns, so it wraps.\n\n    kv get k",
         version: "kv 1.0", declares: [server],
         subcommands: [
             ToolCommand(
@@ -159,7 +159,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
             """
             OVERVIEW: Talks to a store.
 
-            The first paragraph goes on and on until it is longer than a line of eighty
+            The first paragraph adds more text until it is longer than a line of eighty
             columns, so it wraps.
 
                 kv get k
