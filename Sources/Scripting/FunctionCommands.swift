@@ -7,12 +7,12 @@ extension ScriptingCommands {
     static let functionDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "fcall", "function numkeys:i [key:k...] [arg...]",
-            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "7.0.0",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, sharding: .gathered, group: .scripting, since: "7.0.0",
             complexity: "Depends on the function.", summary: "Calls a function from a loaded library.", kind: .functionCall,
             body: .write(functionCall, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "fcall_ro", "function numkeys:i [key:k...] [arg...]",
-            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, sharding: .gathered, group: .scripting, since: "7.0.0",
             complexity: "Depends on the function.", summary: "Calls a read-only function.", kind: .functionCall,
             body: .read(functionCallReadOnly, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
@@ -21,18 +21,19 @@ extension ScriptingCommands {
             subcommands: [
                 CommandDefinition(
                     "delete", "library-name",
-                    arity: 3, [.write, .noScript], [.scripting], group: .scripting, since: "7.0.0", complexity: "O(1)",
+                    arity: 3, [.write, .noScript], [.scripting], sharding: .placed(.setting), group: .scripting, since: "7.0.0",
+                    complexity: "O(1)",
                     summary: "Deletes a library and its functions.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
                     body: .write(functionDelete, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "dump", arity: 2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    "dump", arity: 2, [.noScript], [.scripting], sharding: .placed(.anyShard), group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N libraries",
                     summary: "Serializes all libraries for FUNCTION RESTORE.",
                     body: .read(functionDump, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "flush", "[ASYNC | SYNC]",
-                    arity: -2, [.write, .noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    arity: -2, [.write, .noScript], [.scripting], sharding: .placed(.setting), group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N libraries",
                     summary: "Deletes all libraries.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
@@ -42,36 +43,33 @@ extension ScriptingCommands {
                     summary: "Lists the subcommands.", kind: .help,
                     body: .read(functionHelp, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
-                    complexity: "O(1)",
+                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], sharding: .placed(.anyShard), group: .scripting,
+                    since: "7.0.0", complexity: "O(1)",
                     summary: "Stops the running function, unless it has already written data.",
                     tips: ["request_policy:all_shards", "response_policy:one_succeeded"], kind: .functionKill,
                     body: .read(functionKill, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "list", "[LIBRARYNAME library-name-pattern] [WITHCODE]",
-                    arity: -2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    arity: -2, [.noScript], [.scripting], sharding: .placed(.anyShard), group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N functions",
                     summary: "Lists the loaded libraries and their functions.",
                     tips: ["nondeterministic_output_order"],
                     body: .read(functionList, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "load", "[REPLACE] function-code",
-                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
-                    complexity: "Depends on the library.",
-                    summary: "Loads a function library on all nodes.",
+                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], sharding: .placed(.setting), group: .scripting,
+                    since: "7.0.0", complexity: "Depends on the library.", summary: "Loads a function library on all nodes.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
                     body: .write(functionLoad, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "restore", "serialized-value [FLUSH | APPEND | REPLACE]",
-                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
-                    complexity: "O(N) for N libraries",
-                    summary: "Loads libraries from a FUNCTION DUMP payload.",
+                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], sharding: .placed(.setting), group: .scripting,
+                    since: "7.0.0", complexity: "O(N) for N libraries", summary: "Loads libraries from a FUNCTION DUMP payload.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
                     body: .write(functionRestore, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "stats", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
-                    complexity: "O(1)",
-                    summary: "Returns the number of libraries and functions.",
+                    "stats", arity: 2, [.noScript, .allowBusy], [.scripting], sharding: .placed(.anyShard), group: .scripting,
+                    since: "7.0.0", complexity: "O(1)", summary: "Returns the number of libraries and functions.",
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
                     kind: .functionStats,
                     body: .read(functionStats, reply: .replicated, work: .argumentsAndReply)),

@@ -13,22 +13,22 @@ package enum ScriptingCommands {
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "eval", "script numkeys:i [key:k...] [arg...]",
-            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "2.6.0",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, sharding: .gathered, group: .scripting, since: "2.6.0",
             complexity: "Depends on the script.", summary: "Runs a Lua script.", kind: .eval,
             body: .write(eval, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "eval_ro", "script numkeys:i [key:k...] [arg...]",
-            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, sharding: .gathered, group: .scripting, since: "7.0.0",
             complexity: "Depends on the script.", summary: "Runs a Lua script that may not write.", kind: .eval,
             body: .write(evalReadOnly, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "evalsha", "sha1 numkeys:i [key:k...] [arg...]",
-            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "2.6.0",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, sharding: .gathered, group: .scripting, since: "2.6.0",
             complexity: "Depends on the script.", summary: "Runs a cached Lua script, identified by its SHA-1.", kind: .evalSHA,
             body: .write(evalHash, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "evalsha_ro", "sha1 numkeys:i [key:k...] [arg...]",
-            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, sharding: .gathered, group: .scripting, since: "7.0.0",
             complexity: "Depends on the script.",
             summary: "Runs a cached Lua script that may not write, identified by its SHA-1.",
             kind: .evalSHA,
@@ -39,18 +39,18 @@ package enum ScriptingCommands {
             subcommands: [
                 CommandDefinition(
                     "debug", "(YES | SYNC | NO)",
-                    arity: 3, [.noScript], [.scripting], group: .scripting, since: "3.2.0", complexity: "O(1)",
-                    summary: "Accepts only NO, because there is no script debugger.",
+                    arity: 3, [.noScript], [.scripting], sharding: .placed(.anyShard), group: .scripting, since: "3.2.0",
+                    complexity: "O(1)", summary: "Accepts only NO, because there is no script debugger.",
                     body: .read(scriptDebug, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "exists", "sha1...",
-                    arity: -3, [.noScript], [.scripting], group: .scripting, since: "2.6.0",
+                    arity: -3, [.noScript], [.scripting], sharding: .placed(.anyShard), group: .scripting, since: "2.6.0",
                     complexity: "O(N) for N scripts", summary: "Checks which of the given SHA-1 digests are in the script cache.",
                     tips: ["request_policy:all_shards", "response_policy:agg_logical_and"],
                     body: .read(scriptExists, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "flush", "[ASYNC | SYNC]",
-                    arity: -2, [.noScript], [.scripting], group: .scripting, since: "2.6.0",
+                    arity: -2, [.noScript], [.scripting], sharding: .placed(.setting), group: .scripting, since: "2.6.0",
                     complexity: "O(N) for N scripts", summary: "Empties the script cache on all nodes.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
                     body: .write(scriptFlush, reply: .short, work: .argumentsAndReply)),
@@ -59,13 +59,13 @@ package enum ScriptingCommands {
                     summary: "Lists the subcommands.", kind: .help,
                     body: .read(scriptHelp, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "2.6.0",
-                    complexity: "O(1)", summary: "Stops the running script, unless it has already written data.",
+                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], sharding: .placed(.anyShard), group: .scripting,
+                    since: "2.6.0", complexity: "O(1)", summary: "Stops the running script, unless it has already written data.",
                     tips: ["request_policy:all_shards", "response_policy:one_succeeded"], kind: .scriptKill,
                     body: .read(scriptKill, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "load", "script",
-                    arity: 3, [.noScript, .stale], [.scripting], group: .scripting, since: "2.6.0",
+                    arity: 3, [.noScript, .stale], [.scripting], sharding: .placed(.setting), group: .scripting, since: "2.6.0",
                     complexity: "O(N) for N bytes of the script",
                     summary: "Adds a script to the script cache on all nodes, for EVALSHA.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .scriptLoad,

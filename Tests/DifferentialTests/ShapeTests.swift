@@ -34,7 +34,8 @@ import Testing
     /// Shows that the coverage check detects a missing shape.
     @Test func commandWithoutAShapeIsDetected() {
         let planted = CommandDefinition(
-            "planted", arity: 1, [.readonly], group: .generic, since: "1", complexity: "", summary: "",
+            "planted", arity: 1, [.readonly], sharding: .placed(.anyShard), group: .generic, since: "1", complexity: "",
+            summary: "",
             body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
         expectEqual(ShapeTable.uncovered(CommandTable(families: [[planted]])), ["planted"])
     }

@@ -16,27 +16,28 @@ enum AccessCommands {
                     "cat", "[category]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(N) for N commands",
                     summary: "Lists the ACL categories, or the commands in one category."),
                 CommandDefinition(
-                    "deluser", "username...", arity: -3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Deletes users and closes their connections, on all nodes.",
+                    "deluser", "username...", arity: -3, admin, sharding: .placed(.setting), group: .server, since: "6.0.0",
+                    complexity: "O(N) for N users", summary: "Deletes users and closes their connections, on all nodes.",
                     body: .write(deleteUsers, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "dryrun", "username command [arg...]", arity: -4, admin, group: .server, since: "7.0.0",
-                    complexity: "O(N) for N rules",
+                    "dryrun", "username command [arg...]", arity: -4, admin, sharding: .placed(.anyShard), group: .server,
+                    since: "7.0.0", complexity: "O(N) for N rules",
                     summary: "Checks whether a user has permission to run a command, without running it.", access: .dryRun,
                     body: .read(dryRun, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "genpass", "[bits:i]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(1)",
                     summary: "Returns a random password."),
                 CommandDefinition(
-                    "getuser", "username", arity: 3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N rules",
+                    "getuser", "username", arity: 3, admin, sharding: .placed(.anyShard), group: .server, since: "6.0.0",
+                    complexity: "O(N) for N rules",
                     summary: "Returns a user's ACL rules.",
                     body: .read(getUser, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "6.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
-                    "list", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Lists all users with their ACL rules.",
+                    "list", arity: 2, admin, sharding: .placed(.anyShard), group: .server, since: "6.0.0",
+                    complexity: "O(N) for N users", summary: "Lists all users with their ACL rules.",
                     body: .read(list, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "load", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
@@ -50,13 +51,13 @@ enum AccessCommands {
                     summary: "Writes the users to this node's ACL file.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .aclSave),
                 CommandDefinition(
-                    "setuser", "username [rule...]", arity: -3, admin, group: .server, since: "6.0.0",
-                    complexity: "O(N) for N rules",
+                    "setuser", "username [rule...]", arity: -3, admin, sharding: .placed(.setting), group: .server,
+                    since: "6.0.0", complexity: "O(N) for N rules",
                     summary: "Creates or modifies a user, on all nodes.", access: .setUser,
                     body: .write(setUser, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "users", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Lists all user names.",
+                    "users", arity: 2, admin, sharding: .placed(.anyShard), group: .server, since: "6.0.0",
+                    complexity: "O(N) for N users", summary: "Lists all user names.",
                     body: .read(names, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "whoami", arity: 2, usual, group: .server, since: "6.0.0", complexity: "O(1)",

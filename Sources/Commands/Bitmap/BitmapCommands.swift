@@ -10,8 +10,8 @@ enum BitmapCommands {
         CommandDefinition(
             "bitop", "(AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) destkey:k key:k...",
             arity: -4, [.write, .denyOOM], [.bitmap],
-            keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], group: .bitmap, since: "2.6.0",
-            complexity: "O(N) for N bytes of all sources",
+            keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], sharding: .gathered, group: .bitmap,
+            since: "2.6.0", complexity: "O(N) for N bytes of all sources",
             summary: "Combines strings with a bitwise operation and stores the result.",
             body: .write(bitop, reply: .short, work: .allKeys)),
         CommandDefinition(

@@ -6,8 +6,8 @@ extension ClusterCommands {
     static let parametersDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "kv.set-parameter", "(parameter value)...",
-            arity: -3, [.write, .admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Sets cluster-wide parameters. CONFIG SET calls it for those parameters.",
+            arity: -3, [.write, .admin, .noScript], sharding: .placed(.setting), group: .coracle, since: "0.1.0",
+            complexity: "O(1)", summary: "Sets cluster-wide parameters. CONFIG SET calls it for those parameters.",
             access: .setParameter,
             body: .write(setParameter, reply: .short, work: .argumentsAndReply))
     ]

@@ -12,27 +12,28 @@ enum ImportCommands {
             subcommands: [
                 CommandDefinition(
                     "apply", "importer:i batch:i position commands",
-                    arity: 6, [.mayReplicate, .denyOOM, .admin, .noScript], group: .coracle, since: "0.4.0",
-                    complexity: "The sum of its commands",
+                    arity: 6, [.mayReplicate, .denyOOM, .admin, .noScript], sharding: .placed(.unsupported), group: .coracle,
+                    since: "0.4.0", complexity: "The sum of its commands",
                     summary: "Executes a numbered batch of writes once, and stores the importer's position with it.",
                     version: .fifth, body: .write(apply, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "begin", "importer:i generation:i",
-                    arity: 4, [.mayReplicate, .admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
+                    arity: 4, [.mayReplicate, .admin, .noScript], sharding: .placed(.unsupported), group: .coracle,
+                    since: "0.4.0", complexity: "O(1)",
                     summary: "Starts an import or takes one over, suspends expiry, and returns the stored position.",
                     version: .fifth, body: .write(begin, reply: .storedData, work: .argumentsAndReply)),
                 CommandDefinition(
                     "end", "[importer:i batch:i]",
-                    arity: -2, [.mayReplicate, .admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
-                    summary: "Ends the import and resumes expiry.",
+                    arity: -2, [.mayReplicate, .admin, .noScript], sharding: .placed(.unsupported), group: .coracle,
+                    since: "0.4.0", complexity: "O(1)", summary: "Ends the import and resumes expiry.",
                     version: .fifth, body: .write(end, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.4.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help, version: .fifth,
                     body: .read(help, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "status", arity: 2, [.admin, .noScript], group: .coracle, since: "0.4.0", complexity: "O(1)",
-                    summary: "Returns the state of the import, and its position or error.",
+                    "status", arity: 2, [.admin, .noScript], sharding: .placed(.anyShard), group: .coracle, since: "0.4.0",
+                    complexity: "O(1)", summary: "Returns the state of the import, and its position or error.",
                     version: .fifth, body: .read(status, reply: .replicated, work: .argumentsAndReply)),
             ])
     ]

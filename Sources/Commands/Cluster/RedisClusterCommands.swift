@@ -19,12 +19,12 @@ enum RedisClusterCommands {
                     "count-failure-reports", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N nodes", summary: "Counts the nodes that are disconnected from a given node."),
                 CommandDefinition(
-                    "countkeysinslot", "slot:i", arity: 3, [.stale], group: .cluster, since: "3.0.0",
+                    "countkeysinslot", "slot:i", arity: 3, [.stale], sharding: .placed(.slot), group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N keys of the database", summary: "Counts the keys in a hash slot.", version: .third,
                     body: .read(countKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
-                    "getkeysinslot", "slot:i count:i", arity: 4, [.stale], group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N keys of the database",
+                    "getkeysinslot", "slot:i count:i", arity: 4, [.stale], sharding: .placed(.slot), group: .cluster,
+                    since: "3.0.0", complexity: "O(N) for N keys of the database",
                     summary: "Lists the keys in a hash slot that the user may read.",
                     tips: ["nondeterministic_output"], version: .third,
                     body: .read(getKeys, reply: .replicated, work: .database)),

@@ -82,8 +82,8 @@ enum ConnectionCommands {
                     complexity: "O(1)", summary: "Returns the connection's tracking settings."),
                 CommandDefinition(
                     "unblock", "client-id:i [TIMEOUT | ERROR]",
-                    arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection,
-                    since: "5.0.0",
+                    arity: -3, [.admin, .noScript, .loading, .stale], [.connection], sharding: .placed(.blockedClient),
+                    group: .connection, since: "5.0.0",
                     complexity: "O(1)", summary: "Unblocks a client of this node that is waiting in a blocking command.",
                     body: .write(clientUnblock, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(

@@ -27,7 +27,7 @@ extension GeoCommands {
             "georadius",
             "key:k longitude:d latitude:d radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC] "
                 + "[STORE key:k | STOREDIST key:k]",
-            arity: -6, [.write, .denyOOM], [.geo], keys: [.key(1, [.readOnly, .access])] + targets(from: 6),
+            arity: -6, [.write, .denyOOM], [.geo], keys: [.key(1, [.readOnly, .access])] + targets(from: 6), sharding: .gathered,
             group: .geo, since: "3.2.0", complexity: searchComplexity,
             summary: "Finds members within a radius of a position. Superseded by GEOSEARCH.", access: .radius,
             deprecation: CommandDeprecation(
@@ -47,7 +47,8 @@ extension GeoCommands {
             "key:k member radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC] "
                 + "[STORE key:k | STOREDIST key:k]",
             arity: -5, [.write, .denyOOM], [.geo],
-            keys: [.key(1, [.readOnly, .access])] + targets(from: 5), group: .geo, since: "3.2.0", complexity: searchComplexity,
+            keys: [.key(1, [.readOnly, .access])] + targets(from: 5), sharding: .gathered, group: .geo, since: "3.2.0",
+            complexity: searchComplexity,
             summary: "Finds members within a radius of another member. Superseded by GEOSEARCH.", access: .radiusByMember,
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"),
@@ -70,7 +71,8 @@ extension GeoCommands {
             "geosearchstore",
             "destination:k source:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] [STOREDIST]",
             arity: -8, [.write, .denyOOM], [.geo],
-            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], group: .geo, since: "6.2.0",
+            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], sharding: .gathered, group: .geo,
+            since: "6.2.0",
             complexity: searchComplexity, summary: "Finds members inside a circle or a box and stores them in a key.",
             body: .write(geosearchstore, reply: .short, work: .argumentsAndReply)),
     ]

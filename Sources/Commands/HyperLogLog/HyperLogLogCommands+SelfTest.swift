@@ -6,7 +6,7 @@ import RESP
 extension HyperLogLogCommands {
     static let selfTestDefinitions: [CommandDefinition] = [
         CommandDefinition(
-            "pfselftest", arity: 1, [.admin], [.hyperloglog], group: .hyperloglog, since: "2.8.9",
+            "pfselftest", arity: 1, [.admin], [.hyperloglog], sharding: .placed(.anyShard), group: .hyperloglog, since: "2.8.9",
             complexity: "O(1), with a large constant",
             summary: "Runs a self-test of the HyperLogLog registers and estimates.",
             traits: [.system],

@@ -16,7 +16,7 @@ enum HyperLogLogCommands {
         CommandDefinition(
             "pfcount", "key:k...",
             arity: -2, [.readonly, .mayReplicate], [.hyperloglog],
-            keys: [.keys(from: 1, [.readWrite, .access])], group: .hyperloglog, since: "2.8.9",
+            keys: [.keys(from: 1, [.readWrite, .access])], sharding: .gathered, group: .hyperloglog, since: "2.8.9",
             complexity: "O(1) for one key, with a large constant when it has changed; O(N) for N keys",
             summary: "Estimates the number of distinct elements in the union of one or more HyperLogLogs.",
             body: .read(pfcount, reply: .replicated, work: .registers)),
@@ -29,8 +29,8 @@ enum HyperLogLogCommands {
         CommandDefinition(
             "pfmerge", "destkey:k [sourcekey:k...]",
             arity: -2, [.write, .denyOOM], [.hyperloglog],
-            keys: [.key(1, [.readWrite, .access, .insert]), .keys(from: 2, [.readOnly, .access])], group: .hyperloglog,
-            since: "2.8.9", complexity: "O(N) for N keys, with a large constant",
+            keys: [.key(1, [.readWrite, .access, .insert]), .keys(from: 2, [.readOnly, .access])], sharding: .gathered,
+            group: .hyperloglog, since: "2.8.9", complexity: "O(N) for N keys, with a large constant",
             summary: "Stores the union of several HyperLogLogs.",
             body: .write(pfmerge, reply: .short, work: .registers)),
     ]

@@ -21,7 +21,7 @@ enum DumpCommands {
                 KeySpecification(
                     [.readWrite, .access, .delete, .incomplete], begin: .keyword("KEYS", from: -2),
                     find: .range(last: -1, step: 1, limit: 0)),
-            ], group: .generic, since: "2.6.0", complexity: "O(1)",
+            ], sharding: .placed(.anyShard), group: .generic, since: "2.6.0", complexity: "O(1)",
             summary: "Not supported: a node connects only to the nodes of its own cluster.", access: .migrate),
         CommandDefinition(
             "restore", "key:k ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]",

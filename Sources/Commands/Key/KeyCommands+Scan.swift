@@ -7,13 +7,13 @@ extension KeyCommands {
     static let scanDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "keys", "pattern:p",
-            arity: 2, [.readonly], [.keyspace, .dangerous], group: .generic, since: "1.0.0",
+            arity: 2, [.readonly], [.keyspace, .dangerous], sharding: .allShards(.union), group: .generic, since: "1.0.0",
             complexity: "O(N) for N keys in the database", summary: "Returns all keys that match a pattern.",
             tips: ["request_policy:all_shards", "nondeterministic_output_order"],
             body: .read(keys, reply: .replicated, work: .database)),
         CommandDefinition(
             "scan", "\(ArgumentSyntax.scan) [TYPE type]",
-            arity: -2, [.readonly], [.keyspace], group: .generic, since: "2.8.0",
+            arity: -2, [.readonly], [.keyspace], sharding: .allShards(.scan), group: .generic, since: "2.8.0",
             complexity: "O(1) per call, O(N) for a full scan of N keys",
             summary: "Returns a batch of keys and the next cursor.",
             tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"],

@@ -9,19 +9,20 @@ enum PubSubCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "kv.subscribe", "channel [FROM offset:i]",
-            arity: -2, subscribeFlags, group: .coracle, since: "0.2.0",
+            arity: -2, subscribeFlags, sharding: .placed(.channels), group: .coracle, since: "0.2.0",
             complexity: "O(N) for N messages replayed",
             summary: "Subscribes to a channel and replays retained messages from a given position.", access: .channel,
             body: .write(subscribeFrom, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "psubscribe", "pattern:p...",
-            arity: -2, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
+            arity: -2, subscribeFlags, sharding: .placed(.channels), group: .pubsub, since: "2.0.0",
+            complexity: "O(N) for N patterns",
             summary: "Subscribes to all channels that match the given patterns.", access: .patterns,
             body: .write(subscribeToPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "publish", "channel message",
-            arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], group: .pubsub, since: "2.0.0",
-            complexity: "O(N+M) for N subscribers and M subscribed patterns",
+            arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], sharding: .placed(.publish), group: .pubsub,
+            since: "2.0.0", complexity: "O(N+M) for N subscribers and M subscribed patterns",
             summary: "Sends a message to a channel's subscribers on all nodes.", kind: .publish, access: .channel,
             body: .write(publish, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
@@ -30,37 +31,38 @@ enum PubSubCommands {
             subcommands: [
                 CommandDefinition(
                     "channels", "[pattern:p]",
-                    arity: -2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels",
-                    summary: "Lists the channels that have subscribers.",
+                    arity: -2, introspectionFlags, sharding: .placed(.channels), group: .pubsub, since: "2.8.0",
+                    complexity: "O(N) for N channels", summary: "Lists the channels that have subscribers.",
                     body: .read(channels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .pubsub, since: "6.2.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help,
                     body: .read(help, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
-                    "numpat", arity: 2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(1)",
-                    summary: "Counts the patterns that have subscribers.",
+                    "numpat", arity: 2, introspectionFlags, sharding: .placed(.channels), group: .pubsub, since: "2.8.0",
+                    complexity: "O(1)", summary: "Counts the patterns that have subscribers.",
                     body: .read(patternCount, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "numsub", "[channel...]",
-                    arity: -2, introspectionFlags, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels requested",
+                    arity: -2, introspectionFlags, sharding: .placed(.channels), group: .pubsub, since: "2.8.0",
+                    complexity: "O(N) for N channels requested",
                     summary: "Counts the subscribers of each given channel, excluding pattern subscribers.",
                     body: .read(channelSubscribers, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "shardchannels", "[pattern:p]",
-                    arity: -2, introspectionFlags, group: .pubsub, since: "7.0.0", complexity: "O(N) for N shard channels",
-                    summary: "Lists the shard channels that have subscribers.",
+                    arity: -2, introspectionFlags, sharding: .allShards(.union), group: .pubsub, since: "7.0.0",
+                    complexity: "O(N) for N shard channels", summary: "Lists the shard channels that have subscribers.",
                     body: .read(shardChannels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
                     "shardnumsub", "[shardchannel...]",
-                    arity: -2, introspectionFlags, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels requested",
-                    summary: "Counts the subscribers of each given shard channel.",
+                    arity: -2, introspectionFlags, sharding: .allShards(.counts), group: .pubsub, since: "7.0.0",
+                    complexity: "O(N) for N channels requested", summary: "Counts the subscribers of each given shard channel.",
                     body: .read(shardSubscribers, reply: .replicated, work: .argumentsAndReply)),
             ]),
         CommandDefinition(
             "punsubscribe", "[pattern:p...]",
-            arity: -1, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
-            summary: "Unsubscribes from patterns.", access: .plain,
+            arity: -1, subscribeFlags, sharding: .placed(.channels), group: .pubsub, since: "2.0.0",
+            complexity: "O(N) for N patterns", summary: "Unsubscribes from patterns.", access: .plain,
             body: .write(unsubscribeFromPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "spublish", "shardchannel message",
@@ -71,23 +73,24 @@ enum PubSubCommands {
             body: .write(publishToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "ssubscribe", "shardchannel...",
-            arity: -2, subscribeFlags, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
-            complexity: "O(N) for N channels", summary: "Subscribes to shard channels.", access: .channels,
+            arity: -2, subscribeFlags, keys: [.keys(from: 1, .notKey)], sharding: .placed(.shardChannels), group: .pubsub,
+            since: "7.0.0",
+            complexity: "O(N) for N channels", summary: "Subscribes to shard channels.", kind: .shardSubscribe, access: .channels,
             body: .write(subscribeToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "subscribe", "channel...",
-            arity: -2, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
-            summary: "Subscribes to channels.", access: .channels,
+            arity: -2, subscribeFlags, sharding: .placed(.channels), group: .pubsub, since: "2.0.0",
+            complexity: "O(N) for N channels", summary: "Subscribes to channels.", access: .channels,
             body: .write(subscribe, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "sunsubscribe", "[shardchannel...]",
-            arity: -1, subscribeFlags, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
-            complexity: "O(N) for N channels", summary: "Unsubscribes from shard channels.", access: .plain,
+            arity: -1, subscribeFlags, keys: [.keys(from: 1, .notKey)], sharding: .placed(.shardChannels), group: .pubsub,
+            since: "7.0.0", complexity: "O(N) for N channels", summary: "Unsubscribes from shard channels.", access: .plain,
             body: .write(unsubscribeFromShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "unsubscribe", "[channel...]",
-            arity: -1, subscribeFlags, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
-            summary: "Unsubscribes from channels.", access: .plain,
+            arity: -1, subscribeFlags, sharding: .placed(.channels), group: .pubsub, since: "2.0.0",
+            complexity: "O(N) for N channels", summary: "Unsubscribes from channels.", access: .plain,
             body: .write(unsubscribe, reply: .short, work: .argumentsAndReply)),
     ]
 

@@ -17,12 +17,12 @@ extension ServerCommands {
                     "dict-resizing", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "7.4.0",
                     complexity: "O(1)", summary: "Has no effect: hash tables always resize in bounded steps.", version: .fifth),
                 CommandDefinition(
-                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.",
+                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], sharding: .placed(.unsupported), group: .server,
+                    since: "1.0.0", complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.",
                     body: .read(debugDigest, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "digest-value", "[key:k...]",
-                    arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    arity: -2, [.admin, .noScript, .loading, .stale], sharding: .gathered, group: .server, since: "1.0.0",
                     complexity: "O(N) for N keys", summary: "Returns a digest of each given key's value.",
                     body: .read(debugDigestValue, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
@@ -39,18 +39,19 @@ extension ServerCommands {
                     complexity: "O(1)", summary: "Writes a line of up to 1,024 bytes to this node's log.", version: .fifth),
                 CommandDefinition(
                     "object", "key:k",
-                    arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    arity: -3, [.admin, .noScript, .loading, .stale], sharding: .gathered, group: .server, since: "1.0.0",
                     complexity: "O(1)", summary: "Describes how a key's value is stored.",
                     body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
                     "populate", "count:i [prefix] [size:i]",
-                    arity: -3, [.write, .denyOOM, .admin, .noScript], group: .server, since: "3.0.0",
-                    complexity: "O(N) for N keys",
+                    arity: -3, [.write, .denyOOM, .admin, .noScript], sharding: .placed(.unsupported), group: .server,
+                    since: "3.0.0", complexity: "O(N) for N keys",
                     summary: "Creates the string keys `prefix:0`, `prefix:1` and so on, unless they exist.", version: .fifth,
                     body: .write(debugPopulate, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "protocol", "type",
-                    arity: 3, [.admin, .loading, .stale], group: .server, since: "3.0.0", complexity: "O(1)",
+                    arity: 3, [.admin, .loading, .stale], sharding: .placed(.anyShard), group: .server, since: "3.0.0",
+                    complexity: "O(1)",
                     summary: "Returns a sample reply of the given RESP type, for testing clients.",
                     body: .read(debugProtocol, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
@@ -70,8 +71,8 @@ extension ServerCommands {
                     version: .fifth),
                 CommandDefinition(
                     "set-active-expire", "value:i",
-                    arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-                    complexity: "O(1)", summary: "Turns active expiry on or off for the whole cluster.",
+                    arity: 3, [.admin, .noScript, .loading, .stale], sharding: .allShards(.status), group: .server,
+                    since: "3.0.0", complexity: "O(1)", summary: "Turns active expiry on or off for the whole cluster.",
                     body: .write(debugSetActiveExpire, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "set-disable-deny-scripts", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server,

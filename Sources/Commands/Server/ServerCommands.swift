@@ -8,30 +8,30 @@ enum ServerCommands {
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
-            "dbsize", arity: 1, [.readonly, .fast], [.keyspace], group: .server, since: "1.0.0",
+            "dbsize", arity: 1, [.readonly, .fast], [.keyspace], sharding: .allShards(.sum), group: .server, since: "1.0.0",
             complexity: "O(1), plus O(N) for N expired keys not yet removed",
             summary: "Counts the keys in the selected database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
             body: .read(dbsize, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "flushall", "[ASYNC | SYNC]",
-            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
+            arity: -1, [.write], [.keyspace, .dangerous], sharding: .allShards(.status), group: .server, since: "1.0.0",
             complexity: "O(1): memory is freed incrementally afterwards", summary: "Deletes all keys in all databases.",
             tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
             body: .write(flushall, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "flushdb", "[ASYNC | SYNC]",
-            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
+            arity: -1, [.write], [.keyspace, .dangerous], sharding: .allShards(.status), group: .server, since: "1.0.0",
             complexity: "O(1): memory is freed incrementally afterwards", summary: "Deletes all keys in the selected database.",
             tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
             body: .write(flushdb, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "swapdb", "index1:i index2:i",
-            arity: 3, [.write, .fast], [.keyspace, .dangerous], group: .server, since: "4.0.0", complexity: "O(1)",
-            summary: "Swaps two databases for all connections.",
+            arity: 3, [.write, .fast], [.keyspace, .dangerous], sharding: .allShards(.status), group: .server, since: "4.0.0",
+            complexity: "O(1)", summary: "Swaps two databases for all connections.",
             body: .write(swapdb, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
-            "time", arity: 1, [.loading, .stale, .fast], group: .server, since: "2.6.0", complexity: "O(1)",
-            summary: "Returns the Unix time in seconds and microseconds.", tips: ["nondeterministic_output"],
+            "time", arity: 1, [.loading, .stale, .fast], sharding: .placed(.anyShard), group: .server, since: "2.6.0",
+            complexity: "O(1)", summary: "Returns the Unix time in seconds and microseconds.", tips: ["nondeterministic_output"],
             body: .read(time, reply: .replicated, work: .argumentsAndReply)),
     ]
 

@@ -23,7 +23,7 @@ enum SortCommands {
                 KeySpecification(
                     [.overwrite, .update], begin: .unknown(option: "STORE", values: ["limit": 2, "get": 1, "by": 1]),
                     find: .range(last: 0, step: 1, limit: 0)),
-            ],
+            ], sharding: .gathered,
             group: .generic, since: "1.0.0", complexity: complexity,
             summary: "Sorts a list, set or sorted set by its elements or by other keys, and returns or stores the result.",
             access: .sort, readsWithout: ["store"],
@@ -32,7 +32,8 @@ enum SortCommands {
             "sort_ro",
             "key:k [BY by-pattern:p] [LIMIT (offset:i count:i)] [GET get-pattern:p++] [ASC | DESC] [ALPHA]",
             arity: -2, [.readonly], [.set, .sortedSet, .list, .dangerous],
-            keys: [.key(1, [.readOnly, .access]), elements], group: .generic, since: "7.0.0", complexity: complexity,
+            keys: [.key(1, [.readOnly, .access]), elements], sharding: .gathered, group: .generic, since: "7.0.0",
+            complexity: complexity,
             summary: "Sorts a list, set or sorted set by its elements or by other keys (read-only).", access: .plain,
             body: .read(sortReadOnly, reply: .replicated, work: .sort)),
     ]

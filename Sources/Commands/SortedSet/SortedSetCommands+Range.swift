@@ -7,9 +7,8 @@ extension SortedSetCommands {
     static let rangeDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "zmpop", "numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
-            arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], group: .sortedSet,
-            since: "7.0.0",
-            complexity: "O(K + M log N) for K keys examined and M members returned",
+            arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .gathered,
+            group: .sortedSet, since: "7.0.0", complexity: "O(K + M log N) for K keys examined and M members returned",
             summary: "Pops members from the first non-empty sorted set.",
             body: .write(zmpop, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
@@ -52,8 +51,8 @@ extension SortedSetCommands {
         CommandDefinition(
             "zrangestore", "dst:k src:k min max [BYSCORE | BYLEX] [REV] [LIMIT (offset:i count:i)]",
             arity: -5, [.write, .denyOOM], [.sortedSet],
-            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], group: .sortedSet, since: "6.2.0",
-            complexity: "O(log N + M) for M members stored",
+            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], sharding: .gathered, group: .sortedSet,
+            since: "6.2.0", complexity: "O(log N + M) for M members stored",
             summary: "Stores the members in a rank, score or lexicographic range.",
             body: .write(zrangestore, reply: .short, work: .result)),
         CommandDefinition(

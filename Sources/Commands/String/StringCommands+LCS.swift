@@ -8,8 +8,8 @@ extension StringCommands {
     static let lcsDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "lcs", "key1:k key2:k [LEN] [IDX] [MINMATCHLEN min-match-len:i] [WITHMATCHLEN]",
-            arity: -3, [.readonly], [.string], keys: [.keys(from: 1, to: 2, [.readOnly, .access])], group: .string,
-            since: "7.0.0", complexity: "O(N*M) for strings of N and M bytes",
+            arity: -3, [.readonly], [.string], keys: [.keys(from: 1, to: 2, [.readOnly, .access])], sharding: .gathered,
+            group: .string, since: "7.0.0", complexity: "O(N*M) for strings of N and M bytes",
             summary: "Finds the longest common subsequence of two strings.",
             body: .read(lcs, reply: .replicated, work: .pairsOfBytes))
     ]

@@ -71,7 +71,7 @@ extension StringCommands {
             "msetex", "numkeys:i (key:k value)... [NX | XX] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
             arity: -4, [.write, .denyOOM], [.string],
             keys: [KeySpecification([.overwrite, .update], begin: .index(1), find: .count(at: 0, first: 1, step: 2))],
-            group: .string, since: "8.4.0", complexity: "O(N) for N keys",
+            sharding: .gathered, group: .string, since: "8.4.0", complexity: "O(N) for N keys",
             summary: "Atomically sets several keys with a common TTL, optionally only if none or all of them exist.",
             tips: ["request_policy:multi_shard", "response_policy:all_succeeded"], version: .fifth,
             body: .write(msetex, reply: .short, work: .argumentsAndReply)),

@@ -26,19 +26,21 @@ enum StringCommands {
             body: .write(getset, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "mget", "key:k...",
-            arity: -2, [.readonly, .fast], [.string], keys: [.keys(from: 1, [.readOnly, .access])], group: .string,
+            arity: -2, [.readonly, .fast], [.string], keys: [.keys(from: 1, [.readOnly, .access])], sharding: .splitValues,
+            group: .string,
             since: "1.0.0", complexity: "O(N) for N keys", summary: "Returns the strings at several keys, read atomically.",
             tips: ["request_policy:multi_shard"],
             body: .read(mget, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "mset", "(key:k value)...",
             arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .update])],
+            sharding: .split(.status),
             group: .string, since: "1.0.1", complexity: "O(N) for N keys", summary: "Sets several keys to strings atomically.",
             tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
             body: .write(mset, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "msetnx", "(key:k value)...",
-            arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .insert])],
+            arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .insert])], sharding: .gathered,
             group: .string, since: "1.0.1", complexity: "O(N) for N keys",
             summary: "Sets several keys to strings atomically, unless any of them exists.",
             body: .write(msetnx, reply: .short, work: .argumentsAndReply)),

@@ -17,18 +17,18 @@ enum TransactionCommands {
             complexity: "O(N) for N commands since MULTI", summary: "Drops the queued commands and ends the transaction."),
         CommandDefinition(
             "watch", "key:k...",
-            arity: -2, usual, [.transaction], keys: [.keys(from: 1, [.readOnly])],
+            arity: -2, usual, [.transaction], keys: [.keys(from: 1, [.readOnly])], sharding: .placed(.watch),
             group: .transactions, since: "2.2.0", complexity: "O(N) for N keys",
             summary: "Watches keys, so that the next EXEC aborts if any of them has changed.", kind: .watch,
             body: .write(watch, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
-            "unwatch", arity: 1, usual, [.transaction], group: .transactions, since: "2.2.0",
+            "unwatch", arity: 1, usual, [.transaction], sharding: .placed(.unwatch), group: .transactions, since: "2.2.0",
             complexity: "O(N) for N watched keys",
             summary: "Stops watching all keys.",
             body: .write(unwatch, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "kv.once", "id command [arg...]",
-            arity: -3, [.write, .noScript, .movableKeys, .blocking], group: .coracle, since: "0.2.0",
+            arity: -3, [.write, .noScript, .movableKeys, .blocking], sharding: .placed(.wrapped), group: .coracle, since: "0.2.0",
             complexity: "Depends on the wrapped command.",
             summary: "Executes a command at most once per ID. A retry through any node gets the original reply.",
             kind: .once, access: .once,

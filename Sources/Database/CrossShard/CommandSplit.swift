@@ -18,16 +18,14 @@ package struct CommandSplit {
     /// Nil if the command can't be split.
     package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap) {
         self.command = command
-        if command.placement == .allShards {
+        switch command.definition.sharding {
+        case .placed, .gathered: return nil
+        case .allShards:
             parts = slots.owners.map { Part(shard: $0, indexes: Array(0..<arguments.count)) }
             return
+        case .split, .splitValues: break
         }
-        let step: Int
-        switch command.fullName {
-        case "mget", "exists", "touch", "del", "unlink": step = 1
-        case "mset" where arguments.count % 2 == 1: step = 2
-        default: return nil
-        }
+        guard let step = command.definition.keys[0].stepThroughAllArguments, (arguments.count - 1) % step == 0 else { return nil }
         var indexes: [[Int]] = Array(repeating: [], count: slots.shardCount)
         for key in stride(from: 1, to: arguments.count, by: step) {
             let owner: ShardID = slots.owner(of: arguments[key])
@@ -39,9 +37,10 @@ package struct CommandSplit {
 
     /// Writes the command's reply, given the RESP2 reply of each part.
     package func merge(_ replies: [[UInt8]], _ execution: Execution, random: UInt64, to writer: ReplyWriter) {
-        guard command.fullName == "mget", !replies.contains(where: { $0.first == UInt8(ascii: "-") }) else {
+        guard case .splitValues = command.definition.sharding else {
             return ReplyMerge(command).write(replies, execution, random: random, to: writer)
         }
+        if ReplyMerge.writeFirstError(of: replies, to: writer) { return }
         var positions: [Int] = Array(repeating: 0, count: (parts.last?.shard.rawValue ?? 0) + 1)
         for (position, part) in parts.enumerated() { positions[part.shard.rawValue] = position }
         var offsets: [Int] = replies.map { $0.firstIndex(of: 0x0A).map { $0 + 1 } ?? $0.count }

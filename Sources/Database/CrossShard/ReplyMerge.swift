@@ -2,7 +2,7 @@ import Base
 import RESP
 
 /// How the RESP2 replies of all shards to one command become one reply.
-package enum ReplyMerge {
+package enum ReplyMerge: Sendable {
     /// Every shard answers OK.
     case status
     /// The integers are added.
@@ -16,22 +16,24 @@ package enum ReplyMerge {
     /// A page of SCAN ends at the smallest cursor of any shard. The keys beyond it come again in the next page.
     case scan
 
+    /// The merge that the command's definition declares.
     package init(_ command: Command) {
-        switch command.fullName {
-        case "dbsize", "exists", "touch", "del", "unlink": self = .sum
-        case "keys", "pubsub|shardchannels": self = .union
-        case "randomkey": self = .random
-        case "pubsub|shardnumsub": self = .counts
-        case "scan": self = .scan
-        default: self = .status
+        switch command.definition.sharding {
+        case .split(let merge), .allShards(let merge): self = merge
+        case .placed, .gathered, .splitValues: unreachable("only a command that declares a merge has its replies merged")
         }
+    }
+
+    /// Returns false if no reply is an error.
+    static func writeFirstError(of encoded: [[UInt8]], to writer: ReplyWriter) -> Bool {
+        guard let error = encoded.first(where: { $0.first == UInt8(ascii: "-") }) else { return false }
+        error.withView { writer.preformatted($0) }
+        return true
     }
 
     /// Writes the merged reply, or the first error.
     package func write(_ encoded: [[UInt8]], _ execution: Execution, random: UInt64, to writer: ReplyWriter) {
-        if let error = encoded.first(where: { $0.first == UInt8(ascii: "-") }) {
-            return error.withView { writer.preformatted($0) }
-        }
+        if ReplyMerge.writeFirstError(of: encoded, to: writer) { return }
         if self == .union { return writeUnion(encoded, to: writer) }
         let replies: [Reply] = encoded.map(ReplyMerge.parse)
         switch self {

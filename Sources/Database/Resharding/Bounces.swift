@@ -62,8 +62,8 @@ final class Bounces {
             if let once = waiter.once {
                 // Other arguments would make it another command.
                 words = [Array("kv.once".utf8), once.id] + words
-            } else if let expiryTime = waiter.expiryTime {
-                BlockingTimeout.set(in: &words, milliseconds: max(1, expiryTime - execution.nowMilliseconds))
+            } else if let expiryTime = waiter.expiryTime, let form = execution.table.find(arguments[0])?.definition.blocking {
+                form.setTimeout(in: &words, milliseconds: max(1, expiryTime - execution.nowMilliseconds))
             }
             arguments.replace(with: words)
             execution.removeWaiter(waiter)
@@ -80,28 +80,6 @@ final class Bounces {
             var reader: ByteReader = ByteReader(key)
             if let client = ClientReference(&reader) { clients.insert(client) }
         }
-    }
-}
-
-/// The timeout among the arguments of a blocking command.
-package enum BlockingTimeout {
-    /// Its index, and whether it is in milliseconds instead of seconds. Nil for XREAD without BLOCK.
-    package static func position(in words: [[UInt8]]) -> (index: Int, isMilliseconds: Bool)? {
-        func matches(_ index: Int, _ text: StaticString) -> Bool { words[index].withView { $0.equalsIgnoringCase(text) } }
-        if matches(0, "blmpop") || matches(0, "bzmpop") { return (1, false) }
-        if !matches(0, "xread") && !matches(0, "xreadgroup") { return (words.count - 1, false) }
-        var (index, found): (Int, Int?) = (1, nil)
-        while index + 1 < words.count && !matches(index, "streams") {
-            if matches(index, "block") { found = index + 1 }
-            index += matches(index, "group") ? 3 : matches(index, "noack") ? 1 : 2
-        }
-        return found.map { ($0, true) }
-    }
-
-    package static func set(in words: inout [[UInt8]], milliseconds: Int64) {
-        guard let (index, isMilliseconds) = position(in: words) else { return }
-        let fraction: Substring = String(1000 + milliseconds % 1000).dropFirst()
-        words[index] = Array((isMilliseconds ? "\(milliseconds)" : "\(milliseconds / 1000).\(fraction)").utf8)
     }
 }
 

@@ -23,7 +23,7 @@ package struct ItemSlots {
 
     mutating func add(_ command: Command, _ arguments: Arguments, _ table: CommandTable) {
         switch command.placement {
-        case .shardChannels where command.name != "ssubscribe": return
+        case .shardChannels where command.kind != .shardSubscribe: return
         case .firstKey, .keys, .shardChannels: slots += command.routingKeys(in: arguments).map { KeySlot.of(arguments[$0]) }
         case .allShards: (usesAllKeys, changesAllKeys) = (true, changesAllKeys || command.scope == .write)
         case .setting: changesSetting = true

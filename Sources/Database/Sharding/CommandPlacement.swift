@@ -29,36 +29,11 @@ package enum CommandPlacement: UInt8, Sendable {
     /// A sharded cluster does not have it.
     case unsupported
 
-    init(of fullName: String, _ definition: CommandDefinition) {
-        switch fullName {
-        case "kv.once": self = .wrapped
-        case "watch": self = .watch
-        case "unwatch": self = .unwatch
-        case "publish": self = .publish
-        case "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "kv.subscribe", "pubsub|channels", "pubsub|numpat",
-            "pubsub|numsub":
-            self = .channels
-        case "ssubscribe", "sunsubscribe": self = .shardChannels
-        case "client|unblock": self = .blockedClient
-        case "cluster|countkeysinslot", "cluster|getkeysinslot": self = .slot
-        case "acl|setuser", "acl|deluser", "function|load", "function|delete", "function|flush", "function|restore",
-            "script|load",
-            "script|flush", "kv.set-parameter":
-            self = .setting
-        case "dbsize", "keys", "randomkey", "scan", "flushall", "flushdb", "swapdb", "pubsub|shardchannels", "pubsub|shardnumsub",
-            "debug|set-active-expire":
-            self = .allShards
-        case "debug|populate", "debug|digest", "kv.import|begin", "kv.import|apply", "kv.import|end",
-            "kv.snapshot|log":
-            self = .unsupported
-        case "debug|object", "debug|digest-value": self = .keys
-        default:
-            guard definition.body != nil, let first = definition.keys.first else {
-                self = .anyShard
-                return
-            }
-            let isFirstOnly: Bool = first.begin == .index(1) && first.find == .range(last: 0, step: 1, limit: 0)
-            self = isFirstOnly && definition.keys.count == 1 ? .firstKey : .keys
+    init(_ definition: CommandDefinition) {
+        switch definition.sharding {
+        case .placed(let placement): self = placement
+        case .gathered, .split, .splitValues: self = .keys
+        case .allShards: self = .allShards
         }
     }
 

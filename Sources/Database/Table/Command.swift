@@ -64,7 +64,7 @@ package final class Command: Sendable {
         categories = Command.categories(definition)
         access = definition.access
         kind = definition.kind
-        placement = CommandPlacement(of: fullName, definition)
+        placement = CommandPlacement(definition)
         containerKind = container?.kind ?? .other
         scope = definition.body?.scope ?? .local
         replySize = definition.body?.replySize ?? .short

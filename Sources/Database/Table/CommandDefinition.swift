@@ -16,6 +16,8 @@ package struct CommandDefinition: Sendable {
     package let categories: CommandCategories
     package let keys: [KeySpecification]
     package let variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)?
+    package let sharding: CommandSharding
+    package let blocking: BlockingForm?
     package let tips: [String]
     package let hidesSubcommands: Bool
     package let kind: CommandKind
@@ -35,6 +37,8 @@ package struct CommandDefinition: Sendable {
     ///   - arity: the number of arguments, including the name and the container's. Negative means "at least".
     ///   - categories: ACL categories beyond those that follow from the flags (read, write, fast or slow, admin, …).
     ///   - variableKeyFlags: computes the flags of keys marked `variableFlags` from the arguments.
+    ///   - sharding: required, except for a command with exactly one key, for HELP, and for a command without keys or body.
+    ///   - blocking: required for a command with the flag `blocking`.
     ///   - hidesSubcommands: the subcommands count as arguments of one command (DEBUG), so COMMAND does not list them.
     ///   - kind: only for a command that code outside its body must recognize.
     ///   - access: required where key specifications are not enough for ACL checks: channels, and keys that follow options.
@@ -44,11 +48,12 @@ package struct CommandDefinition: Sendable {
     @inline(never)
     package init(
         _ name: String, _ syntax: String = "", arity: Int, _ flags: CommandFlags, _ categories: CommandCategories = [],
-        keys: [KeySpecification] = [], variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)? = nil, group: CommandGroup,
-        since: String, complexity: String, summary: String, tips: [String] = [], hidesSubcommands: Bool = false,
-        kind: CommandKind = .other, traits: CommandTraits = CommandTraits(rawValue: 0), access: CommandAccess? = nil,
-        deprecation: CommandDeprecation? = nil, readsWithout: [StaticString] = [], version: ClusterVersion = .first,
-        subcommands: [CommandDefinition] = [], body: CommandBody? = nil
+        keys: [KeySpecification] = [], variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)? = nil,
+        sharding: CommandSharding? = nil, blocking: BlockingForm? = nil, group: CommandGroup, since: String, complexity: String,
+        summary: String, tips: [String] = [], hidesSubcommands: Bool = false, kind: CommandKind = .other,
+        traits: CommandTraits = CommandTraits(rawValue: 0), access: CommandAccess? = nil, deprecation: CommandDeprecation? = nil,
+        readsWithout: [StaticString] = [], version: ClusterVersion = .first, subcommands: [CommandDefinition] = [],
+        body: CommandBody? = nil
     ) {
         self.name = name
         self.syntax = syntax
@@ -61,6 +66,11 @@ package struct CommandDefinition: Sendable {
         self.categories = categories
         self.keys = keys
         self.variableKeyFlags = variableKeyFlags
+        guard let chosen = sharding ?? CommandSharding(impliedBy: keys, kind: kind, hasBody: body != nil) else {
+            unreachable("a command with several keys, or with a body and no key, declares `sharding`")
+        }
+        self.sharding = chosen
+        self.blocking = blocking
         self.tips = tips
         self.hidesSubcommands = hidesSubcommands
         self.kind = kind
@@ -75,6 +85,9 @@ package struct CommandDefinition: Sendable {
         let hasKeysAfterOptions: Bool = keys.contains { if case .index = $0.begin { false } else { true } }
         check(
             access != nil || !(usesChannels || hasKeysAfterOptions), "a command with channels or movable keys declares `access`")
+        check(sharding?.suits(keys) ?? true, "a command's `sharding` suits its keys")
+        // KV.ONCE has the flag because the command inside it may block.
+        check((blocking != nil) == (flags.contains(.blocking) && kind != .once), "a command that blocks declares `blocking`")
         check(arity != 0, "the arity counts the command's name")
         check(!flags.contains(.write) || body?.scope == .write, "a command with the flag `write` has a `.write` body")
         check(readsWithout.isEmpty || body?.scope == .write, "a command with `readsWithout` has a `.write` body")

@@ -10,7 +10,7 @@ package enum CommandKind: UInt8, Sendable {
     case client, echo, ping, select, wait
     case exec, once, watch
 
-    case publish, shardPublish
+    case publish, shardPublish, shardSubscribe
 
     // Each of the first three includes its _RO form.
     case eval, evalSHA, functionCall

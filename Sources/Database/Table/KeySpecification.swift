@@ -89,6 +89,11 @@ package struct KeySpecification: Sendable {
         KeySpecification(flags, begin: .index(index), find: .count(at: 0, first: 1, step: 1))
     }
 
+    /// The distance between the keys, if they run from the first argument to the end.
+    var stepThroughAllArguments: Int? {
+        if begin == .index(1), case .range(last: -1, let step, limit: 0) = find { step } else { nil }
+    }
+
     /// Appends the indexes of this specification's keys. False when the arguments don't fit it.
     func appendKeys(of arguments: Arguments, to indexes: inout [(index: Int, flags: KeyFlags)]) -> Bool {
         if case .unknown(let option, let values) = begin {

@@ -185,7 +185,8 @@ import Testing
     ])
     func remainingTimeoutReplacesItsArgument(command: String) {
         var words = LogDriver.words(command)
-        BlockingTimeout.set(in: &words, milliseconds: 2_001)
+        let form = words[0].withView { LogDriver().execution.table.find($0)?.definition.blocking }
+        form?.setTimeout(in: &words, milliseconds: 2_001)
         expectEqual(words, LogDriver.words(command.replacing(" S", with: " 2.001").replacing(" M", with: " 2001")))
     }
 

@@ -13,7 +13,8 @@ import Testing
     ) -> CommandDefinition {
         let body: CommandBody = .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply)
         return CommandDefinition(
-            name, arity: arity, [.readonly], group: .generic, since: "1", complexity: "O(1)", summary: "",
+            name, arity: arity, [.readonly], sharding: .placed(.anyShard), group: .generic, since: "1", complexity: "O(1)",
+            summary: "",
             version: ClusterVersion(rawValue: version), subcommands: subcommands,
             body: subcommands.isEmpty ? body : nil)
     }

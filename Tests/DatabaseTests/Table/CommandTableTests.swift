@@ -150,7 +150,8 @@ import Testing
         let numbered = KeySpecification.counted(1, [.readOnly])
         let words = KeySpecification([.readOnly], begin: .keyword("STREAMS", from: 1), find: .range(last: -1, step: 1, limit: 2))
         let definition = CommandDefinition(
-            "both", arity: -2, [.readonly], keys: [numbered, words], group: .generic, since: "1", complexity: "", summary: "",
+            "both", arity: -2, [.readonly], keys: [numbered, words], sharding: .gathered, group: .generic, since: "1",
+            complexity: "", summary: "",
             access: .plain, body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
         let command = CommandTable(families: [[definition]]).commands[0]
         #expect(command.flags.contains(.movableKeys))

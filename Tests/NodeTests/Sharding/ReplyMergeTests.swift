@@ -35,7 +35,6 @@ import Testing
         expectEqual(merge(kind, "*0|", "-ERR one|", "-ERR two|"), "-ERR one|")
     }
 
-    /// A new command for all shards would otherwise answer OK.
     @Test func everyReadForAllShardsHasItsMerge() {
         for command in CommandTable.standard.indexed where command.placement == .allShards {
             expectEqual(ReplyMerge(command) == .status, command.scope == .write, "\(command.fullName)")

@@ -4,20 +4,10 @@ import RESP
 
 /// A well-formed command that blocks while none of its keys has data.
 struct BlockingCommand {
-    private enum Form {
-        /// BLPOP, BRPOP, BZPOPMIN and BZPOPMAX.
-        case pop
-        /// BLMPOP and BZMPOP.
-        case countedPop
-        case move
-        case streams
-    }
-
     private var words: [[UInt8]]
-    private var form: Form = .pop
+    private let form: BlockingForm
     /// The indexes of the keys that it waits for.
     private var range: Range<Int> = 1..<2
-    private(set) var type: ValueType = .list
     /// The consumer group of XREADGROUP.
     private(set) var group: [UInt8]?
     /// 0 for no timeout.
@@ -25,39 +15,34 @@ struct BlockingCommand {
 
     /// Nil if the command never blocks, or is malformed.
     init?(_ command: Command, _ words: [[UInt8]]) {
+        guard let form = command.definition.blocking else { return nil }
         self.words = words
-        guard command.flags.contains(.blocking), command.kind != .once, parse(command.name), parseTimeout() else { return nil }
+        self.form = form
+        guard parse(), parseTimeout() else { return nil }
     }
 
+    var type: ValueType { form.type }
     var keys: ArraySlice<[UInt8]> { words[range] }
     var byteCount: Int { words.reduce(0) { $0 + $1.count } }
     /// Whether data that it gets is gone for other clients.
-    var consumes: Bool { form != .streams || group != nil }
+    var consumes: Bool { type != .stream || group != nil }
 
     // MARK: parsing
 
-    private mutating func parse(_ name: String) -> Bool {
-        switch name {
-        case "blpop", "brpop": range = 1..<words.count - 1
-        case "bzpopmin", "bzpopmax": (range, type) = (1..<words.count - 1, .sortedSet)
-        case "brpoplpush": form = .move
-        case "blmove":
-            form = .move
-            return (3...4).allSatisfy { matches($0, "left") || matches($0, "right") }
-        case "blmpop": return parseCounted(ends: "left", "right")
-        case "bzmpop":
-            type = .sortedSet
-            return parseCounted(ends: "min", "max")
-        case "xread": return parseStreams(inGroup: false)
-        case "xreadgroup": return parseStreams(inGroup: true)
-        default: return false
+    private mutating func parse() -> Bool {
+        switch form {
+        case .pop:
+            range = 1..<words.count - 1
+            return true
+        case .move(let namesEnds): return !namesEnds || (3...4).allSatisfy { matches($0, "left") || matches($0, "right") }
+        case .countedPop(_, let ends): return parseCounted(ends: ends.0, ends.1)
+        case .streams(let inGroup): return parseStreams(inGroup: inGroup)
         }
-        return true
     }
 
     private mutating func parseCounted(ends first: StaticString, _ second: StaticString) -> Bool {
         guard let count = integer(2), count > 0, count < words.count - 3 else { return false }
-        (form, range) = (.countedPop, 3..<3 + Int(count))
+        range = 3..<3 + Int(count)
         let end: Int = range.upperBound
         return (matches(end, first) || matches(end, second))
             && (words.count == end + 1 || words.count == end + 3 && matches(end + 1, "count") && integer(end + 2) ?? 0 > 0)
@@ -78,7 +63,7 @@ struct BlockingCommand {
         }
         let rest: Int = words.count - index - 1
         guard rest >= 2, rest % 2 == 0, matches(index, "streams"), inGroup == (group != nil) else { return false }
-        (form, type, range) = (.streams, .stream, index + 1..<index + 1 + rest / 2)
+        range = index + 1..<index + 1 + rest / 2
         // With any other ID, XREADGROUP replies at once.
         return (range.upperBound..<words.count).allSatisfy {
             inGroup ? matches($0, ">") || id($0) == .last : matches($0, "$") || matches($0, "+") || id($0) != nil
@@ -86,7 +71,7 @@ struct BlockingCommand {
     }
 
     private mutating func parseTimeout() -> Bool {
-        guard let (index, isMilliseconds) = BlockingTimeout.position(in: words) else { return false }
+        guard let (index, isMilliseconds) = form.timeout(in: words) else { return false }
         let seconds: Double? = words[index].withView { parseDouble($0) }
         guard let given = isMilliseconds ? integer(index).map({ Double($0) }) : seconds.map({ ($0 * 1000).rounded(.up) }),
             given >= 0, given < Double(Int64.max)
@@ -102,7 +87,7 @@ struct BlockingCommand {
     // MARK: probes and attempts
 
     /// Whether the key at this position among `keys` has the ID `$`, which only a probe can resolve.
-    func isUnresolved(_ position: Int) -> Bool { form == .streams && matches(range.upperBound + position, "$") }
+    func isUnresolved(_ position: Int) -> Bool { type == .stream && matches(range.upperBound + position, "$") }
 
     /// Takes the probe of a key, and returns for how many clients the key has a reply.
     ///
@@ -110,22 +95,22 @@ struct BlockingCommand {
     mutating func take(_ probe: KeyProbe, at position: Int, isBlocked: Bool) -> Int {
         if group != nil { return probe.holds(type) ? probe.count : 1 }
         if probe.exists && !probe.holds(type) && !isBlocked { return 1 }
-        if form != .streams { return probe.holds(type) ? probe.count : 0 }
+        if type != .stream { return probe.holds(type) ? probe.count : 0 }
         let index: Int = range.upperBound + position
         if isUnresolved(position) { words[index] = probe.lastID.withText { $0.array } }
         return probe.newestID > id(index) ?? .zero ? 1 : 0
     }
 
     /// Whether its reply covers all keys that have data, and not only the first.
-    var readsAllKeys: Bool { form == .streams }
+    var readsAllKeys: Bool { type == .stream }
 
     /// The command for the keys at these positions, with the shortest timeout.
     func attempt(at positions: [Int]) -> [[UInt8]] {
         var attempt: [[UInt8]] = words
-        if form == .countedPop { attempt[2] = Array("\(positions.count)".utf8) }
-        if form == .streams { attempt.replaceSubrange(range.upperBound..., with: positions.map { words[range.upperBound + $0] }) }
+        if case .countedPop = form { attempt[2] = Array("\(positions.count)".utf8) }
+        if type == .stream { attempt.replaceSubrange(range.upperBound..., with: positions.map { words[range.upperBound + $0] }) }
         attempt.replaceSubrange(range, with: positions.map { words[range.lowerBound + $0] })
-        BlockingTimeout.set(in: &attempt, milliseconds: 1)
+        form.setTimeout(in: &attempt, milliseconds: 1)
         return attempt
     }
 }
