@@ -65,7 +65,7 @@ package struct TransactionRequest {
 }
 
 /// The reply to a `TransactionRequest`. It is an error, or an integer that is followed by the reply for the client.
-package enum TransactionReply {
+enum TransactionReply {
     case refused(String)
     /// The reply is in the form of `ReplyWriter(versionNeutralIn:)`. The integer is the connection's database afterwards.
     case executed(reply: [UInt8], database: Int)
@@ -73,8 +73,6 @@ package enum TransactionReply {
     case overdue
     /// Nothing was executed, because a slot has moved or is frozen. The integer is -2.
     case moved
-
-    package static func isMoved(_ bytes: ByteView) -> Bool { bytes.equals(ByteView(":-2\r\n")) }
 
     func write(to writer: ReplyWriter) {
         switch self {
@@ -86,13 +84,28 @@ package enum TransactionReply {
         case .moved: writer.integer(-2)
         }
     }
+}
 
-    /// What the client must be sent; nil if its connection must be closed instead. The database is nil if it is unchanged.
-    package static func read(_ bytes: ByteView) -> (reply: ByteView, database: Int?)? {
-        if !bytes.isEmpty && bytes[0] == UInt8(ascii: "-") { return (bytes, nil) }
-        guard let end = bytes.firstIndex(of: 0x0A), end > 2, let database = parseInteger(bytes.slice(1, end - 2)),
+/// A `TransactionReply`, as the node that sent the request reads it.
+package enum TransactionOutcome {
+    /// What the client must be sent. The database is nil if it is unchanged.
+    case reply(ByteView, database: Int?)
+    /// Nothing was executed, and the request must be routed again.
+    case moved
+    /// There is no reply for the client, so its connection must be closed.
+    case unknown
+
+    package init(_ bytes: ByteView) {
+        if bytes.equals(ByteView(":-2\r\n")) {
+            self = .moved
+        } else if !bytes.isEmpty && bytes[0] == UInt8(ascii: "-") {
+            self = .reply(bytes, database: nil)
+        } else if let end = bytes.firstIndex(of: 0x0A), end > 2, let database = parseInteger(bytes.slice(1, end - 2)),
             (0..<Int64(Execution.databases)).contains(database)
-        else { return nil }
-        return (bytes.dropFirst(end + 1), Int(database))
+        {
+            self = .reply(bytes.dropFirst(end + 1), database: Int(database))
+        } else {
+            self = .unknown
+        }
     }
 }

@@ -244,7 +244,7 @@ import Testing
         expect(
             valid: [":0\r\n", ":15\r\n", "-"].map { wire.raw($0) },
             invalid: ["", "\n", ":\r\n", ":16\r\n", ":-1\r\n"].map { wire.raw($0) }
-        ) { TransactionReply.read($0) != nil }
+        ) { if case .reply = TransactionOutcome($0) { true } else { false } }
         let one = wire.text(":1\r\n")
         expect(valid: [wire, one], invalid: [one.byte(0), wire.text(":1\r\n:2\r\n"), wire.text("*1\r\n")]) {
             ShareRun.replies(in: $0) != nil
