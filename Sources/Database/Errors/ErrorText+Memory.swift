@@ -1,0 +1,133 @@
+import Base
+
+/// The texts of OOM errors.
+extension ErrorText {
+    // MARK: the data is at a limit
+
+    /// Redis's text, which clients match.
+    package static var maxmemory: String { text(.maxmemory, "command not allowed when used memory > 'maxmemory'.") }
+
+    static func maxmemory(needed: Int, available: Int) -> String {
+        "\(maxmemory) The command needs about \(size(needed)), but only \(size(available)) are available; it was not executed."
+    }
+
+    static func nodeMemory(_ budget: MemoryBudget, needed: Int?) -> String {
+        let need: String =
+            needed.map { "the command needs about \(size($0)), but only \(size(budget.nodeRemaining)) are available to it" }
+            ?? "writes stop at 80 %"
+        return text(.nodeMemory, "\(usage(budget)); \(need). The command was not executed. Delete data or add memory.")
+    }
+
+    /// For a used-up `MemoryBudget.drainRemaining`.
+    static func drainLimit(_ budget: MemoryBudget) -> String { text(.nodeMemory, "\(usage(budget)); \(drainLimitEnd)") }
+
+    /// A vote has only a text for its shard's memory, so the home recognizes `drainLimit` by this end.
+    static let drainLimitEnd: String =
+        "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
+
+    static func shareUsedUp(_ use: SystemUse, share: Int, nodeLimit: Int) -> String {
+        text(
+            .stateShare,
+            "the \(use.noun) are limited to \(size(share)) on nodes with "
+                + "\(size(nodeLimit)) of memory; the command was not executed. Retry later or add memory")
+    }
+
+    // MARK: large requests
+
+    static func temporaryMemory(needed: Int, available: Int, on node: Int) -> String {
+        text(
+            .largeRequest,
+            "the command needs about \(size(needed)) of temporary memory, and node \(node) can spare "
+                + "\(size(available)); it was not executed")
+    }
+
+    package static func commandTooLarge(bytes: Int, limit: Int, on node: Int) -> String {
+        text(
+            .largeRequest,
+            "the command has \(size(bytes)), and node \(node) can spare \(size(limit)) of memory for it; it was not executed")
+    }
+
+    package static func commandTooLarge(bytes: Int, limit: Int, forwardedTo shard: ShardID) -> String {
+        text(
+            .largeRequest,
+            "the command has \(size(bytes)), and this node and shard \(shard) can spare "
+                + "\(size(limit)) of memory for it; it was not executed")
+    }
+
+    /// For a command that is still arriving.
+    package static func inputTooLarge(limit: Int, on node: NodeID) -> String {
+        text(
+            .largeRequest,
+            "the command is larger than the \(size(limit)) of memory that node \(node) can spare for it; it was not executed")
+    }
+
+    package static func transactionTooLarge(limit: Int, on node: NodeID) -> String {
+        text(
+            .largeRequest,
+            "the transaction is larger than the \(size(limit)) of memory that node \(node) "
+                + "can spare for it; none of it was executed")
+    }
+
+    /// - Parameter what: a plural noun.
+    static func tooLargeAcrossShards(_ what: String, limit: Int) -> String {
+        text(
+            .largeAcrossShards,
+            "the \(what) of a command across shards are over the \(size(limit)) that its shards can spare; "
+                + "the command was not executed. Retry later, or give the keys the same {hash tag}")
+    }
+
+    static var otherLargeCommands: String {
+        text(
+            .memoryContention,
+            "other large commands have taken the memory that is available for them; the command was not executed. Try again")
+    }
+
+    // MARK: large replies
+
+    /// Replaces a reply that is longer than `limit`.
+    package static func replyTooLarge(limit: Int, wasExecuted: Bool) -> String {
+        let start: String = "the reply is larger than the \(size(limit)) of memory available for it"
+        return wasExecuted
+            ? text(.lostReply, "\(start); the command was executed")
+            : text(.largeReadReply, "\(start); read the data in smaller parts")
+    }
+
+    static func repliesLostAcrossShards(limit: Int) -> String {
+        text(
+            .lostRepliesAcrossShards,
+            "the replies of a command across shards are over the limit of \(limit) "
+                + "bytes (cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}")
+    }
+
+    static func replyWouldNotFit(bytes: Int, limit: Int) -> String {
+        text(
+            .largeWriteReply,
+            "the reply needs about \(size(bytes)), but only \(size(limit)) of memory are "
+                + "available for it; the command was not executed. Take the data in smaller parts")
+    }
+
+    static func otherReplies(limit: Int) -> String {
+        text(
+            .memoryContention,
+            "other replies have taken the \(size(limit)) of memory that are available for replies; "
+                + "the command was not executed. Try again")
+    }
+
+    // MARK: scripts
+
+    static func scriptGrowth(_ budget: MemoryBudget) -> String {
+        text(
+            .scriptMemory,
+            "\(usage(budget)), not counting this script, which has used up the memory available to it. Its earlier writes stay.")
+    }
+
+    package static func scriptHeap(limit: Int) -> String {
+        text(.scriptMemory, "the script was stopped: the nodes can spare only \(size(limit)) for its Lua heap.")
+    }
+
+    private static func usage(_ budget: MemoryBudget) -> String {
+        "node \(budget.node) uses \(size(budget.nodeUsedBytes)) of its \(size(budget.nodeLimitBytes)) memory limit"
+    }
+
+    private static func size(_ bytes: Int) -> String { MemoryBudget.text(bytes) }
+}
