@@ -12,9 +12,7 @@ final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
     private static let wrongPassword: String = "WRONGPASS invalid username-password pair or user is disabled."
     /// The password may have been set since this node last heard from a leader, and clients don't retry WRONGPASS.
-    private static let unknownPassword: String =
-        "CLUSTERDOWN the password does not match this node's copy of the users, which may be out of date; "
-        + "check the password, or try again on a node that reaches the leader"
+    private static let unknownPassword: String = ErrorText.unknownPassword
 
     private let context: NodeContext
     private let replica: Replica

@@ -13,9 +13,7 @@ final class CommandAdmission {
     /// After this long without a leader, the node is not merely starting or between two leaders.
     private static let cutOffAfter: Nanoseconds = .milliseconds(1000)
 
-    private static let protectedModeError: String =
-        "DENIED this node runs in protected mode: the user 'default' has no password, so only clients on the loopback interface are served. From "
-        + "there, set a password (CONFIG SET requirepass), or allow all clients (CONFIG SET protected-mode no); or start kvd with --requirepass-file or --aclfile"
+    private static let protectedModeError: String = ErrorText.protectedMode
 
     private let context: NodeContext
     private let disk: Disk
@@ -162,11 +160,10 @@ final class CommandAdmission {
 
     private var loadingError: String {
         if users.awaitsOtherShards {
-            return "LOADING a new shard serves clients once it has reached all other shards; the command was not executed"
+            return ErrorText.newShardNotConnected
         }
         let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.machine.clusterVersion < .third
-        return "LOADING this node does not have the cluster's users yet, the command was not executed"
-            + (isTooOld ? "; ACL users are available when all nodes run a release that supports them" : "")
+        return ErrorText.usersNotLoaded(needsUpgrade: isTooOld)
     }
 
     // MARK: passwords

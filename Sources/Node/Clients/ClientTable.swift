@@ -217,7 +217,7 @@ final class ClientTable: NodeComponent {
         connection.output.truncate(to: start)
         connection.output.shrink()
         let limit: Int = wasExecuted ? account.overdraftShareBytes : account.shareBytes
-        connection.writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: wasExecuted))
+        connection.writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: wasExecuted))
     }
 
     // MARK: flow control
@@ -261,10 +261,7 @@ final class ClientTable: NodeComponent {
         let bytesMax: Int = min(configured, max(share, ClientTable.harmlessBytes))
         if connection.input.count <= bytesMax { return }
         if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
-            replyError(
-                connection,
-                "OOM the command is larger than the \(MemoryBudget.text(bytesMax)) of memory that node \(context.id) can spare for it; "
-                    + "it was not executed")
+            replyError(connection, ErrorText.inputTooLarge(limit: bytesMax, on: context.id))
             connection.input.removeAll(keeping: 16)
             return closeAfterReply(connection)
         }

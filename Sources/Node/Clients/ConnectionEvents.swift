@@ -54,7 +54,7 @@ final class ConnectionEvents: NodeComponent {
         authenticator.logOut(connection)
         if clients.count > context.configuration.clientsMax {
             context.statistics.connectionsRejected += 1
-            connection.writer.error("ERR max number of clients reached")
+            connection.writer.error(text: ErrorText.tooManyClients)
             clients.closeAfterReply(connection)
         }
     }

@@ -204,10 +204,7 @@ final class ReadServer: NodeComponent {
         if replica.isRefusingCommands {
             refuseNext(connection, replica.refusal)
         } else if arguments.byteCount > ReadServer.loggedBytesMax {
-            refuseNext(
-                connection,
-                "CLUSTERDOWN a command across shards has locked a key, or its slot is moving, and a read of more than "
-                    + "\(ReadServer.loggedBytesMax) bytes can't wait for it; try again")
+            refuseNext(connection, ErrorText.readTooLargeToWait(limit: ReadServer.loggedBytesMax))
         } else if let command = read.command?.takeUnretainedValue(), command.runsScript {
             proposeScript(command, connection, database: read.database)
         } else {

@@ -224,8 +224,7 @@ final class WriteSubmitter: NodeComponent {
     func refusal(ofLargeCommand bytes: Int) -> String? {
         let budget: MemoryBudget = replica.machine.execution.budget
         if bytes <= budget.commandBytesMax { return nil }
-        return "OOM the command has \(MemoryBudget.text(bytes)), and node \(budget.node) can spare "
-            + "\(MemoryBudget.text(budget.commandBytesMax)) of memory for it; it was not executed"
+        return ErrorText.commandTooLarge(bytes: bytes, limit: budget.commandBytesMax, on: budget.node)
     }
 
     private func takeLarge(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {

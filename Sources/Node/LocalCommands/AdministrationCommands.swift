@@ -51,7 +51,7 @@ struct AdministrationCommands: LocalCommandFamily {
             context.isTurnWanted = true
             connection.writer.ok()
         case .notLeader(let hint):
-            replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
+            replyError(ErrorText.notLeader(hint: hint))
         case .noCandidate:
             replyError("ERR no other node is connected and up to date: leadership was not transferred")
         case .alreadyInProgress:

@@ -132,9 +132,9 @@ struct MemberCommands: LocalCommandFamily {
             context.isTurnWanted = true
             return true
         case .notLeader(let hint):
-            replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
+            replyError(ErrorText.notLeader(hint: hint))
         case .busy:
-            replyError("TRYAGAIN a membership change or an election is still in progress")
+            replyError(ErrorText.membershipIsChanging)
         case .targetIsLeader: transferLeadershipBeforeRemoval()
         case .unknown: replyError("ERR no such node in this cluster")
         case .addressInUse(let member): replyError("ERR node \(member) has this address already")
@@ -158,9 +158,9 @@ struct MemberCommands: LocalCommandFamily {
                 "transferring leadership to node \(successor) before removing this node, requested by \(connection.address)"
             )
             context.isTurnWanted = true
-            replyError("TRYAGAIN this node is transferring leadership to node \(successor): retry there")
+            replyError(ErrorText.transferringLeadership(to: successor))
         case .alreadyInProgress, .notLeader:
-            replyError("TRYAGAIN this node is transferring leadership: retry on the next leader")
+            replyError(ErrorText.transferringLeadership)
         case .noCandidate:
             replyError("ERR this node is the leader, and no other node is connected and up to date to take over")
         }

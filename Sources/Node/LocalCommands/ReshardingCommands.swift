@@ -51,7 +51,7 @@ struct ReshardingCommands: LocalCommandFamily {
             let reason: String =
                 links.shards[count].problem
                 ?? "start its nodes with --new-shard and with shard 0's nodes in --peers, as 'kvctl cluster add-shard' does locally"
-            return replyError("TRYAGAIN node \(node.id) has no link to a leader of shard \(count): \(reason)")
+            return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
         }
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")

@@ -57,8 +57,7 @@ struct SentinelCommands: LocalCommandFamily {
                 connection.writer.simple($0)
             }
         }
-        replyError(
-            "NOQUORUM \(usable) usable Sentinels. Not enough available Sentinels to reach the majority and authorize a failover")
+        replyError(ErrorText.noQuorum(usable: usable))
     }
 
     private func describeMaster(_ name: String) {

@@ -37,7 +37,7 @@ struct SnapshotCommands: LocalCommandFamily {
             return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")
         }
         guard var request = snapshots.requestForAllNodes else {
-            return replyError("LOADING this node does not know the members of all shards yet; the snapshot was not started")
+            return replyError(ErrorText.unknownShardMembers)
         }
         let writing = budget.duration(stateBytes: snapshots.stateBytesMax)
         request.timeLimit = min(

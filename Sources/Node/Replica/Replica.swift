@@ -76,18 +76,15 @@ final class Replica: NodeComponent {
     /// The error for a refused command.
     var refusal: String {
         if isDiverged {
-            return "LOADING this node's data diverged from the majority and it is resyncing; the command was not executed"
+            return ErrorText.diverged
         }
         if raft.isResyncing {
-            return
-                "LOADING this node lost data and is resyncing from the cluster; the command was not executed"
+            return ErrorText.resyncing
         }
         if disk.isStuck {
-            return
-                "DISKFULL this node's disk is full and its log can't grow; the command was not executed. Free disk space, or try another node"
+            return ErrorText.ownDiskFull
         }
-        return
-            "CLUSTERDOWN no leader is known, the command was not executed; a quorum of nodes must be running and connected"
+        return ErrorText.noLeader
     }
 
     func trackLeader() {

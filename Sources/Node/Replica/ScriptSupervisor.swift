@@ -8,9 +8,8 @@ import Database
 /// A script in the log runs on every node, so all must stop it at the same instruction. The leader therefore grants it one instruction quota
 /// after another through the log, and SCRIPT KILL goes through the log too (`ScriptQuota`).
 final class ScriptSupervisor: NodeComponent {
-    static let hasWrittenError: String =
-        "UNKILLABLE the script has already written data. It runs until it finishes or reaches script-max-instructions."
-    static let notBusyError: String = "NOTBUSY No scripts in execution right now."
+    static let hasWrittenError: String = ErrorText.scriptHasWritten
+    static let notBusyError: String = ErrorText.notBusy
 
     private let context: NodeContext
     private let replica: Replica
@@ -81,11 +80,7 @@ final class ScriptSupervisor: NodeComponent {
             && context.now.instant - since > threshold
     }
 
-    var busyError: String {
-        let (what, command) = replica.machine.runningScript?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
-        return "BUSY a \(what) is running; the command was not executed. \(command) KILL stops it if it has written nothing; "
-            + "otherwise it runs until it finishes or reaches script-max-instructions."
-    }
+    var busyError: String { ErrorText.busy(isFunction: replica.machine.runningScript?.isFunction == true) }
 
     /// Whether held-back reads stop waiting: the script is overdue, or it needs a quota that no leader can grant.
     var refusesWaitingReads: Bool {
@@ -100,13 +95,12 @@ final class ScriptSupervisor: NodeComponent {
     func refusalOfKill(isFunction: Bool) -> String? {
         let machine: StateMachine = replica.machine
         if machine.runningScript?.isFunction != isFunction {
-            return isFunction ? "BUSY a script is running: use SCRIPT KILL." : "BUSY a function is running: use FUNCTION KILL."
+            return ErrorText.wrongKill(isFunctionKill: isFunction)
         }
         if machine.loggedScript == nil { return nil }
         if machine.scriptHasWritten { return ScriptSupervisor.hasWrittenError }
         if !machine.scriptNeedsDecisions {
-            return "UNKILLABLE the script started while some nodes ran an older release. It runs until it finishes or reaches "
-                + "script-max-instructions."
+            return ErrorText.scriptPredatesUpgrade
         }
         return replica.isRefusingCommands ? replica.refusal : nil
     }

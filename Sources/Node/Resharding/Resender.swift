@@ -108,8 +108,7 @@ final class Resender: NodeComponent {
     }
 
     static func timeoutError(milliseconds: Int) -> String {
-        "CLUSTERDOWN a slot is moving, and no shard has served it for \(milliseconds) ms "
-            + "(cross-shard-timeout-ms); the command was not executed. Check that all shards are available"
+        ErrorText.slotMoveTimeout(milliseconds: milliseconds)
     }
 
     /// 1 ms at first, and 32 ms at most.
@@ -158,8 +157,8 @@ final class Resender: NodeComponent {
         }
     }
 
-    static let stoppingError: String = "CLUSTERDOWN this node is stopping; the command was not executed"
-    private static let settingError: String = "TRYAGAIN the cluster has just been sharded; the command was not executed"
+    static let stoppingError: String = ErrorText.stopping
+    private static let settingError: String = ErrorText.justSharded
 
     // MARK: routes
 

@@ -231,7 +231,7 @@ final class DiskSpace: NodeComponent {
     // MARK: texts
 
     var error: String {
-        "DISKFULL \(refusalReason); \(usageText). The command was not executed. Delete data or free disk space, and writes resume"
+        ErrorText.disksFull(shortage: refusalReason, usage: usageText)
     }
 
     /// How much space this node's files take.

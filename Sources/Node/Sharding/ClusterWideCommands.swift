@@ -165,9 +165,7 @@ final class ClusterWideCommands: NodeComponent {
             if lacking.isEmpty || change.existingLibrary != nil && name == nil {
                 return change.reply.withView { writer.preformatted($0) }
             }
-            writer.error(
-                text: "ERR the change is committed, but these shards have not confirmed it: "
-                    + "\(lacking.map(\.description).joined(separator: ", ")); each applies it as soon as it is available")
+            writer.error(text: ErrorText.unconfirmedChange(by: lacking))
         }
         return true
     }

@@ -65,7 +65,7 @@ final class CrossShardCommands {
     func refusal(ofWaiting command: Command, _ arguments: Arguments) -> String? {
         // It would store the reply of an attempt that got nothing.
         guard command.kind == .once, blocked.mayBlock(command, arguments) else { return nil }
-        return CrossShardParameters.refusal("a blocking command in KV.ONCE needs all its keys in one shard")
+        return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
     }
 
     /// The error if a transaction can't begin now; otherwise nil.
@@ -74,8 +74,7 @@ final class CrossShardCommands {
         if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
         // A request has two arguments of its own, and a MULTI block a third.
         if arguments.count > CommandBatch.argumentsMax - 3 {
-            return CrossShardParameters.refusal(
-                "a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
+            return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
         }
         return requests.refusal(by: shards, bytes: bytes, isWrite: isWrite, mayGrow: mayGrow)
     }

@@ -19,10 +19,8 @@ enum Destination: Equatable {
 
 /// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.
 final class Destinations {
-    static let shardChannelsError: String =
-        "CROSSSLOT on the cluster port, the shard channels of a command must belong to one shard"
-    static let wrappedError: String =
-        "CROSSSLOT a change of users, functions, scripts or parameters can't be in a transaction or in KV.ONCE; it was not executed"
+    static let shardChannelsError: String = ErrorText.channelsOfSeveralShards
+    static let wrappedError: String = ErrorText.wrappedSetting
 
     private let context: NodeContext
     private let replica: Replica
@@ -127,7 +125,7 @@ final class Destinations {
         let book: AddressBook = addresses
         guard let missing = owners.first(where: { $0 != own && links[$0].clusterPorts(book, for: connection).isEmpty })
         else { return .shard(own) }
-        return .refused("CLUSTERDOWN this node knows no cluster port of shard \(missing); the command was not executed")
+        return .refused(ErrorText.unknownClusterPort(of: missing))
     }
 
     private var addresses: AddressBook { AddressBook(context: context, transport: ReadOnly(links.transport)) }
@@ -135,9 +133,9 @@ final class Destinations {
     /// Any node of a shard serves its keys, but the leader does it fastest.
     private func redirection(_ slot: Int, to owner: ShardID, _ connection: ClientConnection) -> String {
         if let (node, address) = links[owner].clusterPorts(addresses, for: connection).first, node.status != nil {
-            return "MOVED \(slot) \(address.host):\(address.port)"
+            return ErrorText.moved(slot: slot, host: address.host, port: address.port)
         }
-        return "CLUSTERDOWN shard \(owner) has no reachable node with a cluster port; the command was not executed"
+        return ErrorText.unreachableClusterPort(of: owner)
     }
 
     private func ofLocal(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Destination {

@@ -175,7 +175,7 @@ final class ForwardedReplies {
                 connection.output.append(reply)
             } else {
                 let limit: Int = clients.outputBytesMax(of: connection, wasExecuted: !isRead)
-                connection.writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: !isRead))
+                connection.writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: !isRead))
             }
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)

@@ -135,14 +135,12 @@ final class Forwarder: NodeComponent {
         if session.unavailableSince != nil {
             if session.isRefusingCommands { return session.refusal }
             if isFull(session) {
-                return
-                    "CLUSTERDOWN \(session.bytes) bytes of commands are waiting for a leader of shard \(session.shard), and the "
-                    + "limit is \(context.options.limits.proposalBytesMax); the command was not executed"
+                return ErrorText.forwardingQueueFull(
+                    for: session.shard, bytes: session.bytes, limit: context.options.limits.proposalBytesMax)
             }
         }
         if session.isBusy {
-            return "BUSY a script or function is running in shard \(session.shard); the command was not executed. "
-                + "SCRIPT KILL or FUNCTION KILL stops it if it has written nothing."
+            return ErrorText.busy(in: session.shard)
         }
         if !isWrite && bytes <= context.options.limits.unfragmentedBytesMax { return nil }
         guard let status = session.leaderStatus else { return nil }
@@ -151,8 +149,7 @@ final class Forwarder: NodeComponent {
         }
         let spare: Int = min(MemoryBudget.commandBytesMax(workBytes: status.workBytes), context.account.shareBytes)
         if bytes <= max(context.options.limits.unfragmentedBytesMax, spare) { return nil }
-        return "OOM the command has \(MemoryBudget.text(bytes)), and this node and shard \(session.shard) can spare "
-            + "\(MemoryBudget.text(spare)) of memory for it; it was not executed"
+        return ErrorText.commandTooLarge(bytes: bytes, limit: spare, forwardedTo: session.shard)
     }
 
     func noteSubscriber(_ connection: ClientConnection, in session: ShardSession) {

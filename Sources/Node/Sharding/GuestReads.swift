@@ -177,7 +177,7 @@ final class GuestReads: NodeComponent {
             user: item.user, tracksAccess: !options.contains(.noTouch))
         if replies.endLimit() {
             replies.truncate(to: start)
-            writer.error(text: Execution.replyTooLarge(limit: limit, wasExecuted: false))
+            writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
         if !machine.execution.deliveries.isEmpty { deliveries.deliver() }

@@ -15,7 +15,7 @@ final class PartialReplies {
     func set(_ reply: ByteView, at position: Int) {
         let limit: Int = charge.account.shareBytes(holding: charge.bytes)
         if reply.count > MemoryAccount.shareBytesMin && charge.bytes + reply.count > limit {
-            replies[position] = Array("-\(Execution.replyTooLarge(limit: limit, wasExecuted: false))\r\n".utf8)
+            replies[position] = Array("-\(ErrorText.replyTooLarge(limit: limit, wasExecuted: false))\r\n".utf8)
             return
         }
         replies[position] = reply.array

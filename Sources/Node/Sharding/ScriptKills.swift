@@ -108,7 +108,7 @@ final class ScriptKillSender: NodeComponent {
             // A node that was elected during the script is not known as the leader yet, but any node can propose the kill.
             let target: RemoteNode? = links[shard].leader ?? links[shard].nodes.first { $0.status?.role.serves == true }
             guard let target, let link = target.link else {
-                round.add(.refused("CLUSTERDOWN shard \(shard) has no known leader, and no other shard has a script to kill"))
+                round.add(.refused(ErrorText.noLeaderForKill(in: shard)))
                 continue
             }
             links.transport.send(.scriptKill, on: link) { $0.append(byte: isFunction ? 1 : 0) }
@@ -163,7 +163,7 @@ final class ScriptKillReceiver: NodeComponent {
         guard payload.count == 1, payload[0] <= 1 else { return false }
         var request: Request = Request(node: node, link: link, isFunction: payload[0] == 1, target: latestScript)
         if node.status == nil {
-            request.outcome = .refused("CLUSTERDOWN shard \(context.id.shard) ignores node \(node.id); its log says why")
+            request.outcome = .refused(ErrorText.ignoredNode(node.id, by: context.id.shard))
         }
         requests.removeAll { $0.node === node }
         requests.append(request)

@@ -197,7 +197,7 @@ final class ShardRouter {
         if case .shard(let shard) = destination, command.growthFactor != 0, !command.drains, connection.proposalsInFlight == 0,
             forwarder[shard]?.leaderStatus?.role.isOutOfMemory == true
         {
-            return MemoryBudget.maxmemoryError
+            return ErrorText.maxmemory
         }
         _ = noteScript(command, arguments, from: connection)
         return nil

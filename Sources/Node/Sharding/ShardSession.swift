@@ -108,7 +108,7 @@ final class ShardSession: DeliveryHost {
 
     var refusal: String {
         let reason: String = links[shard].problem ?? "a quorum of its nodes must be running and reachable from node \(context.id)"
-        return "CLUSTERDOWN shard \(shard) has no known leader, the command was not executed; \(reason)"
+        return ErrorText.noLeader(in: shard, reason: reason)
     }
 
     // MARK: memory for replies

@@ -30,7 +30,7 @@ struct TransactionNeeds {
 
     var errorAcrossShards: String? {
         commandForOwnKeyspace.map {
-            CrossShardParameters.refusal("on the cluster port '\($0)' can't be in a transaction across shards")
+            ErrorText.needsOneShard("on the cluster port '\($0)' can't be in a transaction across shards")
         }
             ?? localCommandError
     }

@@ -26,7 +26,7 @@ struct ClusterMap {
     /// The error for a client that asks for the map, or nil.
     private(set) var refusal: String?
 
-    private static let noLeader: String = "CLUSTERDOWN this node knows no leader: ask another one"
+    private static let noLeader: String = ErrorText.noLeaderForSlotMap
 
     init(_ node: NodeView, for connection: ClientConnection) {
         let shards: [ShardSummary] = node.shards
@@ -51,7 +51,7 @@ struct ClusterMap {
             announcesOthers = announcesOthers || shard.shard != node.ownShard
             // A node that has just started is about to learn the address. A client would keep the incomplete map for long.
             if shard.shard != node.ownShard && shard.isAvailable && !shard.members.contains(where: \.isLinked) {
-                refusal = "CLUSTERDOWN this node has no link to shard \(shard.shard) yet: ask another one"
+                refusal = ErrorText.noLink(to: shard.shard)
             }
         }
         // Only this node knows that it announces another shard's slots, so it lists itself as the master.

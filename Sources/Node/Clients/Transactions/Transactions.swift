@@ -217,9 +217,7 @@ final class Transactions: NodeComponent {
         }
         if let error = writes.refusal(ofLargeCommand: transaction.bytes.count + bytes) { return error }
         if context.account.isLimited, case let memory = transaction.memory(adding: arguments), memory.bytes > memory.bytesMax {
-            return
-                "OOM the transaction is larger than the \(MemoryBudget.text(memory.bytesMax)) of memory that node \(context.id) "
-                + "can spare for it; none of it was executed"
+            return ErrorText.transactionTooLarge(limit: memory.bytesMax, on: context.id)
         }
         if queuedBytes + bytes > context.options.limits.queuedBytesMax {
             return "ERR the transactions queued on this node use \(queuedBytes) bytes, and the limit is "
