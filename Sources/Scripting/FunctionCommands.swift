@@ -307,7 +307,7 @@ extension ScriptingCommands {
     }
 
     private static func functionKill(_ execution: Execution) {
-        execution.reply.error("NOTBUSY No scripts in execution right now.")
+        execution.reply.error(text: ErrorText.notBusy)
     }
 
     private static func functionHelp(_ execution: Execution) {

@@ -370,18 +370,11 @@ final class ScriptEngine {
                 text.append(engine.text(of: error))
             }
         case .exceeded(.instructions):
-            text.append("ERR the script was stopped after ")
-            text.append(decimal: Int64(engine.limits.instructionsMax))
-            text.append(" instructions, which is the limit")
+            text.append(text: ErrorText.scriptStopped(instructions: engine.limits.instructionsMax))
         case .exceeded(.memory) where isRunning && engine.limits.bytesMax < host.execution.scriptLimits.bytes:
-            text.append(
-                text:
-                    "OOM the script was stopped: the nodes can spare only \(MemoryBudget.text(engine.limits.bytesMax)) for its Lua heap."
-            )
+            text.append(text: ErrorText.scriptHeap(limit: engine.limits.bytesMax))
         case .exceeded(.memory):
-            text.append("ERR the script was stopped when it had ")
-            text.append(decimal: Int64(engine.limits.bytesMax))
-            text.append(" bytes, which is the limit")
+            text.append(text: ErrorText.scriptStopped(bytes: engine.limits.bytesMax))
         case .finished, .paused, .waiting: unreachable("only a failed run has an error to report")
         }
         return text

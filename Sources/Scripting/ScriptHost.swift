@@ -264,7 +264,7 @@ final class ScriptHost {
         if reply.endLimit() {
             reply.removeAll()
             let isWrite: Bool = command.flags.contains(.write)
-            writers.two.error(text: Execution.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
+            writers.two.error(text: ErrorText.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
         }
         commandCost = 120
         // Redis flags some commands `fast` although their work grows with the data (DIGEST). They count that work themselves.

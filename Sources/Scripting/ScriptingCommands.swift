@@ -185,7 +185,7 @@ package enum ScriptingCommands {
     }
 
     /// No script is running when this body executes. While one runs, the node answers SCRIPT KILL itself.
-    private static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
+    private static func scriptKill(_ execution: Execution) { execution.reply.error(text: ErrorText.notBusy) }
 
     private static func scriptDebug(_ execution: Execution) {
         let word = execution.arguments[2]

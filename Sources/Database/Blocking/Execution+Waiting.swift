@@ -96,7 +96,7 @@ extension Execution {
         }
         if let rejectionReason = blockingRejectionReason(keys: blockRequest.keys.count, bytes: value.count) {
             // A KV.ONCE id must not store a refusal that a retry may get past.
-            if rejectionReason.hasPrefix("OOM") { onceCapture.noteMemoryRefusal() }
+            if ErrorCode(ofText: rejectionReason) == .outOfMemory { onceCapture.noteMemoryRefusal() }
             return reply.error(text: rejectionReason)
         }
         let sequence = changes + 1

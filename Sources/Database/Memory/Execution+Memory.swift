@@ -66,12 +66,14 @@ extension Execution {
     }
 
     private func refusal(of command: Command, cost: Int) -> String? {
-        if command.drains && clusterVersion >= .sixth { return mayDrain(command, cost: cost) ? nil : budget.drainError }
-        if budget.maxmemoryRemaining <= 0 { return MemoryBudget.maxmemoryError }
+        if command.drains && clusterVersion >= .sixth {
+            return mayDrain(command, cost: cost) ? nil : ErrorText.drainLimit(budget)
+        }
+        if budget.maxmemoryRemaining <= 0 { return ErrorText.maxmemory }
         // Allow commands that move an element: workers use them to drain a queue, which frees memory.
         if command.movesElement { return nil }
-        if budget.nodeRemaining <= 0 { return budget.nodeError(needed: nil) }
-        return cost > max(Execution.smallGrowthBytes, budget.nodeRemaining) ? budget.nodeError(needed: cost) : nil
+        if budget.nodeRemaining <= 0 { return ErrorText.nodeMemory(budget, needed: nil) }
+        return cost > max(Execution.smallGrowthBytes, budget.nodeRemaining) ? ErrorText.nodeMemory(budget, needed: cost) : nil
     }
 
     /// Field TTLs could double the size of the hashes, so they have a limit too.
@@ -80,7 +82,7 @@ extension Execution {
     /// The error that a shard sends with its values for a transaction; empty if they may grow.
     var growthRefusal: String {
         if !budget.isExhausted { return "" }
-        return clusterVersion >= .sixth && budget.drainRemaining <= 0 ? budget.drainError : budget.refusal
+        return clusterVersion >= .sixth && budget.drainRemaining <= 0 ? ErrorText.drainLimit(budget) : budget.refusal
     }
 
     @discardableResult
@@ -159,7 +161,7 @@ extension Execution {
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
         if command.drains && clusterVersion >= .sixth && mayDrain(command, cost: cost) { return true }
-        return !refuse(budget.scriptError, reply)
+        return !refuse(ErrorText.scriptGrowth(budget), reply)
     }
 
     /// The most memory that the Lua heap of a script may take.
@@ -189,9 +191,8 @@ extension Execution {
     }
 
     private func growthError(needed bytes: Int) -> String {
-        if bytes > budget.nodeRemaining { return budget.nodeError(needed: bytes) }
-        return "\(MemoryBudget.maxmemoryError) The command needs about \(MemoryBudget.text(bytes)), but only "
-            + "\(MemoryBudget.text(growthBytesMax)) are available; it was not executed."
+        if bytes > budget.nodeRemaining { return ErrorText.nodeMemory(budget, needed: bytes) }
+        return ErrorText.maxmemory(needed: bytes, available: growthBytesMax)
     }
 
     /// Reserves the memory to change a string in place and extend it to `byteCount` bytes. Returns false after replying with
@@ -218,8 +219,7 @@ extension Execution {
     }
 
     private func workError(needed: Int, available: Int) -> String {
-        "OOM the command needs about \(MemoryBudget.text(needed)) of temporary memory, and node \(budget.node) can spare "
-            + "\(MemoryBudget.text(available)); it was not executed"
+        ErrorText.temporaryMemory(needed: needed, available: available, on: budget.node)
     }
 
     /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
@@ -229,14 +229,8 @@ extension Execution {
     /// Returns false after replying with `OOM`.
     package func fits(_ part: ByteBuffer) -> Bool {
         if !part.endLimit() { return true }
-        reply.error(text: Execution.replyTooLarge(limit: budget.workBytes, wasExecuted: false))
+        reply.error(text: ErrorText.replyTooLarge(limit: budget.workBytes, wasExecuted: false))
         return false
-    }
-
-    /// The error that replaces a reply longer than `limit`.
-    package static func replyTooLarge(limit: Int, wasExecuted: Bool) -> String {
-        "OOM the reply is larger than the \(MemoryBudget.text(limit)) of memory available for it"
-            + (wasExecuted ? "; the command was executed" : "; read the data in smaller parts")
     }
 
     // MARK: parameters

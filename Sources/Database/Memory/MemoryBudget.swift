@@ -43,36 +43,10 @@ package struct MemoryBudget: Equatable, Sendable {
     private func remaining(below ceiling: Int) -> Int { ceiling == MemoryBudget.unlimited ? ceiling : ceiling - charged }
 
     /// Why a write is refused when `isExhausted`.
-    package var refusal: String { charged >= maxmemoryCeiling ? MemoryBudget.maxmemoryError : nodeError(needed: nil) }
+    package var refusal: String { charged >= maxmemoryCeiling ? ErrorText.maxmemory : ErrorText.nodeMemory(self, needed: nil) }
 
     /// What is left for commands that are accepted at the limit although they take a little memory: a tenth of the node's limit.
     var drainRemaining: Int { nodeRemaining + nodeLimitBytes / 10 }
-
-    /// The error when `drainRemaining` is used up.
-    var drainError: String { "\(nodeUsage); \(MemoryBudget.drainErrorEnd)" }
-    /// A vote has only a text for its shard's memory, so the home recognizes `drainError` by this end.
-    static let drainErrorEnd: String =
-        "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
-
-    /// Redis's text, which clients match.
-    package static let maxmemoryError: String = "OOM command not allowed when used memory > 'maxmemory'."
-
-    func nodeError(needed: Int?) -> String {
-        let need: String =
-            needed.map {
-                "the command needs about \(MemoryBudget.text($0)), but only \(MemoryBudget.text(nodeRemaining)) are available to it"
-            }
-            ?? "writes stop at 80 %"
-        return "\(nodeUsage); \(need). The command was not executed. Delete data or add memory."
-    }
-
-    var scriptError: String {
-        "\(nodeUsage), not counting this script, which has used up the memory available to it. Its earlier writes stay."
-    }
-
-    private var nodeUsage: String {
-        "OOM node \(node) uses \(MemoryBudget.text(nodeUsedBytes)) of its \(MemoryBudget.text(nodeLimitBytes)) memory limit"
-    }
 
     /// Formats a byte count for error messages, rounded up to KiB or MiB.
     package static func text(_ bytes: Int) -> String {

@@ -142,11 +142,9 @@ extension Execution {
         let allowance: ReplyAllowances.Allowance = indexes.replyAllowances.tightest(in: self)
         let limit: Int = isInScript ? budget.workBytes : min(allowance.limitBytes, indexes.replyAllowances.shareBytesRemaining)
         if let bytes, bytes > limit {
-            return "OOM the reply needs about \(MemoryBudget.text(bytes)), but only \(MemoryBudget.text(limit)) of memory are "
-                + "available for it; the command was not executed. Take the data in smaller parts"
+            return ErrorText.replyWouldNotFit(bytes: bytes, limit: limit)
         }
-        return "OOM other replies have taken the \(MemoryBudget.text(limit)) of memory that are available for replies; "
-            + "the command was not executed. Try again"
+        return ErrorText.otherReplies(limit: limit)
     }
 
     /// Applies `InternalCommand.replyAllowance` for the sender; 0 removes its allowance.

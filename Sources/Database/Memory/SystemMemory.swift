@@ -107,7 +107,6 @@ extension Execution {
     }
 
     func shareError(_ use: SystemUse) -> String {
-        "OOM the \(use.noun) are limited to \(MemoryBudget.text(share(of: use))) on nodes with "
-            + "\(MemoryBudget.text(budget.nodeLimitBytes)) of memory; the command was not executed. Retry later or add memory"
+        ErrorText.shareUsedUp(use, share: share(of: use), nodeLimit: budget.nodeLimitBytes)
     }
 }

@@ -71,7 +71,7 @@ extension StateMachine {
         let output: ByteBuffer = feed.bytes
         if output.endLimit() || output.count - start > UInt32.max {
             output.truncate(to: start + FeedRecord.headerBytes)
-            ReplyWriter(output).error(text: Execution.replyTooLarge(limit: limit, wasExecuted: true))
+            ReplyWriter(output).error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: true))
         }
         if isWaiting || pendingDelivery != 0 {
             FeedRecord.rewrite(start, kind: isWaiting ? .blocked : .reply, detail: pendingDelivery, in: output)

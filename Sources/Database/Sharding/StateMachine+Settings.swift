@@ -52,7 +52,7 @@ extension StateMachine {
                 self.execution.outboxExcess(ofBytes: self.arguments.byteCount, to: $0)
             }
             if let excess = full.first {
-                writer.error(text: "CLUSTERDOWN \(excess); the command was not executed")
+                writer.error(text: ErrorText.outboxFull(excess))
             } else if command.kind == .scriptLoad, !isLoadedScript(command),
                 let error = execution.refusal(ofLoading: innerArguments[2])
             {

@@ -111,8 +111,7 @@ struct FragmentTable {
     /// The error for an item with these arguments, if it is a placeholder. Nodes propose no command without a name.
     static func refusal(of arguments: Arguments) -> String? {
         guard arguments.count == 1, arguments[0].isEmpty else { return nil }
-        return
-            "OOM other large commands have taken the memory that is available for them; the command was not executed. Try again"
+        return ErrorText.otherLargeCommands
     }
 
     private func size(_ bytes: ByteView) -> Int? {

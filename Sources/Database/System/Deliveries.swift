@@ -121,7 +121,7 @@ package final class Deliveries {
         let hasOverflowed: Bool = output.endLimit()
         if output.isEmpty && !hasOverflowed { return }
         if hasOverflowed || (isHere ? bytes.count : feeds?.openBytes ?? 0) > readBytesMax ?? .max {
-            let error: String = Execution.replyTooLarge(limit: min(limit, readBytesMax ?? .max), wasExecuted: readBytesMax == nil)
+            let error: String = ErrorText.replyTooLarge(limit: min(limit, readBytesMax ?? .max), wasExecuted: readBytesMax == nil)
             output.removeAll()
             ReplyWriter(output, version: version).error(text: error)
         }

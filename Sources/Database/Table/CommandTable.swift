@@ -141,8 +141,7 @@ package final class CommandTable: Sendable {
         case .command:
             return false
         case .unknownCommand where whole?.find(arguments[0]) != nil:
-            reply.error(
-                "ERR this command can be used when all nodes run a release that has it: 'kvctl member list' shows which they run")
+            reply.error(text: ErrorText.upgradeNeeded)
         case .unknownCommand:
             unknown(arguments, reply)
         case .unknownSubcommand(let container):

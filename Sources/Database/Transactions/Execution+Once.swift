@@ -114,7 +114,7 @@ extension Execution {
     private func end(_ once: OnceID, _ outer: ReplyWriter) {
         if onceCapture.end() {
             let writer: ReplyWriter = onceCapture.restart(item.version, at: clusterVersion)
-            writer.error(text: Execution.replyTooLarge(limit: budget.workBytes, wasExecuted: true))
+            writer.error(text: ErrorText.replyTooLarge(limit: budget.workBytes, wasExecuted: true))
         }
         if onceCapture.wasRefusedWithoutEffect(changes: changes) { return write(onceCapture.reply, onceCapture.form, to: outer) }
         if blocking.isStillBlocked { return }
@@ -130,10 +130,8 @@ extension Execution {
         case .shaped: writer.replies(shaped: reply)
         case .lostWatch: writer.nullArray()
         case .tooLong:
-            writer.error(
-                text:
-                    "ERR the command with this id was executed before; its reply had \(reply.integer(at: 0, as: UInt64.self)) bytes "
-                    + "and was not kept, because the limit is \(Execution.onceReplyBytesMax) bytes")
+            let bytes: UInt64 = reply.integer(at: 0, as: UInt64.self)
+            writer.error(text: ErrorText.replyNotStored(bytes: bytes, limit: Execution.onceReplyBytesMax))
         }
     }
 
@@ -161,7 +159,7 @@ extension Execution {
             guard let digest = waiters.blockedCommandDigest(with: once.id, user: scope(of: once)), digest != once.digest else {
                 return false
             }
-            reply.error("ERR this id was given to another command, which waits for data; this one was not executed")
+            reply.error(text: ErrorText.idOfBlockedCommand)
             return true
         }
         var reader = ByteReader(known)
@@ -172,7 +170,7 @@ extension Execution {
         }
         let rest = known.dropFirst(reader.offset)
         if Digest(high: high, low: low) != once.digest {
-            reply.error("ERR this id was given to another command, which was executed; this one was not")
+            reply.error(text: ErrorText.idOfExecutedCommand)
             return true
         }
         write(rest, form, to: reply)

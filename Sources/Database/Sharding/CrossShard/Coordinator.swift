@@ -235,9 +235,8 @@ final class Coordinator {
     }
 
     private func lostRepliesError(of transaction: OpenTransaction) -> String {
-        if let limit = transaction.request.limit { return Execution.replyTooLarge(limit: limit.bytes, wasExecuted: true) }
-        return "OOM the replies of a command across shards are over the limit of \(execution.crossShard.bytesMax) "
-            + "bytes (cross-shard-max-bytes); the command was executed. Use fewer keys, or give them the same {hash tag}"
+        if let limit = transaction.request.limit { return ErrorText.replyTooLarge(limit: limit.bytes, wasExecuted: true) }
+        return ErrorText.repliesLostAcrossShards(limit: execution.crossShard.bytesMax)
     }
 
     // MARK: aborting
@@ -288,12 +287,8 @@ final class Coordinator {
             return store.saveProgress(of: transaction)
         }
         execution.statistics.lockTimeouts += 1
-        let missing: [String] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked }.map { "\($0.0)" }
-        abort(
-            transaction,
-            "CLUSTERDOWN the keys in shard \(missing.joined(separator: ", ")) could not be locked within "
-                + "\(execution.crossShard.timeoutMilliseconds) ms (cross-shard-timeout-ms); the command was not executed. "
-                + "Check that all shards are available, or give busy keys the same {hash tag}")
+        let missing: [ShardID] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked }.map(\.0)
+        abort(transaction, ErrorText.lockTimeout(in: missing, milliseconds: execution.crossShard.timeoutMilliseconds))
     }
 
     /// The transactions of a node's earlier incarnations continue, but are not answered.

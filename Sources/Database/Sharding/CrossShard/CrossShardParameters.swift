@@ -25,14 +25,10 @@ package struct CrossShardParameters: Equatable, Sendable {
         },
     ]
 
-    /// The error for a command that can't run across shards, but could within one.
-    package static func refusal(_ reason: String) -> String {
-        "CROSSSLOT \(reason); nothing was executed. Give the keys the same {hash tag} to keep them in one shard"
-    }
-
     /// - Parameter what: a plural noun.
     package func refusal(ofLarge what: String) -> String {
-        Self.refusal("the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
+        ErrorText.needsOneShard(
+            "the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
     }
 }
 
@@ -49,6 +45,6 @@ extension Execution {
 
     /// The error at `transactionBytesMax`.
     func refusal(ofStoring what: String, in shard: ShardID) -> String {
-        "CLUSTERDOWN shard \(shard) has \(transactionBytesMax) bytes of \(what), which is the limit; the command was not executed"
+        ErrorText.shardFull(shard, of: what, limit: transactionBytesMax)
     }
 }

@@ -142,7 +142,7 @@ final class Gathering {
                 return .refused(limit.refusal(ofLarge: "changed values"))
             }
             if values.isEmpty { continue }
-            let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(MemoryBudget.drainErrorEnd) : !vote.memoryError.isEmpty
+            let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(ErrorText.drainLimitEnd) : !vote.memoryError.isEmpty
             if growth > 0 && isFull { return .refused(vote.memoryError) }
             if let error = mail.refusal(ofBytes: values.count, to: vote.shard) { return .refused(error) }
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
@@ -151,7 +151,9 @@ final class Gathering {
         // Within a shard RENAME needs no memory, and so is never refused. Here it may bring data from another shard.
         if totalGrowth < 0 && hasNewOwnData {
             if onlyDrains {
-                if execution.budget.drainRemaining <= 0 && hasLargerOwnData { return .refused(execution.budget.drainError) }
+                if execution.budget.drainRemaining <= 0 && hasLargerOwnData {
+                    return .refused(ErrorText.drainLimit(execution.budget))
+                }
             } else if before.charged >= min(execution.budget.maxmemoryCeiling, execution.budget.nodeCeiling) {
                 return .refused(execution.budget.refusal)
             }

@@ -139,11 +139,7 @@ final class ParkedCommands {
     func timeOutOldest() -> ResumedItem? {
         guard let oldest = order.first else { return nil }
         execution.statistics.lockTimeouts += 1
-        return take(
-            oldest,
-            error: "CLUSTERDOWN a command across shards has locked a key in shard \(shard) for more than "
-                + "\(execution.crossShard.timeoutMilliseconds) ms (cross-shard-timeout-ms); this command was not executed. "
-                + "Check that all shards are available, and repeat a KV.ONCE with the same id")
+        return take(oldest, error: ErrorText.keyStaysLocked(in: shard, milliseconds: execution.crossShard.timeoutMilliseconds))
     }
 
     private func take(_ sequence: UInt64, error: String?) -> ResumedItem {

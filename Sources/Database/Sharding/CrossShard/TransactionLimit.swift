@@ -14,8 +14,7 @@ struct TransactionLimit {
     /// - Parameter what: a plural noun.
     func refusal(ofLarge what: String) -> String {
         if bytes == parameters.bytesMax { return parameters.refusal(ofLarge: what) }
-        return "OOM the \(what) of a command across shards are over the \(MemoryBudget.text(bytes)) that its shards can spare; "
-            + "the command was not executed. Retry later, or give the keys the same {hash tag}"
+        return ErrorText.tooLargeAcrossShards(what, limit: bytes)
     }
 }
 

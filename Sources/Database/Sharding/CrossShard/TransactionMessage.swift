@@ -87,7 +87,7 @@ final class TransactionMail {
 
     /// Whether a message of this size would overfill the outbox for a shard.
     func refusal(ofBytes bytes: Int, to target: ShardID) -> String? {
-        execution.outboxExcess(ofBytes: bytes, to: target).map { "CLUSTERDOWN \($0); the command was not executed" }
+        execution.outboxExcess(ofBytes: bytes, to: target).map(ErrorText.outboxFull)
     }
 
     private func addLocal(_ item: StateMachine.Item, _ outcome: ResumedItem.Outcome) {

@@ -7,7 +7,7 @@ package struct TransactionPlan {
     package struct Refusal: Error {
         package let text: String
 
-        fileprivate init(_ reason: String) { text = CrossShardParameters.refusal(reason) }
+        fileprivate init(_ reason: String) { text = ErrorText.needsOneShard(reason) }
     }
 
     enum Place {
