@@ -69,6 +69,15 @@ import Testing
         (#"^\s*(open|public)\s+(final\s+)?(class|struct|enum|protocol|func|var|let|init|extension)"#, "use `package`"),
     ]
 
+    /// The codes by which clients decide whether to retry. A literal would bypass the error's declaration, and so its row in
+    /// docs/reference/errors.md.
+    static let undeclaredErrors: [(pattern: String, reason: String)] = [
+        (
+            #""-?(BUSY|CLUSTERDOWN|CROSSSLOT|DENIED|DISKFULL|LOADING|MOVED|NOQUORUM|NOTBUSY|NOTLEADER|OOM|TRYAGAIN|UNKILLABLE)\b"#,
+            "use ErrorText or ErrorCode"
+        )
+    ]
+
     /// Files with types that are shared between threads by a protocol that the compiler can't check. Each type documents its
     /// protocol.
     static let uncheckedSendable: Set<String> = [
@@ -135,6 +144,14 @@ import Testing
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 
+    /// Tools and simulations are clients, so they match codes as any client does.
+    @Test func theServerSendsOnlyDeclaredErrors() throws {
+        let modules = LintTests.pure + ["Server", "kvd"]
+        let files = try Tree.files(modules.map { "Sources/\($0)" }).filter { !$0.path.hasSuffix("/ErrorCode.swift") }
+        let found = files.flatMap { LintTests.violations($0, LintTests.undeclaredErrors) }
+        #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
+    }
+
     @Test func uncheckedSendableTypesAreListed() throws {
         for file in try Tree.files(["Sources", "Simulations"]) where !LintTests.uncheckedSendable.contains(file.path) {
             let found = LintTests.violations(
@@ -175,10 +192,12 @@ import Testing
             lines: [
                 "import Foundation", "package import Glibc", "@testable import Node", "let a = Int.random(in: 0..<3)",
                 "let b = list.shuffled()", "let c = Date()", "await x()", "let d = try! y()", "public struct Z {}", "print(1)",
+                #"reply("OOM no memory")"#, #"text.hasPrefix("-BUSY")"#, #"reply("BUSYKEY exists")"#,
             ])
         expectEqual(LintTests.importViolations(planted).count, 3)
         expectEqual(LintTests.violations(planted, LintTests.bannedInPure).count, 5)
         expectEqual(LintTests.violations(planted, LintTests.bannedEverywhere).count, 2)
+        expectEqual(LintTests.violations(planted, LintTests.undeclaredErrors).count, 2)
         let fine = SourceFile(
             path: "Sources/RESP/Fine.swift",
             lines: ["import Base", "// import Foundation, Date(), try! in a comment", "let x = 1"])

@@ -7,11 +7,11 @@ package enum DeclaredError: CaseIterable, Sendable {
     case noAuthentication, wrongPassword, noPermission, denied
     case generic, wrongType, crossSlot, execAbort, noScript, notBusy, unkillable, unblocked
     case noGroup, busyGroup, busyKey, invalidObject, testFailed, noProtocol
-    case malformedRequest, tooManyClients, scriptFailed, reusedID, replyNotStored, unconfirmedChange, upgradeNeeded
+    case malformedRequest, tooManyClients, scriptFailed, importFailed, reusedID, replyNotStored, unconfirmedChange, upgradeNeeded
 
     package enum Executed: Sendable {
         case no, yes
-        /// A script has stopped early, and its earlier writes stay.
+        /// A script or batch has stopped early, and its earlier writes stay.
         case partly
     }
 
@@ -52,7 +52,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .loading, executed: .no,
                 cause: "The node is resyncing after it lost data or diverged, or it has not received the cluster's users yet. "
-                    + "A new shard, and a snapshot of all shards, also need to have reached the other shards.",
+                    + "A new shard, or a snapshot, also waits until it reaches all shards.",
                 advice: "Retry on another node.")
         case .ownDiskFull:
             Facts(
@@ -235,6 +235,11 @@ package enum DeclaredError: CaseIterable, Sendable {
                 .generic, "the script was stopped ...", "... script: ...", executed: .partly,
                 cause: "A script reached a limit or raised an error.",
                 advice: "Retry only if the script is safe to repeat.")
+        case .importFailed:
+            Facts(
+                .generic, "the import failed at ...", executed: .partly,
+                cause: "A command in a batch of KV.IMPORT failed. The commands before it stay.",
+                advice: "Fix the cause, and start the import again.")
         case .reusedID:
             Facts(
                 .generic, "this id was given to another command...", executed: .no, cause: "You reused a KV.ONCE id.",
